@@ -19,6 +19,7 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
     if whole && whole_there {
         source.finish().await;
         if !world.complained() && machine.catches_up(CONVERGE).await {
+            machine.send_stale_requests(CONVERGE).await;
             if clock::timeout(CONVERGE, machine.compare(&there)).await.is_err() {
                 world.complain("liveness", "after heal both logs could not be read to their ends in time");
             }

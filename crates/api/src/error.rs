@@ -54,6 +54,9 @@ errors! {
     Mirrored { name: String } = "MIRRORED", FailedPrecondition, 412;
     #[error("the topic {name:?} is writable, so no mirror may write it")]
     NotMirrored { name: String } = "NOT_MIRRORED", FailedPrecondition, 412;
+    /// The topic has another owner or more records than the mirror has seen. `what` names both values.
+    #[error("the mirror's claim to the topic {name:?} is stale: {what}")]
+    StaleClaim { name: String, what: String } = "STALE_CLAIM", Aborted, 409;
     #[error("there is no group {name:?}")]
     UnknownGroup { name: String } = "UNKNOWN_GROUP", NotFound, 404;
     /// The group has members, or would exceed a limit. `what` names the value and the limit.

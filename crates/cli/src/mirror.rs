@@ -166,7 +166,7 @@ fn failed(error: MirrorError) -> Failure {
         }
         MirrorError::MirroredBack { .. } => "; select the other topics with --topic",
         MirrorError::Fenced { .. } => "; see --fencing-token",
-        MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits, and --fencing-token",
+        MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits",
         _ => "",
     };
     Failure::new(format!("{error}{hint}"))

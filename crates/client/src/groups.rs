@@ -79,6 +79,6 @@ impl Client {
 
 impl Target {
     pub fn offsets(&self, partitions: Vec<PartitionOffset>) -> TopicOffsets {
-        TopicOffsets { topic: self.topic.clone(), topic_id: self.topic_id, partitions }
+        TopicOffsets { topic: self.topic.clone(), topic_id: self.topic_id, partitions, mirror_claim: None }
     }
 }

@@ -62,8 +62,8 @@ pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
     BackupResponse, Certainty, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse, Fencing,
     Finding, GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack,
-    LimitWarning, ListTopicsResponse, Liveness, Partition, PartitionOffset, ProducerPosition, Record, Retention, Role,
-    ScrubResponse, Server, Setting, Topic, TopicChange, TopicConfig, TopicOffsets,
+    LimitWarning, ListTopicsResponse, Liveness, MirrorConditions, Partition, PartitionOffset, ProducerPosition, Record,
+    Retention, Role, ScrubResponse, Server, Setting, Topic, TopicChange, TopicConfig, TopicOffsets,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,

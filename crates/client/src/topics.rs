@@ -63,10 +63,12 @@ impl Client {
         offset: u64,
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
+        mirror_claim: u32,
     ) -> Result<(), Error> {
         let Target { topic, topic_id, partition } = self.target.clone();
         let call = |request| async { self.admin.clone().continue_at(request).await };
-        let request = ContinueAtRequest { topic, topic_id, partition, offset, expected_offset, fencing_token };
+        let request =
+            ContinueAtRequest { topic, topic_id, partition, offset, expected_offset, fencing_token, mirror_claim };
         self.unary(request, call).await.map(|_| ())
     }
 

@@ -82,8 +82,8 @@ pub use state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES, Producers};
 pub use state::refusal::{BadGroup, BadTopic, Refusal};
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 pub use state::settings::{
-    CONFIG_BYTES_MAX, CleanupPolicy, ConfigChange, ConfigDefinition, ConfigKey, Fence, Retention, Settings, Support,
-    TopicChange, ValueType, WriteLimits,
+    CONFIG_BYTES_MAX, CleanupPolicy, ConfigChange, ConfigDefinition, ConfigKey, Fence, MirrorConditions, Retention,
+    Settings, Support, TopicChange, ValueType, WriteLimits,
 };
 pub use state::state_machine::{Outcome, State, Step};
 pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};

@@ -52,10 +52,9 @@ impl Partition {
         offset: u64,
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
+        mirror_claim: u32,
     ) -> Result<(), ProduceError> {
-        self.node
-            .submit_command(Command::ContinueAt { partition: self.id, offset, expected_offset, fencing_token })
-            .await
-            .map(drop)
+        let command = Command::ContinueAt { partition: self.id, offset, expected_offset, fencing_token, mirror_claim };
+        self.node.submit_command(command).await.map(drop)
     }
 }

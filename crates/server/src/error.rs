@@ -121,6 +121,9 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
         Refusal::TopicExists => ApiError::TopicExists { name },
         Refusal::Mirrored => ApiError::Mirrored { name },
         Refusal::NotMirrored => ApiError::NotMirrored { name },
+        Refusal::StaleClaim { .. } | Refusal::EndsMoved { .. } => {
+            ApiError::StaleClaim { name, what: refusal.to_string() }
+        }
         Refusal::BatchTooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
         Refusal::Topic(bad @ (BadTopic::ConfigBytes { .. } | BadTopic::CompactionLag { .. })) => {
             ApiError::InvalidConfig { what: bad.to_string() }

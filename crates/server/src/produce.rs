@@ -69,8 +69,8 @@ impl Service {
         opened: Opened<'a>,
         request: ProduceRequest,
     ) -> Result<ValidRequest<'a>, ApiError> {
-        let ProduceRequest { topic_id, partition, mirror, .. } = request;
-        if mirror {
+        let ProduceRequest { topic_id, partition, mirror_claim, .. } = request;
+        if mirror_claim.is_some() {
             self.open(Action::Admin, opened.name())?;
         }
 
@@ -121,7 +121,7 @@ impl ValidRequest<'_> {
         let conditions = &self.append.conditions;
         let producer = self.append.batch.producer();
         let suits_new_topic = self.topic_id.is_none()
-            && !conditions.mirror
+            && conditions.mirror_claim.is_none()
             && self.partition.unwrap_or(0) == 0
             && conditions.expected_offset.unwrap_or(0) == 0
             && producer.is_none_or(|producer| producer.sequence == 0);
@@ -153,9 +153,9 @@ impl ValidRequest<'_> {
 
 /// Reads the fields of a request, and encodes its records if the client has not. [`ValidBatch::new`] must follow.
 fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
-    let ProduceRequest { expected_offset, fencing_token, mirror, .. } = request;
-    if mirror && expected_offset.is_none() {
-        return Err(malformed("mirror is set without expected_offset"));
+    let ProduceRequest { expected_offset, fencing_token, mirror_claim, .. } = request;
+    if mirror_claim.is_some() && expected_offset.is_none() {
+        return Err(malformed("mirror_claim is set without expected_offset"));
     }
     let producer = producer(&request)?;
     let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
@@ -170,7 +170,7 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     // The handle of the partition fills in its id.
     Ok(Append {
         partition: 0,
-        conditions: Conditions { expected_offset, fencing_token, mirror, any_start: false },
+        conditions: Conditions { expected_offset, fencing_token, mirror_claim, any_start: false },
         batch,
     })
 }
@@ -276,7 +276,7 @@ mod tests {
             ("sequence is set without producer_id", ProduceRequest { sequence: Some(0), ..base.clone() }),
             ("producer_id is set without sequence", ProduceRequest { producer_id: 1, ..base.clone() }),
             ("producer_epoch is set without", ProduceRequest { producer_epoch: 1, ..base.clone() }),
-            ("mirror is set without", ProduceRequest { mirror: true, ..base }),
+            ("mirror_claim is set without", ProduceRequest { mirror_claim: Some(1), ..base }),
             ("set with a batch", ProduceRequest { producer_id: 1, batch: "x".into(), ..ProduceRequest::default() }),
             ("9223372036854775807", ProduceRequest { producer_id: u64::MAX, ..numbered.clone() }),
             ("32767", ProduceRequest { producer_epoch: 1 << 15, ..numbered.clone() }),
@@ -293,7 +293,7 @@ mod tests {
             producer_id: 9,
             producer_epoch: 2,
             sequence: Some(7),
-            mirror: true,
+            mirror_claim: Some(1),
             expected_offset: Some(0),
             fencing_token: Some(3),
             ..one(record(1))
@@ -302,7 +302,7 @@ mod tests {
         assert_eq!(batch.producer(), Some(ProducerSequence { id: 9, epoch: 2, sequence: 7 }));
         assert_eq!(
             conditions,
-            Conditions { expected_offset: Some(0), fencing_token: Some(3), mirror: true, any_start: false }
+            Conditions { expected_offset: Some(0), fencing_token: Some(3), mirror_claim: Some(1), any_start: false }
         );
     }
 

@@ -13,7 +13,7 @@ use seedlog_api::v1::{
     TrimResponse,
 };
 use seedlog_auth::Action;
-use seedlog_log::{CleanupPolicy, ConfigChange, ConfigKey, Settings, TopicInfo};
+use seedlog_log::{CleanupPolicy, ConfigChange, ConfigKey, MirrorConditions, Settings, TopicInfo};
 
 /// The API's name for Kafka's empty cleanup policy.
 const NO_CLEANUP: &str = "none";
@@ -143,7 +143,7 @@ impl Service {
         let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
         target
             .partition
-            .continue_at(request.offset, request.expected_offset, request.fencing_token)
+            .continue_at(request.offset, request.expected_offset, request.fencing_token, request.mirror_claim)
             .await
             .map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(ContinueAtResponse {})
@@ -160,9 +160,21 @@ fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_log::
         mirror_of,
         cleanup_policy,
         configs,
+        mirror_conditions,
     } = given.unwrap_or_default();
-    let mut change =
-        seedlog_log::TopicChange { partitions, fencing_token, token_required, mirror_of, ..Default::default() };
+    let mirror_conditions = mirror_conditions.map(|given| MirrorConditions {
+        claim: given.claim,
+        fencing_token: given.fencing_token,
+        end_offset_sum: given.end_offset_sum,
+    });
+    let mut change = seedlog_log::TopicChange {
+        partitions,
+        fencing_token,
+        token_required,
+        mirror_of,
+        mirror_conditions,
+        ..Default::default()
+    };
     let mut add = |key: ConfigKey, config| {
         let checked = service.check_config(key, config)?;
         if change.configs.insert(key, checked).is_some() {
@@ -201,7 +213,7 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         CleanupPolicy { compacts: true, deletes: true } => "compact,delete",
         CleanupPolicy { compacts: false, deletes: false } => NO_CLEANUP,
     };
-    let Settings { fence, mirror_of, .. } = settings;
+    let Settings { fence, mirror_of, mirror_claim, .. } = settings;
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
         next_offset: partition.next_offset,
@@ -216,6 +228,7 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         retention: Some(Retention { bytes_max: retention.bytes_max, age_ms_max: retention.age_ms_max }),
         fencing: Some(Fencing { token: fence.token, required: fence.required }),
         mirror_of,
+        mirror_claim,
         cleanup_policy: cleanup_policy.to_owned(),
     }
 }

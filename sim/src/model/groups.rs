@@ -26,7 +26,7 @@ impl Group {
                 *generation == self.generation && self.is_assigned && self.members.contains_key(id)
             }
             Committer::Admin { generation } => *generation == self.generation,
-            Committer::NonMember | Committer::Mirror => self.members.is_empty(),
+            Committer::NonMember | Committer::Mirror { .. } => self.members.is_empty(),
         }
     }
 
@@ -89,7 +89,13 @@ impl Model {
                 group.members.retain(|id, _| !ids.contains(id));
                 format!("removes {ids:?} from group {name}")
             }
-            GroupChange::CommitOffsets { offsets, .. } => {
+            GroupChange::CommitOffsets { by, offsets } => {
+                if let Committer::Mirror { claims, .. } = by {
+                    // The id of a topic is that of its first partition.
+                    for (topic, claim) in claims {
+                        self.check_writer(topic, Some(claim))?;
+                    }
+                }
                 for (id, committed) in offsets {
                     let partition = self.partitions[&id].name.clone();
                     match committed {

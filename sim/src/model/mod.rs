@@ -117,7 +117,12 @@ impl Model {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
         match command {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
-            Command::SetTopic { topic, change } => self.change_topic(&self.name_of(topic), &change),
+            Command::SetTopic { topic, change } => {
+                if let Some(conditions) = change.mirror_conditions {
+                    self.check_mirror_conditions(topic, conditions)?;
+                }
+                self.change_topic(&self.name_of(topic), &change);
+            }
             Command::DeleteTopic { topic } => self.delete_topic(topic),
             Command::Trim(points) => {
                 for (id, offset) in points {
@@ -129,7 +134,10 @@ impl Model {
                     self.apply_retention(id, offset, limits)?;
                 }
             }
-            Command::ContinueAt { partition, offset, .. } => self.continue_at(partition, offset),
+            Command::ContinueAt { partition, offset, mirror_claim, .. } => {
+                self.check_writer(partition, Some(mirror_claim))?;
+                self.continue_at(partition, offset);
+            }
             Command::Relocate(_) => self.relocate(outcome, entry.id.index),
             Command::Group { name, change } => self.change_group(&name, change, proposed.at_ns)?,
             Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,

@@ -4,7 +4,8 @@ use super::{Committed, Mismatch, Model, Partition, Versions};
 use crate::histories::Place;
 use seedlog_api::v1::StoredBatch;
 use seedlog_log::{
-    Append, ConfigChange, Outcome, PartitionId, ProducerSequence, Retention, TopicChange, TopicId, Topics, WrittenEntry,
+    Append, ConfigChange, MirrorConditions, Outcome, PartitionId, ProducerSequence, Retention, TopicChange, TopicId,
+    Topics, WrittenEntry,
 };
 use std::collections::BTreeMap;
 
@@ -17,6 +18,9 @@ pub struct Topic {
     pub partitions: u32,
     /// By Kafka's names.
     pub configs: BTreeMap<&'static str, String>,
+    pub mirror_of: String,
+    /// How often `mirror_of` has changed.
+    pub mirror_claim: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +93,13 @@ impl Model {
             topic.partitions += 1;
         }
 
+        if let Some(mirror_of) = &change.mirror_of
+            && *mirror_of != topic.mirror_of
+        {
+            topic.mirror_of.clone_from(mirror_of);
+            topic.mirror_claim += 1;
+        }
+
         for (key, change) in &change.configs {
             match change {
                 ConfigChange::Set(value) => topic.configs.insert(key.definition().name, value.clone()),
@@ -109,6 +120,35 @@ impl Model {
         self.topic(name).set(now_ns, Some(topic));
     }
 
+    /// The topic of a partition that exists.
+    fn topic_of(&self, id: PartitionId) -> Option<&Topic> {
+        let partition = self.partitions.get(&id).filter(|partition| !partition.is_deleted)?;
+        self.topics.get(&partition.topic)?.now().as_ref()
+    }
+
+    /// Checks an accepted write to a partition. It must name the current claim of a mirrored topic, and otherwise none.
+    pub(super) fn check_writer(&self, id: PartitionId, claim: Option<u32>) -> Result<(), Mismatch> {
+        let Some(topic) = self.topic_of(id) else { return Ok(()) };
+        let current = if topic.mirror_of.is_empty() { None } else { Some(topic.mirror_claim) };
+        if claim == current {
+            return Ok(());
+        }
+        let what =
+            format!("{} has the claim {current:?}, and accepts a write with {claim:?}", self.partitions[&id].name);
+        Err(Mismatch { check: "mirror", what })
+    }
+
+    /// Checks the claim and the end offsets of an accepted change.
+    pub(super) fn check_mirror_conditions(&self, id: TopicId, conditions: MirrorConditions) -> Result<(), Mismatch> {
+        let Some(topic) = self.topic_of(id) else { return Ok(()) };
+        let sum: u64 = self.partition_ids[&id].iter().map(|partition| self.partitions[partition].end()).sum();
+        if conditions.claim == topic.mirror_claim && conditions.end_offset_sum.is_none_or(|expected| expected == sum) {
+            return Ok(());
+        }
+        let what = format!("{topic:?} has end offsets that add up to {sum}, and accepts a change with {conditions:?}");
+        Err(Mismatch { check: "mirror", what })
+    }
+
     pub(super) fn delete_topic(&mut self, topic: TopicId) {
         let name = self.name_of(topic);
         let now_ns = self.now_ns;
@@ -122,6 +162,8 @@ impl Model {
 
     pub(super) fn append(&mut self, WrittenEntry { entry, outcome, state, .. }: &WrittenEntry) -> Result<(), Mismatch> {
         let append = Append::decode(&entry.payload).expect("the node has decoded it");
+        self.check_writer(append.partition, append.conditions.mirror_claim)?;
+
         let partition = self.partitions.entry(append.partition).or_default();
         let first_offset = partition.end();
         let end = first_offset + u64::from(append.batch.count());
@@ -212,6 +254,8 @@ impl Model {
         for (name, expected) in &self.topics {
             let found = topics.find(name).and_then(|id| topics.info(id)).map(|info| Topic {
                 id: info.id,
+                mirror_of: info.settings.mirror_of.clone(),
+                mirror_claim: info.settings.mirror_claim,
                 partitions: info.partitions.len() as u32,
                 configs: info
                     .settings

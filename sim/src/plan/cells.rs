@@ -133,8 +133,9 @@ const RARE_IN_A_CLUSTER: [&str; 26] = [
 ];
 
 /// Only with a mirror.
-const RARE_IN_A_MIRROR: [&str; 10] = [
+const RARE_IN_A_MIRROR: [&str; 11] = [
     "mirrors_competed",
+    "stale_mirror_refused",
     "mirrored_offsets",
     "mirror_met_a_namesake",
     "mirror_refused_a_restored_source",

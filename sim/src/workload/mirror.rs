@@ -97,6 +97,17 @@ impl MirrorMachine {
         node.spawn(seen).await.expect("it is not killed any more")
     }
 
+    /// Checks that the destination refuses a mirror with a stale claim. Other checks report a destination that does not
+    /// respond within `wait_max`.
+    pub async fn send_stale_requests(&self, wait_max: Duration) {
+        let here = self.here.clone();
+        let node = Handle::current().get_node(self.id()).expect("it is up");
+        let sending = async move {
+            let _ = clock::timeout(wait_max, stale_mirror::run(&here.destination, &here.world)).await;
+        };
+        node.spawn(sending).await.expect("it is not killed any more");
+    }
+
     /// Compares each partition with its copy, and tells the destination's world `there` about the copies.
     pub async fn compare(&self, there: &World) {
         let here = self.here.clone();
@@ -156,8 +167,8 @@ impl Here {
         };
         loop {
             match self.mirror().run(tell).await {
-                Err(MirrorError::TopicReplaced { topic }) if self.source.deletes(&topic) => {
-                    self.delete_copy(&topic).await
+                Err(MirrorError::TopicReplaced { topic, mirror_of }) if self.source.deletes(&topic) => {
+                    self.delete_copy(&topic, &mirror_of).await
                 }
                 ended => break world.complain("mirror", format!("the mirror gave up: {ended:?}")),
             }
@@ -167,15 +178,17 @@ impl Here {
     }
 
     /// The operator deletes the copy of a deleted topic, so that the mirror can copy the namesake.
-    async fn delete_copy(&self, topic: &str) {
+    async fn delete_copy(&self, topic: &str, mirror_of: &str) {
         self.world.fired("mirror_met_a_namesake");
+        if self.world.living().iter().any(|place| mirror_of.ends_with(&format!("/{}", place.topic_id))) {
+            self.world.complain("mirror", format!("the mirror takes {mirror_of}, the source of {topic}, for deleted"));
+            return;
+        }
+
         let destination = cluster::find(MIRROR, &self.destination).topic(topic);
         let Ok(copy) = destination.info().await else { return };
-        if self.world.living().iter().any(|place| copy.mirror_of.ends_with(&format!("/{}", place.topic_id))) {
-            // The other mirror may just have replaced the copy.
-            if !self.source.mirror.as_ref().is_some_and(|mirroring| mirroring.has_competitor) {
-                self.world.complain("mirror", format!("the mirror takes the source of {copy:?} for deleted"));
-            }
+        // A competing mirror may just have replaced the copy.
+        if copy.mirror_of != mirror_of {
             return;
         }
         let deleted = destination.topic_id(copy.id).delete_topic().await.map(drop);

@@ -32,6 +32,8 @@ mod reader;
 pub mod restored;
 mod resumer;
 mod slow_tail;
+#[cfg(madsim)]
+mod stale_mirror;
 mod topics;
 mod trimming_writer;
 mod upgrader;

@@ -52,7 +52,7 @@ async fn a_first_write_creates_its_topic_and_a_refused_one_does_not() {
         ProduceRequest { record: Some(Record { value: vec![0; 2 << 20].into(), ..Record::default() }), ..to("orders") },
         ProduceRequest { partition: Some(1), ..to("orders") },
         ProduceRequest { expected_offset: Some(1), ..to("orders") },
-        ProduceRequest { expected_offset: Some(0), mirror: true, ..to("orders") },
+        ProduceRequest { expected_offset: Some(0), mirror_claim: Some(1), ..to("orders") },
         ProduceRequest { topic_id: Some(1), ..to("orders") },
         ProduceRequest { producer_id: 7, sequence: Some(0), ..to("orders") },
     ] {

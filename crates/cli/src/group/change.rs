@@ -103,7 +103,7 @@ pub async fn seek(args: Seek, format: Output) -> Exit {
             json.push(json!({ "topic": name, "partition": partition, "old_offset": old.offset, "offset": offset }));
             rows.push([name.clone(), partition.to_string(), or_dash(old.offset), offset.to_string()]);
         }
-        request.topics.push(TopicOffsets { topic: name, topic_id: Some(topic.id), partitions });
+        request.topics.push(TopicOffsets { topic: name, topic_id: Some(topic.id), partitions, mirror_claim: None });
     }
     client.commit_offsets(request).await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &json!({ "offsets": json }), &table(["TOPIC", "PARTITION", "OLD OFFSET", "OFFSET"], rows))

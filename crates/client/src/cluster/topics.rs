@@ -61,8 +61,11 @@ impl Cluster {
         offset: u64,
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
+        mirror_claim: u32,
     ) -> Result<(), Error> {
-        let call = |client: Client| async move { client.continue_at(offset, expected_offset, fencing_token).await };
+        let call = |client: Client| async move {
+            client.continue_at(offset, expected_offset, fencing_token, mirror_claim).await
+        };
         self.write(call, Retry::IfNotWritten).await
     }
 }

@@ -107,7 +107,7 @@ impl Shared {
             topics: vec![self.cluster.target.offsets(offsets.iter().map(offset).collect())],
             member_id,
             generation: generation.cast_unsigned(),
-            mirror: false,
+            fencing_token: None,
         };
 
         let seen = self.progress.borrow().seen.clone();

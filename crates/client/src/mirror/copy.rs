@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, History};
 use crate::error::Error;
 use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
-use seedlog_api::v1::{ConfigChange, ProduceRequest, StoredBatch, TopicChange};
+use seedlog_api::v1::{ConfigChange, MirrorConditions, ProduceRequest, StoredBatch, TopicChange};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, MAX_MESSAGE_BYTES};
 use seedlog_records::{BadBatch, Batch, Builder};
 use std::collections::VecDeque;
@@ -36,7 +36,8 @@ impl Mirror {
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = if reads < READS_MAX { batches.offsets.end..status.source.end } else { 0..0 };
-            let (written, read) = join(self.write(&from, &to, status, batches), self.read(&from, &history, rest)).await;
+            let writing = self.write(&from, &to, self.conditions(pair.existing_copy()), status, batches);
+            let (written, read) = join(writing, self.read(&from, &history, rest)).await;
             written?;
             next = read?;
         }
@@ -68,17 +69,20 @@ impl Mirror {
         &self,
         from: &Cluster,
         to: &Cluster,
+        conditions: MirrorConditions,
         status: &PartitionStatus,
         mut rest: Batches,
     ) -> Result<(), MirrorError> {
         let mut has_compared_limits = false;
         loop {
-            let Err(error) = to.write_once(|client| self.append(client, &mut rest)).await else { return Ok(()) };
+            let appended = to.write_once(|client| self.append(client, conditions, &mut rest)).await;
+            let Err(error) = appended else { return Ok(()) };
+
             let is_too_large =
                 matches!(error, Error::Server(ApiError::RecordTooLarge { .. } | ApiError::BatchTooLarge { .. }));
             if is_too_large && !has_compared_limits {
                 has_compared_limits = true;
-                raise_size_limit(from, to).await?;
+                raise_size_limit(from, to, conditions).await?;
                 continue;
             }
 
@@ -106,7 +110,7 @@ impl Mirror {
 
     /// Appends the batches over one stream, and removes those that the destination has acknowledged. Each request
     /// expects its offset, so neither a late request nor one after a failure can put a record at another place.
-    async fn append(&self, client: Client, rest: &mut Batches) -> Result<(), Error> {
+    async fn append(&self, client: Client, conditions: MirrorConditions, rest: &mut Batches) -> Result<(), Error> {
         let (mut sender, mut results) = client.produce_stream().await?;
         let batches = rest.batches.clone();
         let mut offset = rest.offsets.start;
@@ -115,9 +119,9 @@ impl Mirror {
             for batch in batches {
                 let request = ProduceRequest {
                     batch: batch.bytes().clone(),
-                    mirror: true,
+                    mirror_claim: Some(conditions.claim),
                     expected_offset: Some(offset),
-                    fencing_token: self.options.fencing_token,
+                    fencing_token: conditions.fencing_token,
                     ..ProduceRequest::default()
                 };
                 match sender.send_request(request).await {
@@ -151,7 +155,7 @@ impl Mirror {
 }
 
 /// Gives the copy the `max.message.bytes` of its source, if that is higher or the copy has none.
-async fn raise_size_limit(from: &Cluster, to: &Cluster) -> Result<(), MirrorError> {
+async fn raise_size_limit(from: &Cluster, to: &Cluster, conditions: MirrorConditions) -> Result<(), MirrorError> {
     let source_limit = from.describe().await.map_err(MirrorError::at(Side::Source))?.message_bytes_max();
     let copy_limit = to.describe().await.map_err(MirrorError::at(Side::Destination))?.message_bytes_max();
     if source_limit <= copy_limit {
@@ -160,7 +164,7 @@ async fn raise_size_limit(from: &Cluster, to: &Cluster) -> Result<(), MirrorErro
 
     let config =
         ConfigChange { name: MAX_MESSAGE_BYTES.to_owned(), value: source_limit.map(|bytes| bytes.to_string()) };
-    let change = TopicChange { configs: vec![config], ..TopicChange::default() };
+    let change = TopicChange { configs: vec![config], mirror_conditions: Some(conditions), ..TopicChange::default() };
     let changed = to.write_once(|client| async move { client.set_topic(change).await }).await;
     changed.map(drop).map_err(MirrorError::at(Side::Destination))
 }

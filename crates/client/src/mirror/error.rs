@@ -54,7 +54,7 @@ pub enum MirrorError {
     )]
     SourceWentBack { topic: String, partition: u32, before: u64, now: u64 },
     #[error("the source has deleted the topic {topic:?} and created it again; the destination has the earlier one")]
-    TopicReplaced { topic: String },
+    TopicReplaced { topic: String, mirror_of: String },
     #[error(
         "the destination's topic {topic:?} is a copy of {mirror_of}, and nothing shows that this source continues it"
     )]
@@ -71,7 +71,7 @@ pub enum MirrorError {
     Fenced { topic: String, error: Error },
     #[error("the destination refuses the record at offset {offset} of {topic:?}, partition {partition}: {error}")]
     Refused { topic: String, partition: u32, offset: u64, error: Error },
-    /// Another mirror copies the same source, a late request has arrived, or records or topics were deleted.
+    /// Another mirror uses the topic, a late request has arrived, or records or topics were deleted.
     #[error("a topic has changed since the mirror last asked for it: {error}")]
     OutOfStep { error: Error },
 }
@@ -85,6 +85,8 @@ impl MirrorError {
             ) => MirrorError::OutOfStep { error },
             // The next round compares the records, and names the place.
             Error::OtherHistory { .. } => MirrorError::OutOfStep { error },
+            // The next round finds out whether the mirror has lost the topic, and to whom.
+            Error::Server(StaleClaim { .. } | Fenced { .. }) => MirrorError::OutOfStep { error },
             Error::Server(NotMirrored { name }) => MirrorError::Writable { topic: name },
             error => MirrorError::Call { side, error },
         }

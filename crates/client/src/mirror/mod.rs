@@ -36,7 +36,7 @@ pub struct MirrorOptions {
     pub skip_trimmed: bool,
     /// End when all records are copied that the source had at the start.
     pub ends_at_end: bool,
-    /// Append only if the fencing token of the destination's topic is not higher: see
+    /// Change a topic of the destination, or its committed offsets, only if its fencing token is not higher: see
     /// [`Conditions::fencing_token`](crate::Conditions::fencing_token).
     pub fencing_token: Option<u64>,
     /// About how much memory the records in flight may take, if no batch has more than 1 MiB.

@@ -27,7 +27,7 @@ impl Mirror {
         let mut commits = Vec::new();
         let mut refusals = Vec::new();
         for group in &groups {
-            let Some(commit) = commit(group, copy_of(group), pairs) else { continue };
+            let Some(commit) = commit(group, copy_of(group), pairs, self.options.fencing_token) else { continue };
             if copy_of(group).is_none_or(|copy| copy.members.is_empty()) {
                 commits.push(commit);
             } else {
@@ -62,12 +62,17 @@ impl Mirror {
 }
 
 /// The group's offsets that the destination lacks. An offset that a consumer has committed there stays.
-fn commit(group: &Group, copy: Option<&Group>, pairs: &[Pair]) -> Option<CommitOffsetsRequest> {
+fn commit(
+    group: &Group,
+    copy: Option<&Group>,
+    pairs: &[Pair],
+    fencing_token: Option<u64>,
+) -> Option<CommitOffsetsRequest> {
     let topics: Vec<_> = group.topics.iter().filter_map(|topic| missing_offsets(topic, copy, pairs)).collect();
     if topics.is_empty() {
         return None;
     }
-    Some(CommitOffsetsRequest { group: group.name.clone(), topics, mirror: true, ..Default::default() })
+    Some(CommitOffsetsRequest { group: group.name.clone(), topics, fencing_token, ..Default::default() })
 }
 
 /// The part of [`commit`] for one topic. `copy` is the group at the destination.
@@ -102,5 +107,10 @@ fn missing_offsets(topic: &GroupTopic, copy: Option<&Group>, pairs: &[Pair]) -> 
     if partitions.is_empty() {
         return None;
     }
-    Some(TopicOffsets { topic: topic.name.clone(), topic_id: Some(destination.id), partitions })
+    Some(TopicOffsets {
+        topic: topic.name.clone(),
+        topic_id: Some(destination.id),
+        partitions,
+        mirror_claim: Some(destination.mirror_claim),
+    })
 }

@@ -57,10 +57,9 @@ impl Pair {
         self.copy.as_ref().filter(|copy| copy.mirror_of != self.mirror_of)
     }
 
-    /// Whether the copy has got records since it was `earlier`.
-    pub fn has_other_ends_than(&self, earlier: &Topic) -> bool {
-        let end = |topic: &Topic| topic.partitions.iter().map(|it| u128::from(it.next_offset)).sum::<u128>();
-        self.copy.as_ref().is_some_and(|copy| end(copy) != end(earlier))
+    /// The copy, which must exist.
+    pub fn existing_copy(&self) -> &Topic {
+        self.copy.as_ref().expect("the copy exists")
     }
 
     /// Whether no mirror has begun the copy yet.
@@ -74,7 +73,7 @@ impl Pair {
         self.source.name == crate::DEFAULT_TOPIC && !was_written(&self.source) && !is_mirrored
     }
 
-    /// Checks the mirror's fencing token as the log does for records. Settings and committed offsets have no fence.
+    /// Checks the mirror's fencing token as the state machine does, so that a mirror with nothing to write exits, too.
     pub fn check_fence(&self, given: Option<u64>) -> Result<(), MirrorError> {
         let Fencing { token: current, required } = self.copy.as_ref().and_then(|it| it.fencing).unwrap_or_default();
         if given.map_or(required, |token| token < current) {
@@ -91,17 +90,19 @@ impl Pair {
         if self.source.mirror_of == format!("{destination_id}/{}", copy.id) {
             return Err(MirrorError::MirroredBack { topic });
         }
+
         let was_taken_away = claimed == Some(copy.id);
         match &*copy.mirror_of {
             same if same == self.mirror_of => {}
             "" if was_written(copy) || was_taken_away => return Err(MirrorError::Writable { topic }),
-            other if other.split('/').next() == self.mirror_of.split('/').next() => {
-                return Err(MirrorError::TopicReplaced { topic });
+            other if cluster_of(other) == cluster_of(&self.mirror_of) => {
+                return Err(MirrorError::TopicReplaced { topic, mirror_of: other.to_owned() });
             }
             other if was_taken_away => return Err(MirrorError::OtherSource { topic, mirror_of: other.to_owned() }),
             // A restored source has another cluster id. The last records decide whether the copy continues.
             _ => {}
         }
+
         let at_source = self.source.partitions.len();
         let at_destination = copy.partitions.len();
         if at_destination > at_source {
@@ -117,6 +118,11 @@ impl Pair {
             None => Ok(()),
         }
     }
+}
+
+/// The cluster id in a `mirror_of`.
+fn cluster_of(mirror_of: &str) -> &str {
+    mirror_of.split_once('/').map_or(mirror_of, |(cluster_id, _)| cluster_id)
 }
 
 pub(super) fn was_written(topic: &Topic) -> bool {

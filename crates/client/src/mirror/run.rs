@@ -5,7 +5,7 @@ use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
-use seedlog_api::v1::{Topic, TopicChange};
+use seedlog_api::v1::{MirrorConditions, Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,8 +28,18 @@ struct Run {
     refused_groups: BTreeSet<String>,
 }
 
+impl Run {
+    /// Forgets and reports the claimed topics that the source no longer lists.
+    fn forget_deleted(&mut self, pairs: &[Pair], report: Report<'_>) {
+        let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
+        for (topic, _) in self.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
+            report(MirrorEvent::SourceDeleted { topic });
+        }
+    }
+}
+
 impl Mirror {
-    /// Copies records, and tries again after failures that may pass. Returns only with
+    /// Copies records, and retries after transient failures. Returns only with
     /// [`MirrorOptions::ends_at_end`](super::MirrorOptions::ends_at_end). The future may be dropped at any time: the
     /// next mirror continues where the destination ends.
     ///
@@ -44,6 +54,7 @@ impl Mirror {
             if round.is_ok() || self.progress().copied > before {
                 pause = BACKOFF_MIN;
             }
+
             match round {
                 Ok(0) if self.options.ends_at_end => return Ok(()),
                 Ok(0) => clock::sleep(self.options.poll_interval).await,
@@ -59,84 +70,115 @@ impl Mirror {
         }
     }
 
-    /// Returns 0 if no partition had records to copy.
+    /// Returns the number of partitions that had records to copy.
     async fn round(&self, run: &mut Run, report: Report<'_>) -> Result<usize, MirrorError> {
-        let first_ends = match &mut run.first_ends {
-            Some(first_ends) => first_ends,
-            None => run.first_ends.insert(self.first_ends().await?),
-        };
-        let (status, mut pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
-        pairs.iter().try_for_each(|pair| pair.check_fence(self.options.fencing_token))?;
-        self.locked().lag = Some(status.lag());
-        if !std::mem::replace(&mut run.is_compared, true) {
-            report(MirrorEvent::Began(status));
-        }
-        first_ends.update(&pairs)?;
-        let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
-        for (topic, _) in run.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
-            report(MirrorEvent::SourceDeleted { topic });
-        }
+        let mut pairs = self.checked_pairs(run, report).await?;
+        run.forget_deleted(&pairs, report);
+
         let mut turns = Vec::new();
         for pair in &mut pairs {
-            let checked = pair.copy.clone();
-            if pair.is_new_copy() {
-                run.new_copies.insert(pair.source.name.clone());
+            for status in self.prepare(run, pair, report).await? {
+                turns.push((&*pair, status));
             }
-            let id = self.claim(pair).await?;
-            if let Some(checked) = checked.filter(|checked| pair.has_other_ends_than(checked)) {
-                self.check_claim(&run.claimed, checked).await?;
-                return Ok(1);
-            }
-            run.claimed.insert(pair.source.name.clone(), id);
-            let pair = &*pair;
-            for mut status in pair.partitions() {
-                let first_end = first_ends.end(pair.source.id, status.partition);
-                if status.destination.end < if self.options.ends_at_end { first_end } else { status.source.end } {
-                    self.skip_trimmed(pair, &mut status, run.new_copies.contains(&pair.source.name), report).await?;
-                    turns.push((pair, status));
-                }
-            }
-            run.new_copies.remove(&pair.source.name);
         }
         self.for_each(&turns, |(pair, status)| self.copy(pair, status)).await?;
-        let turns = turns.len();
+        let turn_count = turns.len();
+
         let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
-        if is_due || (turns == 0 && self.options.ends_at_end) {
+        let is_last_round = turn_count == 0 && self.options.ends_at_end;
+        if is_due || is_last_round {
             let copied = self.copy_offsets(&pairs, &mut run.refused_groups, report).await;
             // Many groups take long, and the records must get their turn in between.
             run.offsets_copied = Some(clock::now());
             copied?;
         }
-        Ok(turns)
+        Ok(turn_count)
     }
 
-    /// Makes the copy exist, name its source and have all partitions. Returns its id.
-    async fn claim(&self, pair: &mut Pair) -> Result<u32, MirrorError> {
-        let topic = self.destination.topic(&pair.source.name);
-        let partitions = pair.source.partitions.len();
-        let grown = TopicChange { partitions: Some(partitions as u32), ..TopicChange::default() };
-        let claimed = TopicChange { mirror_of: Some(pair.mirror_of.clone()), ..grown.clone() };
-        let changed = match &pair.copy {
-            None => topic.create_topic(claimed).await,
-            Some(copy) if copy.mirror_of != pair.mirror_of => topic.topic_id(copy.id).set_topic(claimed).await,
-            Some(copy) if copy.partitions.len() < partitions => topic.topic_id(copy.id).set_topic(grown).await,
-            Some(copy) => return Ok(copy.id),
+    /// Lists the topics to copy, and checks that this run may continue each copy.
+    async fn checked_pairs(&self, run: &mut Run, report: Report<'_>) -> Result<Vec<Pair>, MirrorError> {
+        let first_ends = match &mut run.first_ends {
+            Some(first_ends) => first_ends,
+            None => run.first_ends.insert(self.first_ends().await?),
         };
-        Ok(pair.copy.insert(changed.map_err(MirrorError::at(Side::Destination))?).id)
+        let (status, pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
+        for pair in &pairs {
+            pair.check_fence(self.options.fencing_token)?;
+        }
+
+        self.locked().lag = Some(status.lag());
+        if !run.is_compared {
+            run.is_compared = true;
+            report(MirrorEvent::Began(status));
+        }
+
+        first_ends.update(&pairs)?;
+        Ok(pairs)
     }
 
-    /// Another program has written to the copy between its check and the claim. If the new records are not those of the
-    /// source, gives the topic back as it was.
-    async fn check_claim(&self, claimed: &Claimed, checked: Topic) -> Result<(), MirrorError> {
-        let listed = self.list_pairs(claimed, true).await.map(drop);
-        if let Err(MirrorError::Diverged { topic, .. } | MirrorError::SourceIsShorter { topic, .. }) = &listed
-            && *topic == checked.name
-        {
-            let back = TopicChange { mirror_of: Some(checked.mirror_of), ..TopicChange::default() };
-            let copy = self.destination.topic(topic).topic_id(checked.id);
-            copy.set_topic(back).await.map_err(MirrorError::at(Side::Destination))?;
+    /// Claims the copy and skips the trimmed records. Returns the partitions that lag.
+    async fn prepare(
+        &self,
+        run: &mut Run,
+        pair: &mut Pair,
+        report: Report<'_>,
+    ) -> Result<Vec<PartitionStatus>, MirrorError> {
+        if pair.is_new_copy() {
+            run.new_copies.insert(pair.source.name.clone());
         }
-        listed
+        self.claim(pair).await?;
+        let name = &pair.source.name;
+        run.claimed.insert(name.clone(), pair.existing_copy().id);
+
+        let mut lagging = Vec::new();
+        for mut status in pair.partitions() {
+            let goal = match &run.first_ends {
+                Some(first_ends) if self.options.ends_at_end => first_ends.end(pair.source.id, status.partition),
+                _ => status.source.end,
+            };
+            if status.destination.end < goal {
+                self.skip_trimmed(pair, &mut status, run.new_copies.contains(name), report).await?;
+                lagging.push(status);
+            }
+        }
+        run.new_copies.remove(name);
+        Ok(lagging)
+    }
+
+    /// Makes the copy exist, name its source and have all partitions.
+    async fn claim(&self, pair: &mut Pair) -> Result<(), MirrorError> {
+        let partitions = pair.source.partitions.len();
+        let is_takeover = pair.foreign_copy().is_some();
+        if !is_takeover && pair.copy.as_ref().is_some_and(|copy| copy.partitions.len() == partitions) {
+            return Ok(());
+        }
+
+        let topic = self.destination.topic(&pair.source.name);
+        let mut change = TopicChange {
+            partitions: Some(partitions as u32),
+            mirror_of: Some(pair.mirror_of.clone()),
+            ..TopicChange::default()
+        };
+        let claimed = match &pair.copy {
+            None => topic.create_topic(change).await,
+            Some(copy) => {
+                let mut conditions = self.conditions(copy);
+                if is_takeover {
+                    // The previous owner may still write, and this round has checked the copy only up to these ends.
+                    let ends = copy.partitions.iter().map(|partition| partition.next_offset);
+                    conditions.end_offset_sum = Some(ends.fold(0, u64::wrapping_add));
+                }
+                change.mirror_conditions = Some(conditions);
+                topic.topic_id(copy.id).set_topic(change).await
+            }
+        };
+        pair.copy = Some(claimed.map_err(MirrorError::at(Side::Destination))?);
+        Ok(())
+    }
+
+    /// With these conditions, the destination refuses a write if `copy` has a new owner or has fenced this mirror.
+    pub(super) fn conditions(&self, copy: &Topic) -> MirrorConditions {
+        MirrorConditions { claim: copy.mirror_claim, fencing_token: self.options.fencing_token, end_offset_sum: None }
     }
 
     /// Moves the copy to the first offset of the source, if the copy ends before it.
@@ -150,16 +192,20 @@ impl Mirror {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
         let topic = status.topic.clone();
         let partition = status.partition;
+
         // A new copy begins where the source begins, and has no record to lose, unless another mirror has filled it.
         let loses_nothing = is_new_copy && status.destination.is_empty();
         if !loses_nothing && !self.options.skip_trimmed {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
-        // The news comes first, because a call that fails may have had its effect.
+
+        // The event comes first, because a call that fails may have had its effect.
         report(MirrorEvent::Skipped { topic, partition, trimmed: trimmed.clone() });
         status.destination = trimmed.end..trimmed.end;
-        let copy = self.sides(pair, partition).1;
-        let continued = copy.continue_at(trimmed.end, Some(trimmed.start), self.options.fencing_token).await;
+
+        let (_, copy) = self.sides(pair, partition);
+        let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
+        let continued = copy.continue_at(trimmed.end, Some(trimmed.start), fencing_token, claim).await;
         continued.map_err(MirrorError::at(Side::Destination))
     }
 }

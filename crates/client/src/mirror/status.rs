@@ -74,12 +74,15 @@ impl Mirror {
             return Err(MirrorError::SameCluster { cluster_id: source_id });
         }
 
-        let mut pairs: Vec<Pair> =
-            topics.into_iter().map(|(name, topic)| Pair::new(&source_id, topic, copies.remove(&name))).collect();
         let named = &self.options.topics;
-        pairs.retain(
-            |pair| if named.is_empty() { !pair.is_unused_default() } else { named.contains(&pair.source.name) },
-        );
+        let mut pairs = Vec::new();
+        for (name, topic) in topics {
+            let pair = Pair::new(&source_id, topic, copies.remove(&name));
+            let is_wanted = if named.is_empty() { !pair.is_unused_default() } else { named.contains(&name) };
+            if is_wanted {
+                pairs.push(pair);
+            }
+        }
 
         let mut comparisons = Vec::new();
         for pair in &pairs {
@@ -101,7 +104,7 @@ impl Mirror {
     pub(super) fn sides(&self, pair: &Pair, partition: u32) -> (Cluster, Cluster) {
         let bound =
             |cluster: &Cluster, topic: &Topic| cluster.topic(&topic.name).topic_id(topic.id).partition(partition);
-        (bound(&self.source, &pair.source), bound(&self.destination, pair.copy.as_ref().expect("the copy exists")))
+        (bound(&self.source, &pair.source), bound(&self.destination, pair.existing_copy()))
     }
 
     /// Checks that the source has the last record of the copy at the same offset. Returns the record of the

@@ -18,7 +18,7 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let commands = [
         Command::CreateTopic { name: "t".into(), settings: TopicChange { partitions: Some(2), ..Default::default() } },
         Command::SetTopic { topic: 1, change: TopicChange { mirror_of: Some("m".into()), ..Default::default() } },
-        Command::ContinueAt { partition: 2, offset: 1, expected_offset: None, fencing_token: None },
+        Command::ContinueAt { partition: 2, offset: 1, expected_offset: None, fencing_token: None, mirror_claim: 1 },
         Command::Trim(vec![(0, 3)]),
         Command::DeleteTopic { topic: 7 },
         Command::RegisterProducer { id: 1 },
@@ -37,7 +37,8 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
 
 fn batches() -> [Append; 3] {
     let batch = Batch::from_iter(["", "two"]).with_producer(Some(ProducerSequence { id: 1, epoch: 1, sequence: 0 }));
-    let conditions = Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror: true, any_start: true };
+    let conditions =
+        Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror_claim: Some(1), any_start: true };
     [
         Append::from(vec![Bytes::from_static(b"one")]),
         Append { partition: 2, conditions, batch },

@@ -222,7 +222,7 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
                 sequence: input.u8().into(),
             });
             let conditions = Conditions {
-                mirror: flags & 32 != 0,
+                mirror_claim: (flags & 32 != 0).then_some(1),
                 expected_offset: (flags & 4 != 0).then(|| input.u8().into()),
                 fencing_token: (flags & 8 != 0).then(|| input.u8().into()),
                 any_start: false,

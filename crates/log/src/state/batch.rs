@@ -10,10 +10,10 @@ use seedlog_records::{Batch, ProducerSequence};
 /// The records of one produce call. The state machine appends all of them or none.
 ///
 /// ```text
-/// | flags u8 | partition id u32 | flag 1: expected offset u64 | flag 2: fencing token u64 | record batch |
+/// | flags u8 | partition id u32 | flag 1: expected offset u64 | flag 2: fencing token u64 |
+/// | flag 4: mirror claim u32 | record batch |
 /// ```
-/// The numbers are little endian. Flag 4 is [`Conditions::mirror`], and flag 8 [`Conditions::any_start`]. This crate
-/// reads only the header of the batch.
+/// The numbers are little endian. Flag 8 is [`Conditions::any_start`]. This crate reads only the header of the batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Append {
     pub partition: PartitionId,
@@ -28,8 +28,9 @@ pub struct Conditions {
     pub expected_offset: Option<u64>,
     /// The state machine refuses the batch if the topic's fencing token is newer.
     pub fencing_token: Option<u64>,
-    /// Whether the topic must be a mirrored one, or must not be one.
-    pub mirror: bool,
+    /// The topic must be mirrored, and have this [claim number](crate::Settings::mirror_claim). Without a number, it
+    /// must not be mirrored.
+    pub mirror_claim: Option<u32>,
     /// If the state machine has lost track of the producer in this partition, the batch may have any sequence. Kafka
     /// clients expect this.
     pub any_start: bool,
@@ -51,21 +52,21 @@ pub struct AppendHeader {
 
 const EXPECTED_OFFSET: u8 = 1;
 const FENCING_TOKEN: u8 = 2;
-const MIRROR: u8 = 4;
+const MIRROR_CLAIM: u8 = 4;
 const ANY_START: u8 = 8;
 /// All flags that this version knows.
 const KNOWN: u8 = 15;
 
 impl Append {
     /// The most bytes that a payload has before its batch.
-    pub const PREFIX_BYTES_MAX: usize = 21;
+    pub const PREFIX_BYTES_MAX: usize = 25;
 
     pub fn encode(&self) -> Bytes {
-        let Conditions { expected_offset, fencing_token, mirror, any_start } = self.conditions;
+        let Conditions { expected_offset, fencing_token, mirror_claim, any_start } = self.conditions;
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         let flags = flag(expected_offset.is_some(), EXPECTED_OFFSET)
             | flag(fencing_token.is_some(), FENCING_TOKEN)
-            | flag(mirror, MIRROR)
+            | flag(mirror_claim.is_some(), MIRROR_CLAIM)
             | flag(any_start, ANY_START);
 
         let mut out = BytesMut::with_capacity(Append::PREFIX_BYTES_MAX + self.batch.bytes().len());
@@ -73,6 +74,9 @@ impl Append {
         out.put_u32_le(self.partition);
         for number in [expected_offset, fencing_token].into_iter().flatten() {
             out.put_u64_le(number);
+        }
+        if let Some(claim) = mirror_claim {
+            out.put_u32_le(claim);
         }
         out.put_slice(self.batch.bytes());
         out.freeze()
@@ -138,7 +142,8 @@ fn split(mut payload: &[u8]) -> Option<Parts<'_>> {
     let partition = payload.try_get_u32_le().ok()?;
     let expected_offset = if has(EXPECTED_OFFSET) { Some(payload.try_get_u64_le().ok()?) } else { None };
     let fencing_token = if has(FENCING_TOKEN) { Some(payload.try_get_u64_le().ok()?) } else { None };
-    let conditions = Conditions { expected_offset, fencing_token, mirror: has(MIRROR), any_start: has(ANY_START) };
+    let mirror_claim = if has(MIRROR_CLAIM) { Some(payload.try_get_u32_le().ok()?) } else { None };
+    let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start: has(ANY_START) };
     Some(Parts { partition, conditions, batch: payload })
 }
 
@@ -148,10 +153,11 @@ mod tests {
 
     #[test]
     fn a_batch_round_trips_and_no_prefix_of_it_does() {
-        for (expected_offset, fencing_token, mirror) in
-            [(None, None, false), (Some(0), Some(7), false), (None, Some(1), true)]
+        for (expected_offset, fencing_token, mirror_claim) in
+            [(None, None, None), (Some(0), Some(7), None), (None, Some(1), Some(5))]
         {
-            let conditions = Conditions { expected_offset, fencing_token, mirror, any_start: !mirror };
+            let conditions =
+                Conditions { expected_offset, fencing_token, mirror_claim, any_start: mirror_claim.is_none() };
             let producer = fencing_token.map(|id| ProducerSequence { id, epoch: 2, sequence: 3 });
             let append =
                 Append { partition: 9, conditions, batch: Batch::from_iter(["a", ""]).with_producer(producer) };

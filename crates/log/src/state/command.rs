@@ -31,9 +31,10 @@ pub enum Command {
     ContinueAt {
         partition: PartitionId,
         offset: u64,
-        /// These two are conditions, as for a batch.
+        /// These three are conditions, as for a batch.
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
+        mirror_claim: u32,
     },
     RegisterProducer {
         id: u64,
@@ -125,24 +126,35 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ConfigKey;
     use crate::state::entry::RELOCATE;
+    use crate::{ConfigKey, MirrorConditions};
 
     /// The bytes are part of the data format.
     #[test]
     fn each_command_has_its_bytes_and_no_prefix_of_them_decodes() {
         let change = TopicChange { partitions: Some(3), token_required: Some(true), ..TopicChange::default() };
+        let mirror_conditions = Some(MirrorConditions { claim: 6, fencing_token: None, end_offset_sum: Some(8) });
         for (command, bytes) in [
             (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 2, 0, 3, 2, 1][..]),
             (
                 Command::SetTopic { topic: 9, change: TopicChange::default().with(ConfigKey::RetentionMs, 7) },
                 &[1, 9, 1, 4, 1, 0, 1, b'7'],
             ),
+            (
+                Command::SetTopic { topic: 9, change: TopicChange { mirror_conditions, ..TopicChange::default() } },
+                &[1, 9, 1, 5, 6, 0, 1, 8],
+            ),
             (Command::DeleteTopic { topic: 9 }, &[2, 9]),
             (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
             (
-                Command::ContinueAt { partition: 9, offset: 8, expected_offset: None, fencing_token: Some(7) },
-                &[4, 9, 8, 0, 1, 7],
+                Command::ContinueAt {
+                    partition: 9,
+                    offset: 8,
+                    expected_offset: None,
+                    fencing_token: Some(7),
+                    mirror_claim: 6,
+                },
+                &[4, 9, 8, 0, 1, 7, 6],
             ),
             (Command::RegisterProducer { id: 9 }, &[5, 9]),
             (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),

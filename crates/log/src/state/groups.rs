@@ -103,8 +103,9 @@ pub enum Committer {
     Member { generation: u32, id: String, instance_id: Option<String> },
     /// The group must have no members.
     NonMember,
-    /// As `NonMember`. The topic must be a mirrored one, and offsets that a reader has committed here stay.
-    Mirror,
+    /// As `NonMember`. Each topic must accept the mirror's claim number and token, as for a batch. Offsets that a
+    /// consumer has committed here stay.
+    Mirror { claims: BTreeMap<TopicId, u32>, fencing_token: Option<u64> },
     /// An administrator who has checked that no member of this generation reads the partitions. The generation must
     /// still be current.
     Admin { generation: u32 },
@@ -236,7 +237,7 @@ impl Groups {
                 if matches!(by, Committer::Member { .. }) && offsets.keys().any(is_new) {
                     return Err(BadGroup::NewTopic.into());
                 }
-                return self.commit(name, by == Committer::Mirror, offsets, topics, now);
+                return self.commit(name, &by, offsets, topics, now);
             }
             GroupChange::Delete => {
                 check_committer(&current, &Committer::NonMember)?;
@@ -271,18 +272,20 @@ impl Groups {
     fn commit(
         &mut self,
         name: &str,
-        is_copied: bool,
+        by: &Committer,
         mut offsets: BTreeMap<PartitionId, Option<Committed>>,
         topics: &Topics,
         now: Now,
     ) -> Result<(), Refusal> {
         for partition in offsets.keys() {
-            let (_, settings) = topics.with_settings(*partition).ok_or(Refusal::UnknownTopic)?;
-            if is_copied {
-                settings.check_writer(true)?;
+            let (partition, settings) = topics.with_settings(*partition).ok_or(Refusal::UnknownTopic)?;
+            if let Committer::Mirror { claims, fencing_token } = by {
+                let claim = claims.get(&partition.topic).ok_or(Refusal::NotMirrored)?;
+                settings.check_writer(Some(*claim), *fencing_token)?;
             }
         }
 
+        let is_copied = matches!(by, Committer::Mirror { .. });
         let group = self.get(name);
         let old = |partition: &PartitionId| group?.offsets.get(partition);
         offsets.retain(|partition, _| !is_copied || old(partition).is_none_or(|old| old.is_copied));

@@ -37,6 +37,10 @@ pub enum Refusal {
         "the state of all idempotent producers would take {bytes} bytes, the limit for the leader's `memory` is {max}"
     )]
     ProducerLimit { bytes: usize, max: usize },
+    #[error("expected claim number {expected}, the topic has {current}")]
+    StaleClaim { expected: u32, current: u32 },
+    #[error("expected end offsets that add up to {expected}, they add up to {current}")]
+    EndsMoved { expected: u64, current: u64 },
 }
 
 /// Why a consumer group cannot be changed.

@@ -141,8 +141,7 @@ impl State {
             return Ok(Outcome::Repeated { first_offset, count });
         }
 
-        settings.check_writer(conditions.mirror)?;
-        settings.fence.check(conditions.fencing_token)?;
+        settings.check_writer(conditions.mirror_claim, conditions.fencing_token)?;
         settings.check_batch(append.batch_bytes)?;
         // A sequence error is reported only if the topic's settings accept the batch.
         repeated?;
@@ -217,8 +216,8 @@ impl State {
                 let trims = current.map(|(id, offset, _)| (id, offset)).collect();
                 self.run(Command::Trim(trims), entry)?
             }
-            Command::ContinueAt { partition, offset, expected_offset, fencing_token } => {
-                self.topics_mut().continue_at(partition, offset, expected_offset, fencing_token)?;
+            Command::ContinueAt { partition, offset, expected_offset, fencing_token, mirror_claim } => {
+                self.topics_mut().continue_at(partition, offset, expected_offset, fencing_token, mirror_claim)?;
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Nothing
             }

@@ -6,7 +6,7 @@ use crate::state::partition::NUMBER_MAX;
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 use crate::state::refusal::{BadTopic, Refusal};
 use crate::state::relocation::Relocation;
-use crate::state::settings::{Settings, TopicChange};
+use crate::state::settings::{MirrorConditions, Settings, TopicChange};
 use imbl::OrdMap;
 use seedlog_records::{DEFAULT_TOPIC, check_topic_name};
 use serde::{Deserialize, Serialize};
@@ -197,6 +197,10 @@ impl Topics {
 
     /// Stores `topic` with the change, and creates its new partitions. All checks come before the first effect.
     fn store(&mut self, id: TopicId, mut topic: Topic, change: TopicChange) -> Result<TopicInfo, Refusal> {
+        if let Some(conditions) = change.mirror_conditions {
+            self.check_mirror_conditions(&topic, conditions)?;
+        }
+
         let existing = topic.partitions.len() as u32;
         let min = existing.max(1);
         let wanted = change.partitions.unwrap_or(min);
@@ -218,6 +222,19 @@ impl Topics {
         self.by_name.insert(topic.name.clone(), id);
         self.by_id.insert(id, topic);
         Ok(self.info(id).expect("the topic was just stored"))
+    }
+
+    fn check_mirror_conditions(&self, topic: &Topic, conditions: MirrorConditions) -> Result<(), Refusal> {
+        topic.settings.check_claim(conditions.claim)?;
+        topic.settings.fence.check(conditions.fencing_token)?;
+
+        let Some(expected) = conditions.end_offset_sum else { return Ok(()) };
+        let partitions = topic.partitions.iter().filter_map(|id| self.partition(*id));
+        let current = partitions.map(|partition| partition.next_offset).fold(0, u64::wrapping_add);
+        if expected != current {
+            return Err(Refusal::EndsMoved { expected, current });
+        }
+        Ok(())
     }
 
     /// Returns the topic as it was.
@@ -271,11 +288,11 @@ impl Topics {
         offset: u64,
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
+        mirror_claim: u32,
     ) -> Result<(), Refusal> {
         let (partition, settings) = self.with_settings(id).ok_or(Refusal::UnknownTopic)?;
         let next = partition.next_offset;
-        settings.check_writer(true)?;
-        settings.fence.check(fencing_token)?;
+        settings.check_writer(Some(mirror_claim), fencing_token)?;
         if let Some(expected) = expected_offset
             && expected != next
             && offset != next

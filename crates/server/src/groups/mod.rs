@@ -53,26 +53,17 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the offsets may or may not be committed.
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<CommitOffsetsResponse, ApiError> {
-        let CommitOffsetsRequest { group: name, topics, member_id, generation, mirror } = request;
-        let group = self.open_group(&[Action::Consume], &name)?;
+        let group = self.open_group(&[Action::Consume], &request.group)?;
+        let mut by = committer(&request)?;
+        let topics = request.topics;
         // An empty element has two bytes in the request, and the call may wait for the leader with all of them.
         let elements = topics.capacity() + topics.iter().map(|topic| topic.partitions.capacity()).sum::<usize>();
         let _charge = self.caller().account.charge(elements * size_of::<TopicOffsets>());
 
-        let by = match (member_id.len(), mirror) {
-            (0, false) => Committer::NonMember,
-            (0, true) => Committer::Mirror,
-            (1..=MEMBER_ID_BYTES_MAX, false) => Committer::Member { generation, id: member_id, instance_id: None },
-            _ => {
-                let what = format!("member_id is set with mirror, or has over {MEMBER_ID_BYTES_MAX} bytes");
-                return Err(malformed(what));
-            }
-        };
-
         let mut offsets = BTreeMap::new();
         let mut is_confirmed = false;
         let mut names = Vec::new();
-        for TopicOffsets { topic: name, topic_id, partitions } in topics {
+        for TopicOffsets { topic: name, topic_id, partitions, mirror_claim } in topics {
             let opened = self.open(Action::Consume, &name)?;
             // With the id, this node's own state shows that the offsets are valid.
             let local = opened.local(topic_id).filter(|topic| {
@@ -87,6 +78,11 @@ impl Service {
                 }
             };
 
+            if let Committer::Mirror { claims, .. } = &mut by
+                && let Some(claim) = mirror_claim
+            {
+                claims.insert(topic.id(), claim);
+            }
             for given in partitions {
                 let id = check(&opened, &topic, &given)?;
                 let committed =
@@ -104,10 +100,11 @@ impl Service {
 
         match group.commit(by, offsets).await {
             Ok(()) => Ok(CommitOffsetsResponse {}),
-            Err(error @ ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored)) => {
-                Err(self.produce_error(error, &format!("{:.500}", names.join(" or "))))
-            }
-            Err(error) => Err(self.produce_error(error, &name)),
+            Err(
+                error
+                @ ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored | Refusal::StaleClaim { .. }),
+            ) => Err(self.produce_error(error, &format!("{:.500}", names.join(" or ")))),
+            Err(error) => Err(self.produce_error(error, &request.group)),
         }
     }
 
@@ -175,6 +172,29 @@ impl Service {
 const REMOVAL_BYTES: usize = 64;
 /// No member has a longer id.
 const MEMBER_ID_BYTES_MAX: usize = 256;
+
+/// Who commits. The caller adds the claims of a mirror, when it has the ids of the topics.
+fn committer(request: &CommitOffsetsRequest) -> Result<Committer, ApiError> {
+    let CommitOffsetsRequest { topics, member_id, generation, fencing_token, .. } = request;
+    let has_claim = |topic: &TopicOffsets| topic.mirror_claim.is_some();
+    if topics.iter().any(has_claim) {
+        if !member_id.is_empty() || !topics.iter().all(has_claim) {
+            return Err(malformed("mirror_claim is set with member_id, or only for some of the topics"));
+        }
+        return Ok(Committer::Mirror { claims: BTreeMap::new(), fencing_token: *fencing_token });
+    }
+    if fencing_token.is_some() {
+        return Err(malformed("fencing_token is set without mirror_claim"));
+    }
+
+    match member_id.len() {
+        0 => Ok(Committer::NonMember),
+        1..=MEMBER_ID_BYTES_MAX => {
+            Ok(Committer::Member { generation: *generation, id: member_id.clone(), instance_id: None })
+        }
+        bytes => Err(malformed(format!("member_id has {bytes} bytes, the limit is {MEMBER_ID_BYTES_MAX}"))),
+    }
+}
 
 /// The id of the partition. An offset past its end is a mistake, and would make the group skip future records.
 fn check(opened: &crate::open::Opened<'_>, topic: &Topic, given: &PartitionOffset) -> Result<PartitionId, ApiError> {

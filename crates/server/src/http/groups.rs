@@ -140,7 +140,12 @@ fn parse_offsets(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
     let mut topics = Vec::with_capacity(offsets.len());
     for Object(given) in offsets {
         let offset = PartitionOffset { partition: given.partition.0, offset: given.offset.0, metadata: given.metadata };
-        topics.push(TopicOffsets { topic: given.topic, topic_id: given.topic_id.number(), partitions: vec![offset] });
+        topics.push(TopicOffsets {
+            topic: given.topic,
+            topic_id: given.topic_id.number(),
+            partitions: vec![offset],
+            mirror_claim: None,
+        });
     }
     Ok(topics)
 }

@@ -158,13 +158,14 @@ fn parse_change(body: &[u8]) -> Result<TopicChange, BadBody> {
         fencing_token: given.fencing_token.number(),
         token_required: given.token_required.0,
         mirror_of: given.mirror_of.0,
+        mirror_conditions: None,
         cleanup_policy: given.cleanup_policy.0,
         configs: given.configs.into_iter().map(|(name, value)| ConfigChange { name, value }).collect(),
     })
 }
 
 fn topic_json(topic: Topic) -> TopicOut {
-    let Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy } = topic;
+    let Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy, mirror_claim: _ } = topic;
     let Retention { bytes_max, age_ms_max } = retention.unwrap_or_default();
     let Fencing { token: fencing_token, required: token_required } = fencing.unwrap_or_default();
     let partitions = partitions

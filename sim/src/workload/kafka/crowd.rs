@@ -172,14 +172,18 @@ impl Crowd {
 
         let partitions =
             (0..self.maker.partitions()).map(|partition| PartitionOffset { partition, ..Default::default() });
-        let offsets =
-            TopicOffsets { topic: self.maker.place.topic.to_owned(), topic_id: None, partitions: partitions.collect() };
+        let offsets = TopicOffsets {
+            topic: self.maker.place.topic.to_owned(),
+            topic_id: None,
+            partitions: partitions.collect(),
+            mirror_claim: None,
+        };
         let commit = CommitOffsetsRequest {
             group: group.to_owned(),
             topics: vec![offsets],
             member_id: member.member_id.clone(),
             generation: member.generation.cast_unsigned(),
-            mirror: false,
+            fencing_token: None,
         };
         match self.caller.client().commit_offsets(commit).await {
             Ok(()) => world.fired("admitted_group_committed"),

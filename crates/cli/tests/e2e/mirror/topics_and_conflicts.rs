@@ -57,9 +57,58 @@ async fn a_topic_that_gets_a_record_of_its_own_just_before_the_mirror_takes_it_s
         }
     };
     let ended = seedlog_client::mirror::Mirror::new(from, to, options).run(write).await;
-    assert!(matches!(ended, Err(MirrorError::Diverged { offset: 0, .. })), "{ended:?}");
+    assert!(matches!(ended, Err(MirrorError::Writable { .. })), "{ended:?}");
     produce(&b.rpc, &["b1"]);
     assert_eq!(values(&b), "b0\nb1\n");
+}
+
+/// Runs a mirror of `from`. At its first event that `is_moment`, a mirror of `rival` takes the topic `t`. Checks that
+/// the rival keeps the topic, and returns the error of the first mirror.
+async fn lose_race(from: &Node, rival: &Node, to: &Node, is_moment: fn(&MirrorEvent) -> bool) -> MirrorError {
+    let mut rival_command = Some(mirror(rival, to, &["--once", "-t", "t"]));
+    let overtake = |event| {
+        if is_moment(&event)
+            && let Some(command) = rival_command.take()
+        {
+            must(&command, b"");
+        }
+    };
+    let [source, destination] = [from, to].map(|node| Cluster::connect([node.rpc.clone()]).unwrap());
+    let options = MirrorOptions { ends_at_end: true, ..MirrorOptions::default() };
+    let ended = seedlog_client::mirror::Mirror::new(source, destination, options).run(overtake).await;
+
+    at(rival, "produce -t t -m last");
+    once(rival, to, &["-t", "t"]);
+    assert_eq!(at(to, "consume -t t"), at(rival, "consume -t t"));
+    ended.unwrap_err()
+}
+
+#[tokio::test]
+async fn a_mirror_does_not_claim_a_topic_that_another_source_has_filled_since_its_check() {
+    let [a, rival, b] = [(); 3].map(|()| Node::start_with(&[]));
+    at(&a, "produce -t t -m a0 -m a1");
+    at(&rival, "produce -t t -m r0");
+    at(&b, "topic create t");
+
+    let error = lose_race(&a, &rival, &b, |event| matches!(event, MirrorEvent::Began(_))).await;
+    assert!(matches!(error, MirrorError::Diverged { offset: 0, .. }), "{error:?}");
+    let copy = Cluster::connect([b.rpc.clone()]).unwrap().topic("t").info().await.unwrap();
+    assert_eq!(copy.mirror_claim, 1, "the topic has had only one owner");
+}
+
+#[tokio::test]
+async fn a_mirror_does_not_write_to_a_topic_that_another_source_has_taken_since_its_claim() {
+    // The mirror skips trimmed records after it has claimed `t`. Its next write to `t` is that skip, or an append.
+    for trimmed in ["t", "u"] {
+        let [a, rival, b] = [(); 3].map(|()| Node::start_with(&[]));
+        at(&a, "produce -t t -m a0 -m a1");
+        at(&a, "produce -t u -m a0 -m a1");
+        at(&a, &format!("topic trim {trimmed} 1 --yes"));
+        at(&rival, "topic create t");
+
+        let error = lose_race(&a, &rival, &b, |event| matches!(event, MirrorEvent::Skipped { .. })).await;
+        assert!(matches!(error, MirrorError::OtherSource { .. }), "{error:?}");
+    }
 }
 
 #[test]

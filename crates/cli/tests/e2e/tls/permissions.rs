@@ -47,7 +47,7 @@ pub const TABLE: &[Row] = &[
     (ANY, "log.v1.AdminService/DescribeTopic", b"", &[("GET /v1/topics/default", "")]),
     // With `for_produce`.
     (PRODUCE, "log.v1.AdminService/DescribeTopic", b"\x20\x01", &[]),
-    // With `mirror`, which needs two actions.
+    // With `mirror_claim`, which needs two actions.
     (&[], "log.v1.Log/Produce", b"\x60\x01", &[]),
     (ADMIN, "log.v1.AdminService/Trim", b"\x10\x01", &[("POST /v1/topics/default/trim", r#"{"first_offset":1}"#)]),
     (ADMIN, "log.v1.AdminService/CreateTopic", b"", &[("PUT /v1/topics/default", "{}")]),

@@ -104,12 +104,30 @@ fn a_group_without_members_gives_back_the_space_of_deleted_offsets() {
     assert!(empty < full && log.0.reserved_bytes == empty, "{full} {empty}");
 }
 
+fn mirror(claim: u32, fencing_token: Option<u64>) -> Committer {
+    Committer::Mirror { claims: [(0, claim), (1, claim)].into(), fencing_token }
+}
+
+#[test]
+fn a_mirror_that_has_lost_the_topic_or_is_fenced_commits_no_offset() {
+    let mut log = Log::new();
+    let change = TopicChange { mirror_of: Some("other".into()), fencing_token: Some(5), ..TopicChange::default() };
+    log.1.set(1, change).unwrap();
+
+    assert_eq!(log.commit("g", mirror(1, Some(5)), 1, 7), Err(Refusal::StaleClaim { expected: 1, current: 2 }));
+    assert_eq!(log.commit("g", mirror(2, Some(4)), 1, 7), Err(Refusal::Fenced { given: Some(4), current: 5 }));
+    assert_eq!(log.offset(1), None);
+
+    log.commit("g", mirror(2, Some(5)), 1, 7).unwrap();
+    assert_eq!(log.offset(1), Some(7));
+}
+
 #[test]
 fn a_mirror_moves_only_its_own_offsets_and_only_in_a_mirrored_topic() {
     let mut log = Log::new();
-    assert_eq!(log.commit("g", Committer::Mirror, 0, 1), Err(Refusal::NotMirrored));
+    assert_eq!(log.commit("g", mirror(1, None), 0, 1), Err(Refusal::NotMirrored));
     for (committer, offset, then) in
-        [(Committer::Mirror, 5, 5), (Committer::Mirror, 3, 3), (Committer::NonMember, 4, 4), (Committer::Mirror, 9, 4)]
+        [(mirror(1, None), 5, 5), (mirror(1, None), 3, 3), (Committer::NonMember, 4, 4), (mirror(1, None), 9, 4)]
     {
         log.commit("g", committer, 1, offset).unwrap();
         assert_eq!(log.offset(1), Some(then));

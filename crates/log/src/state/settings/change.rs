@@ -18,6 +18,18 @@ pub struct TopicChange {
     pub token_required: Option<bool>,
     pub mirror_of: Option<String>,
     pub configs: BTreeMap<ConfigKey, ConfigChange>,
+    pub mirror_conditions: Option<MirrorConditions>,
+}
+
+/// What a mirror has checked before it changes a topic. The state machine refuses the change if this no longer holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorConditions {
+    /// The [claim number](super::Settings::mirror_claim) before the change.
+    pub claim: u32,
+    /// As for a batch.
+    pub fencing_token: Option<u64>,
+    /// The wrapping sum of the partitions' end offsets. They only grow, so the same sum means that none has moved.
+    pub end_offset_sum: Option<u64>,
 }
 
 /// A change of one of Kafka's settings. The proposing node has checked and normalized the value. The state machine does
@@ -69,17 +81,19 @@ enum StoredChange {
     TokenRequired(bool),
     MirrorOf(String),
     Config(ConfigKey, ConfigChange),
+    MirrorConditions(MirrorConditions),
 }
 
 impl From<TopicChange> for Vec<StoredChange> {
     fn from(change: TopicChange) -> Vec<StoredChange> {
-        let TopicChange { partitions, fencing_token, token_required, mirror_of, configs } = change;
+        let TopicChange { partitions, fencing_token, token_required, mirror_of, configs, mirror_conditions } = change;
         let mut list = Vec::new();
         list.extend(partitions.map(StoredChange::Partitions));
         list.extend(fencing_token.map(StoredChange::FencingToken));
         list.extend(token_required.map(StoredChange::TokenRequired));
         list.extend(mirror_of.map(StoredChange::MirrorOf));
         list.extend(configs.into_iter().map(|(key, change)| StoredChange::Config(key, change)));
+        list.extend(mirror_conditions.map(StoredChange::MirrorConditions));
         list
     }
 }
@@ -93,6 +107,7 @@ impl From<Vec<StoredChange>> for TopicChange {
                 StoredChange::FencingToken(token) => change.fencing_token = Some(token),
                 StoredChange::TokenRequired(is_required) => change.token_required = Some(is_required),
                 StoredChange::MirrorOf(source) => change.mirror_of = Some(source),
+                StoredChange::MirrorConditions(conditions) => change.mirror_conditions = Some(conditions),
                 StoredChange::Config(key, config) => {
                     change.configs.insert(key, config);
                 }

@@ -7,7 +7,7 @@ mod table;
 mod tests;
 mod value;
 
-pub use change::{CONFIG_BYTES_MAX, ConfigChange, TopicChange};
+pub use change::{CONFIG_BYTES_MAX, ConfigChange, MirrorConditions, TopicChange};
 pub use table::{ConfigDefinition, ConfigKey, Support};
 pub use value::ValueType;
 
@@ -27,6 +27,9 @@ pub struct Settings {
     pub fence: Fence,
     /// The source of the mirror that writes the topic. Empty if other programs write it.
     pub mirror_of: String,
+    /// The claim number: how often `mirror_of` has changed. Each write of a mirror names it, so a mirror that has lost
+    /// the topic can no longer change it.
+    pub mirror_claim: u32,
     /// The configs that were set for this topic. All others have their defaults.
     pub configs: Arc<Configs>,
 }
@@ -133,9 +136,12 @@ impl Settings {
             return Err(Refusal::Fenced { given: Some(token), current: self.fence.token });
         }
 
+        let mirror_of = change.mirror_of.unwrap_or_else(|| self.mirror_of.clone());
+        let has_new_owner = mirror_of != self.mirror_of;
         let changed = Settings {
             fence: Fence { token, required: change.token_required.unwrap_or(self.fence.required) },
-            mirror_of: change.mirror_of.unwrap_or_else(|| self.mirror_of.clone()),
+            mirror_of,
+            mirror_claim: self.mirror_claim.wrapping_add(has_new_owner.into()),
             configs: self.changed_configs(change.configs).into(),
         };
         check_config_bytes(changed.configs.values())?;
@@ -173,14 +179,21 @@ impl Settings {
         }
     }
 
-    /// Either a mirror writes the topic or other programs do.
-    pub(crate) fn check_writer(&self, is_mirror: bool) -> Result<(), Refusal> {
+    /// Either the mirror with the current claim writes the topic, or other programs do. The fence applies to both.
+    pub(crate) fn check_writer(&self, mirror_claim: Option<u32>, fencing_token: Option<u64>) -> Result<(), Refusal> {
         let is_mirrored = !self.mirror_of.is_empty();
-        if is_mirror && !is_mirrored {
-            return Err(Refusal::NotMirrored);
+        match mirror_claim {
+            Some(claim) if is_mirrored => self.check_claim(claim)?,
+            Some(_) => return Err(Refusal::NotMirrored),
+            None if is_mirrored => return Err(Refusal::Mirrored),
+            None => {}
         }
-        if !is_mirror && is_mirrored {
-            return Err(Refusal::Mirrored);
+        self.fence.check(fencing_token)
+    }
+
+    pub(crate) fn check_claim(&self, expected: u32) -> Result<(), Refusal> {
+        if expected != self.mirror_claim {
+            return Err(Refusal::StaleClaim { expected, current: self.mirror_claim });
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ pub(super) enum StoredSetting {
     Fence(Fence),
     MirrorOf(String),
     Config(ConfigKey, String),
+    MirrorClaim(u32),
 }
 
 impl From<Settings> for Vec<StoredSetting> {
@@ -17,6 +18,9 @@ impl From<Settings> for Vec<StoredSetting> {
         let mut list = Vec::new();
         if settings.fence != Fence::default() {
             list.push(StoredSetting::Fence(settings.fence));
+        }
+        if settings.mirror_claim != 0 {
+            list.push(StoredSetting::MirrorClaim(settings.mirror_claim));
         }
         if !settings.mirror_of.is_empty() {
             list.push(StoredSetting::MirrorOf(settings.mirror_of));
@@ -34,6 +38,7 @@ impl From<Vec<StoredSetting>> for Settings {
             match setting {
                 StoredSetting::Fence(fence) => settings.fence = fence,
                 StoredSetting::MirrorOf(source) => settings.mirror_of = source,
+                StoredSetting::MirrorClaim(claim) => settings.mirror_claim = claim,
                 StoredSetting::Config(key, value) => drop(configs.insert(key, value)),
             }
         }

@@ -77,8 +77,8 @@ fn settings_are_stored_as_a_list_of_variants() {
     assert_eq!(codec::encode(&Settings::default()), [0]);
 
     let fence = Fence { token: 9, required: true };
-    let settings = Settings { fence, mirror_of: "m".into(), ..with(ConfigKey::DeadLetterQueue, "x") };
-    let bytes = [3, 0, 9, 1, 1, 1, b'm', 2, 37, 1, b'x'];
+    let settings = Settings { fence, mirror_of: "m".into(), mirror_claim: 5, ..with(ConfigKey::DeadLetterQueue, "x") };
+    let bytes = [4, 0, 9, 1, 3, 5, 1, 1, b'm', 2, 37, 1, b'x'];
     assert_eq!(codec::encode(&settings), bytes);
     assert_eq!(codec::decode(&bytes), Some(settings));
 }

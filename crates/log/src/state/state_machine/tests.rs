@@ -1,17 +1,18 @@
 //! Tests of the state machine. They write entries and outcomes as short words: `check("entries", "outcomes")`.
 
 use super::*;
-use crate::{Conditions, ConfigKey, TopicChange};
+use crate::{Conditions, ConfigKey, MirrorConditions, TopicChange};
 use seedlog_records::Batch;
 
 /// Records: `2` appends two records. `p@5:2` appends two records of the producer `p`, from sequence 5 on. Suffixes, in
-/// this order: `^1` has epoch 1, `=7` expects offset 7, `#3` has the fencing token 3, `~` comes from a mirror, `*` may
-/// start at any sequence.
+/// this order: `^1` has epoch 1, `=7` expects offset 7, `#3` has the fencing token 3, `~1` comes from a mirror with
+/// the claim number 1, `*` may start at any sequence.
 ///
 /// Commands: `+p` registers the producer `p`. `new-a3` creates the topic `a` with three partitions, `grow4` gives a
 /// topic four, and `delete` deletes it. `fence3` sets the token, and `fence3!` also requires one. `mirrorX` sets the
 /// source of the mirror. `trim4` trims before offset 4, and `skip4` continues there. `count5` is a time count of 5 ms,
 /// and `raise2` raises the feature level to 2. With `@0` these two began in term 0; all entries are of term 1.
+/// `mirror` and `skip` take the suffixes `=`, `#` and `~`. For `mirror`, `=7` expects end offsets that add up to 7.
 ///
 /// The last suffix `/2` names the partition or topic with the id 2 instead of 0.
 fn entry(index: u64, word: &str) -> Entry {
@@ -31,6 +32,8 @@ fn suffix(word: &str, sign: char) -> (&str, Option<u64>) {
 fn command(word: &str, id: u32) -> Option<Command> {
     let verbs = ["+", "new-", "grow", "delete", "fence", "mirror", "trim", "skip", "count", "raise"];
     let (verb, rest) = verbs.into_iter().find_map(|verb| Some((verb, word.strip_prefix(verb)?)))?;
+    let (rest, claim) = suffix(rest, '~');
+    let claim = claim.map(|claim| claim as u32);
     let (rest, fencing_token) = suffix(rest, '#');
     let (rest, expected_offset) = suffix(rest, '=');
     let (rest, term) = suffix(rest, '@');
@@ -38,6 +41,8 @@ fn command(word: &str, id: u32) -> Option<Command> {
     let number = rest.trim_matches(|it: char| !it.is_ascii_digit()).parse().unwrap_or(0);
     let set = |change| Command::SetTopic { topic: id, change };
     let same = TopicChange::default();
+    let mirror_conditions =
+        claim.map(|claim| MirrorConditions { claim, fencing_token, end_offset_sum: expected_offset });
     let grown = TopicChange { partitions: Some(number as u32), ..TopicChange::default() };
     Some(match verb {
         "+" => Command::RegisterProducer { id: rest.as_bytes()[0].into() },
@@ -45,25 +50,32 @@ fn command(word: &str, id: u32) -> Option<Command> {
         "grow" => set(grown),
         "delete" => Command::DeleteTopic { topic: id },
         "fence" => set(TopicChange { fencing_token: Some(number), token_required: Some(rest.ends_with('!')), ..same }),
-        "mirror" => set(TopicChange { mirror_of: Some(rest.to_owned()), ..same }),
+        "mirror" => set(TopicChange { mirror_of: Some(rest.to_owned()), mirror_conditions, ..same }),
         "trim" => Command::Trim(vec![(id, number)]),
-        "skip" => Command::ContinueAt { partition: id, offset: number, expected_offset, fencing_token },
+        "skip" => Command::ContinueAt {
+            partition: id,
+            offset: number,
+            expected_offset,
+            fencing_token,
+            mirror_claim: claim.unwrap_or(1),
+        },
         "count" => Command::CountTime { term, ms: number },
         _ => Command::RaiseLevel { term, level: FeatureLevel(number as u32) },
     })
 }
 
 fn append(word: &str, partition: u32) -> Append {
-    let mirror = word.ends_with('~');
     let any_start = word.ends_with('*');
-    let (word, fencing_token) = suffix(word.trim_end_matches(['~', '*']), '#');
+    let (word, claim) = suffix(word.trim_end_matches('*'), '~');
+    let mirror_claim = claim.map(|claim| claim as u32);
+    let (word, fencing_token) = suffix(word, '#');
     let (word, expected_offset) = suffix(word, '=');
     let (word, epoch) = suffix(word, '^');
     let (word, count) = suffix(word, ':');
     let (word, sequence) = suffix(word, '@');
     let producer = sequence.map(|it| ProducerSequence::new(word.as_bytes()[0].into(), epoch.unwrap_or(0), it).unwrap());
     let batch: Batch = (0..count.unwrap_or_else(|| word.parse().unwrap())).map(|_| "").collect();
-    let conditions = Conditions { expected_offset, fencing_token, mirror, any_start };
+    let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start };
     Append { partition, conditions, batch: batch.with_producer(producer) }
 }
 
@@ -118,10 +130,26 @@ fn partitions_only_grow_within_the_limit_and_the_default_topic_stays_as_it_is() 
 
 #[test]
 fn only_a_mirror_writes_a_mirrored_topic_and_may_move_its_end() {
-    check("1~ skip5 mirrorX 1 2~ mirror 1~ 1", "NotMirrored NotMirrored set Mirrored at0 set NotMirrored at2");
-    check("mirrorX 2~ skip2 trim0 skip1 skip7 trim0 1~", "set at0 nothing from0 next=2 nothing from7 at7");
-    check("mirrorX 2~ fence5! skip9 skip9#4 skip9=0#5 skip9=2#5", "set at0 set fenced5 fenced5 next=2 nothing");
+    check("1~1 skip5 mirrorX 1 2~1 mirror 1~1 1", "NotMirrored NotMirrored set Mirrored at0 set NotMirrored at2");
+    check("mirrorX 2~1 skip2 trim0 skip1 skip7 trim0 1~1", "set at0 nothing from0 next=2 nothing from7 at7");
+    check("mirrorX 2~1 fence5! skip9 skip9#4 skip9=0#5 skip9=2#5", "set at0 set fenced5 fenced5 next=2 nothing");
     check("mirrorX skip18446744073709551615", "set Offset");
+}
+
+#[test]
+fn each_new_owner_of_a_topic_raises_the_claim_number_and_only_the_current_one_writes() {
+    check("mirrorX mirrorY 1~1 skip5~1 1~3 1~2 skip5~2", "set set StaleClaim StaleClaim StaleClaim at0 nothing");
+    check("mirrorX mirrorX fence1 1~1", "set set set at0");
+    check("mirrorX mirror mirrorX 1~1 1~3", "set set set StaleClaim at0");
+}
+
+#[test]
+fn a_mirror_takes_over_only_the_topic_that_it_has_checked() {
+    check("mirrorX=0~0 mirrorY=0~0 1~1 mirrorY=0~1 mirrorY=1~1", "set StaleClaim at0 EndsMoved set");
+    check("mirrorX mirror mirrorY=0~0 mirrorY=0~1 1", "set set StaleClaim StaleClaim at0");
+    check("mirrorX skip5 mirrorY=0~1", "set nothing EndsMoved");
+    check("new-a2 1/1 2/2 mirrorX=1~0/1 mirrorX=3~0/1", "/1/2 at0 at0 EndsMoved /1/2");
+    check("fence5! mirrorX=0~0 mirrorX=0#4~0 mirrorX=0#5~0", "set fenced5 fenced5 set");
 }
 
 #[test]
