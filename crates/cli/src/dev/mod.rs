@@ -155,7 +155,7 @@ async fn refuse_other_nodes(dir: &Path, nodes: u16) -> Result<(), Failure> {
     let root = dir.to_owned();
     let held = seedlog_runtime::blocking(move || {
         // If the directory cannot be read, the node reports the error when it starts.
-        let is_one = |dir: &Path| DataDir::exists(&RealDisk::new(), dir).unwrap_or(false);
+        let exists = |dir: &Path| DataDir::exists(&RealDisk::new(), dir).unwrap_or(false);
         let alone = exists(&root).then_some(1);
         // If the first start failed, some of the directories may be missing.
         let several = (1..=NODES_MAX).rev().find(|number| exists(&root.join(format!("node-{number}"))));
