@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_client::{BadAddress, Client, Cluster, ClusterOptions, Dialer, GetServersResponse, Options, Server};
 use seedlog_runtime::clock;
+use std::cmp::Reverse;
 use std::time::Duration;
 
 pub const RPC_PORT: u16 = 8400;
@@ -101,6 +102,14 @@ pub async fn node(connection: &Connection) -> Result<Found, Failure> {
     Ok(found.remove(0))
 }
 
+/// As [`node`], but returns the node that has applied the most of the log.
+pub async fn most_current_node(connection: &Connection) -> Result<Found, Failure> {
+    let mut found = responding(connection).await?;
+    check_one_cluster(&found)?;
+    found.sort_by_key(|one| Reverse(own_of(&one.members).map(|own| own.applied_index)));
+    Ok(found.remove(0))
+}
+
 /// # Errors
 /// If the nodes belong to several clusters.
 pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
@@ -160,8 +169,14 @@ async fn ask_for_members(addr: String, client: Client) -> Result<Found, Failure>
 /// # Errors
 /// As [`node`], and if no node names a leader in time.
 pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
+    let found = node(&connection.servers).await?;
+    cluster_of(found, connection).await
+}
+
+/// As [`cluster`], when [`node`] has already found a node.
+pub async fn cluster_of(found: Found, connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
     let ClusterConnection { servers, timeout } = connection;
-    let Found { addr, members, .. } = node(servers).await?;
+    let Found { addr, members, .. } = found;
 
     let is_single = members.servers.len() == 1;
     let default = if is_single { Duration::ZERO } else { TIMEOUT };

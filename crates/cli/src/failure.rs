@@ -25,6 +25,7 @@ pub struct Failure {
     message: String,
     exit_code: u8,
     is_refusal: bool,
+    is_transient: bool,
 }
 
 impl Failure {
@@ -38,7 +39,7 @@ impl Failure {
     }
 
     pub fn with_exit_code(exit_code: u8, message: impl Display) -> Failure {
-        Failure { message: message.to_string(), exit_code, is_refusal: false }
+        Failure { message: message.to_string(), exit_code, is_refusal: false, is_transient: false }
     }
 
     /// A call to the node at `addr` failed.
@@ -81,7 +82,7 @@ impl Failure {
             }
             error => format!("{addr}: {error}"),
         });
-        if is_refusal { failure.refused() } else { failure }
+        Failure { is_refusal, is_transient: error.is_transient(), ..failure }
     }
 
     /// A request that changes state failed. Unless the node rejected it, the change may still take effect.
@@ -103,6 +104,11 @@ impl Failure {
     /// Whether a node runs there and refuses this client.
     pub fn is_refusal(&self) -> bool {
         self.is_refusal
+    }
+
+    /// Whether a call failed because of the state of the cluster, and not because of the request.
+    pub fn is_transient(&self) -> bool {
+        self.is_transient
     }
 
     pub fn exit_code(&self) -> u8 {

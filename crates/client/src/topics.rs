@@ -98,6 +98,15 @@ impl Client {
         present(self.describe().await?.topic)
     }
 
+    /// Like [`Client::info`], but the node does not ask the leader, so the result may be stale. With
+    /// [`Client::topic_id`], the returned offsets can be read from this node without a leader.
+    pub async fn local_info(&self) -> Result<Topic, Error> {
+        let Target { topic, topic_id, .. } = self.target.clone();
+        let request = DescribeTopicRequest { topic, topic_id, local: true, ..DescribeTopicRequest::default() };
+        let call = |request| async { self.admin.clone().describe_topic(request).await };
+        present(self.unary(request, call).await?.topic)
+    }
+
     /// Like [`Client::info`], with the limits of the node.
     pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
         self.described(0, false).await
@@ -115,7 +124,7 @@ impl Client {
     async fn described(&self, producer_id: u64, for_produce: bool) -> Result<DescribeTopicResponse, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
         let call = |request| async { self.admin.clone().describe_topic(request).await };
-        self.unary(DescribeTopicRequest { topic, topic_id, producer_id, for_produce }, call).await
+        self.unary(DescribeTopicRequest { topic, topic_id, producer_id, for_produce, local: false }, call).await
     }
 }
 

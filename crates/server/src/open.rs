@@ -214,7 +214,7 @@ impl Opened<'_> {
         ApiError::TopicDeleted { name: self.name.to_owned() }
     }
 
-    fn unknown(&self) -> ApiError {
+    pub fn unknown(&self) -> ApiError {
         let names = self.node.monitor().topic_names();
         let similar = similar(self.name, &names).find(|name| self.service.may_see(name));
         ApiError::UnknownTopic { name: self.name.to_owned(), similar: similar.map(str::to_owned) }

@@ -61,10 +61,15 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them.
     pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
-        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce } = request;
+        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local } = request;
         let opened = if for_produce { self.open(Action::Produce, &name)? } else { self.open_to_describe(&name)? };
         let producer_id = Some(producer_id).filter(|id| *id != 0);
+        if local && (for_produce || producer_id.is_some()) {
+            return Err(ApiError::Malformed { what: "local cannot be used with producer_id or for_produce".into() });
+        }
+
         let topic = match topic_id {
+            _ if local => opened.local(topic_id).ok_or_else(|| opened.unknown())?,
             None if for_produce => opened.confirmed_or_created(1, producer_id).await?,
             _ => opened.confirmed(topic_id).await?,
         };

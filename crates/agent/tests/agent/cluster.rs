@@ -145,6 +145,27 @@ async fn answers_of_a_follower_name_the_leader_and_those_of_the_leader_do_not() 
 }
 
 #[tokio::test]
+async fn a_long_poll_waits_first_and_asks_the_leader_only_before_it_reports_the_end() {
+    let first = start(config("node-0", &[])).await;
+    let second = start(config("node-1", &[&first])).await;
+    until("two voters", || [&first, &second].iter().all(|agent| voters(agent) == 2)).await;
+    let mut client = client!(first);
+    let confirmed = client.consume(at(0, 1)).await.unwrap_err();
+    assert_eq!(confirmed.code(), Code::OutOfRange, "{confirmed:?}");
+
+    second.shutdown().await;
+    let unconfirmed = client.consume(at(0, 1)).await.unwrap_err();
+    assert_eq!(unconfirmed.code(), Code::Unavailable, "{unconfirmed:?}");
+
+    // Now a wait ends immediately, whereas asking the leader would take the 5 s of `leader_wait_max`.
+    clock::timeout(SOON, first.node().monitor().out_of_service()).await.expect("it has no majority");
+    let polled = clock::timeout(Duration::from_secs(4), client.consume(at(0, 60_000))).await;
+    let ended = polled.expect("it does not ask the leader first").unwrap_err();
+    assert_eq!(ended.code(), Code::Unavailable, "{ended:?}");
+    first.shutdown().await;
+}
+
+#[tokio::test]
 async fn a_miss_on_a_follower_is_the_leaders_word_and_a_wait_there_is_woken() {
     let first = start(config("node-0", &[])).await;
     let second = start(config("node-1", &[&first])).await;

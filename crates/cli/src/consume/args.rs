@@ -22,6 +22,10 @@ node goes down, the command fails over to another node and continues with the ne
 deleted before it has read them; with --group, or at the start of a partition with --from earliest, it warns and
 continues instead.
 
+If no leader is available within --timeout at the start, the command prints the committed records of the most
+up-to-date node at --addr. It cannot confirm the end of the topic, so it says so and exits with 1, even with -n or
+--follow. --group always needs a leader.
+
 With --group, the command shares the partitions with the other group members and resumes from the committed offsets;
 --from applies only if the group has no committed offset for the topic. The offsets of printed records are committed
 once a second and on exit. Without --follow, it exits at the end of its assigned partitions. Use `seedlog group` to

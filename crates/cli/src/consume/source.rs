@@ -1,11 +1,12 @@
 //! The records that `seedlog consume` reads: of one partition or of all, up to their ends or without an end.
 
 use super::in_turn::{InTurn, Part};
+use super::local::Local;
 use super::start::StartAt;
 use crate::failure::Failure;
 use crate::topic;
 use seedlog_client::{
-    ApiError, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
+    ApiError, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
 };
 use seedlog_runtime::{Task, clock};
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +27,7 @@ enum Tails {
     InTurn(Box<InTurn>),
     /// All partitions at once, also those that the topic gets later.
     Together(Box<TopicTail>),
+    Local(Box<Local>),
 }
 
 impl Source {
@@ -51,10 +53,7 @@ impl Source {
         };
 
         let cluster = cluster.topic_id(topic.id);
-        let chosen = match partition {
-            Some(_) => vec![topic::partition(&topic, partition)?],
-            None => topic::numbered(&topic).collect(),
-        };
+        let chosen = chosen_partitions(&topic, partition)?;
 
         let now_ms = clock::wall_ms();
         let start = |partition: &Partition| start_in(partition, from, now_ms);
@@ -109,6 +108,35 @@ impl Source {
         Ok(source(Tails::InTurn(Box::new(InTurn::new(cluster, parts)))))
     }
 
+    /// The records that the node of `client`, at `addr`, has applied now. Needs no leader.
+    ///
+    /// # Errors
+    /// If this node does not know the topic or the partition.
+    pub async fn open_local(
+        client: &Client,
+        addr: &str,
+        partition: Option<u32>,
+        from: StartAt,
+    ) -> Result<Source, Failure> {
+        let failed = |error| Failure::call(addr, error);
+        let topic = client.local_info().await.map_err(failed)?;
+
+        let now_ms = clock::wall_ms();
+        let mut local = Local::new(client.topic_id(topic.id));
+        for (number, partition) in chosen_partitions(&topic, partition)? {
+            let start = start_in(partition, from, now_ms);
+            local.add(number, partition, start).await.map_err(failed)?;
+        }
+
+        Ok(Source {
+            tails: Tails::Local(Box::new(local)),
+            addr: addr.to_owned(),
+            needs_partition: topic.name != DEFAULT_TOPIC,
+            reached: BTreeMap::new(),
+            _warning: None,
+        })
+    }
+
     /// Waits for the next record. `None` is the end.
     ///
     /// # Errors
@@ -117,6 +145,7 @@ impl Source {
         let next = match &mut self.tails {
             Tails::InTurn(parts) => parts.next().await,
             Tails::Together(tail) => tail.next().await.map(Some),
+            Tails::Local(local) => local.next().await,
         };
         if let Ok(Some(record)) = &next {
             self.reached.insert(record.partition, record.offset + 1);
@@ -153,6 +182,14 @@ impl Source {
             all => format!("one command for each partition continues from here: {}", all.join(", ")),
         };
         Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {hint}"))
+    }
+}
+
+/// The partition that `--partition` names, or else all, with their numbers.
+fn chosen_partitions(topic: &Topic, given: Option<u32>) -> Result<Vec<(u32, &Partition)>, Failure> {
+    match given {
+        Some(_) => Ok(vec![topic::partition(topic, given)?]),
+        None => Ok(topic::numbered(topic).collect()),
     }
 }
 

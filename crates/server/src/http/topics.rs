@@ -117,7 +117,7 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
     let topic_id = query.topic_id()?;
     let producer_id = query.number("producer_id", producers::IDS)?.unwrap_or(0);
     let found =
-        service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, for_produce: false }).await?;
+        service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, ..Default::default() }).await?;
 
     let positions = found.producer.iter().map(|it| PositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
     let config = |TopicConfig { name, value, has_effect, note }| ConfigOut { name, value, has_effect, note };

@@ -4,3 +4,4 @@ mod groups;
 mod round_trip;
 mod trim_while_reading;
 mod trim_while_waiting;
+mod without_leader;

@@ -19,7 +19,7 @@ fn documented() -> Vec<Vec<String>> {
 
 fn has_the_record(rpc_addr: &str) -> Option<()> {
     let consumed = run(&["consume", "--timeout", "5s", "--addr", rpc_addr], b"");
-    (consumed.stdout == b"one\n").then_some(())
+    (consumed.status.success() && consumed.stdout == b"one\n").then_some(())
 }
 
 /// Writes a record as soon as all three nodes are voters.

@@ -1,0 +1,79 @@
+//! [`Local`]: reads partitions from one node. It asks only for offsets that the node has applied, because the node
+//! serves these without a leader.
+
+use seedlog_client::{Client, Error, Fetch, Partition, Record, Start, TailError};
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::time::Duration;
+
+const FETCH_RECORDS_MAX: u64 = 4096;
+
+pub struct Local {
+    client: Client,
+    parts: VecDeque<Part>,
+    fetched: VecDeque<Record>,
+}
+
+/// What is left to fetch of a partition.
+struct Part {
+    number: u32,
+    offsets: Range<u64>,
+}
+
+impl Local {
+    /// `client` must have the topic's id, or the node would ask the leader for it.
+    pub fn new(client: Client) -> Local {
+        Local { client, parts: VecDeque::new(), fetched: VecDeque::new() }
+    }
+
+    /// Adds the records of `partition` from `start` on. A start past the end is no error, because other nodes may have
+    /// this offset.
+    pub async fn add(&mut self, number: u32, partition: &Partition, start: Start) -> Result<(), Error> {
+        let end = partition.next_offset;
+        let first = match start {
+            Start::Offset(offset) => offset,
+            Start::Earliest => partition.first_offset,
+            Start::Latest => end,
+            Start::Time(since_ms) => self.first_since(number, partition.first_offset..end, since_ms).await?,
+        };
+        self.parts.push_back(Part { number, offsets: first..end });
+        Ok(())
+    }
+
+    /// The first of the `offsets` that was appended at `since_ms` or later, or else their end. This is a binary search,
+    /// because the node's own search asks the leader. Append times never decrease.
+    async fn first_since(&self, number: u32, mut offsets: Range<u64>, since_ms: i64) -> Result<u64, Error> {
+        let client = self.client.partition(number);
+        while !offsets.is_empty() {
+            let middle = offsets.start.midpoint(offsets.end);
+            let record = client.consume(middle).await?;
+            if record.append_time_ms < since_ms {
+                offsets.start = middle + 1;
+            } else {
+                offsets.end = middle;
+            }
+        }
+        Ok(offsets.start)
+    }
+
+    /// `None` is the end of the last partition.
+    pub async fn next(&mut self) -> Result<Option<Record>, TailError> {
+        while self.fetched.is_empty()
+            && let Some(Part { number, offsets }) = self.parts.front_mut()
+        {
+            if offsets.start >= offsets.end {
+                self.parts.pop_front();
+                continue;
+            }
+
+            let records_max = (offsets.end - offsets.start).min(FETCH_RECORDS_MAX) as u32;
+            let fetch = Fetch { start: Start::Offset(offsets.start), records_max, bytes_max: 0, wait: Duration::ZERO };
+            let fetched = self.client.partition(*number).fetch(fetch).await;
+            let records = fetched.map_err(|error| TailError { partition: Some(*number), error })?;
+
+            offsets.start += records.len() as u64;
+            self.fetched = records.into();
+        }
+        Ok(self.fetched.pop_front())
+    }
+}
