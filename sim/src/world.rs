@@ -75,6 +75,8 @@ pub struct Inner {
     pub in_flight_bytes_max: usize,
     /// By running node: why it is not ready, as it says itself. A node that has not been ready yet is missing.
     said: BTreeMap<u32, Option<Unready>>,
+    /// By node: when it last became ready.
+    ready_ns: BTreeMap<u32, u64>,
     /// By term: what was acknowledged and trimmed before its leader was elected. Every node that follows this leader
     /// must have at least that.
     floors: BTreeMap<u64, Floors>,
@@ -287,6 +289,7 @@ impl World {
             stalled_disk: StalledDisk::default(),
             in_flight_bytes_max: usize::MAX,
             said: BTreeMap::new(),
+            ready_ns: BTreeMap::new(),
             floors: BTreeMap::new(),
             last_floors: Floors::new(),
             purged: BTreeMap::new(),
@@ -639,7 +642,10 @@ impl World {
         let mut inner = self.lock();
         let ready = why_not.is_none();
         let has_all_fields = !inner.has_old_release();
-        inner.said.insert(number, why_not);
+        let was_ready = inner.said.insert(number, why_not) == Some(None);
+        if ready && !was_ready {
+            inner.ready_ns.insert(number, now_ns());
+        }
         let said = inner.readiness.says(now_ns(), number, ready, heartbeat_ms, has_all_fields);
         for _ in 0..inner.readiness.take_noticed() {
             inner.count("noticed_no_majority");
@@ -654,6 +660,11 @@ impl World {
     /// Whether the node says that it is ready.
     pub fn serves(&self, number: u32) -> bool {
         self.lock().said.get(&number) == Some(&None)
+    }
+
+    /// Whether the cluster has been healthy and the node ready, without an interruption, since `at_ns`.
+    pub fn is_undisturbed_since(&self, number: u32, at_ns: u64) -> bool {
+        self.is_healthy_since(at_ns) && self.serves(number) && self.lock().ready_ns[&number] <= at_ns
     }
 
     /// Whether the node says that the cluster has removed it.

@@ -103,8 +103,7 @@ impl Consumer {
         let node = self.session.caller.node();
         let was_connected = self.session.connection.is_some();
         let response = self.session.call(self.request()).await;
-        let is_undisturbed =
-            was_connected && self.maker.world.is_healthy_since(called_ns) && self.maker.world.serves(node);
+        let is_undisturbed = was_connected && self.maker.world.is_undisturbed_since(node, called_ns);
         if is_undisturbed && self.min_bytes == 1 {
             self.check_delay(node, called_ns);
         }

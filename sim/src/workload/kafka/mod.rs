@@ -122,7 +122,7 @@ impl Session {
         let node = maker.world.agents().into_iter().find(is_at).map(|(number, _)| number);
 
         let leader = maker.world.leader().map(|(number, _)| number);
-        if node != leader && maker.world.is_healthy_since(called_ns) && maker.world.serves(self.caller.node()) {
+        if node != leader && maker.world.is_undisturbed_since(self.caller.node(), called_ns) {
             let what =
                 format!("client {} was sent to {named} for group {group}, and node {leader:?} leads", maker.client);
             maker.world.complain("groups", what);
