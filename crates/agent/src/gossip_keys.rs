@@ -31,10 +31,7 @@ pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<wat
             let keys = read.and_then(|read| parse(&path, &read));
             file.note_rejection(keys.as_ref().err());
             match keys {
-                Ok(keys) => {
-                    tracing::info!("reloaded the gossip keys");
-                    sender.send(keys);
-                }
+                Ok(keys) => sender.send(keys),
                 Err(error) => tracing::error!(%error, "the new gossip keys are not used; the old ones stay in use"),
             }
         }

@@ -241,7 +241,7 @@ impl TopicTail {
                     .ask(|client| async move { history.fetch(&client, fetch).await }, wait, Prefer::Follower)
                     .await;
                 if let Some(end) = end_of_trimmed(&cluster, start, first, &read).await {
-                    tracing::warn!(partition, "the log has deleted the offsets {first}..{end} before this read");
+                    tracing::warn!(partition, "offsets {first}..{end} were deleted before this read");
                 }
                 read
             });

@@ -309,10 +309,7 @@ async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result
                 && known < processed
                 && committed.is_none()
             {
-                tracing::warn!(
-                    partition,
-                    "the log has deleted the offsets {known}..{processed} before the group read them"
-                );
+                tracing::warn!(partition, "offsets {known}..{processed} were deleted before the group read them");
             }
             starts.push(AddedPartition { partition, start: processed, offsets: first_offset..next_offset });
             positions.push((partition, Position { processed, committed }));
