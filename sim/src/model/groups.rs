@@ -49,6 +49,13 @@ impl Model {
         self.groups.entry(name.to_owned()).or_default()
     }
 
+    /// When a leader proposed the committed entry that removed the member. `None` if there is no such entry.
+    pub fn removal_proposed_ns(&mut self, name: &str, member_id: &str) -> Option<u64> {
+        let has_member = |group: &&Group| group.members.contains_key(member_id);
+        let mut since_join = self.group(name).since(0).flatten().skip_while(|group| !has_member(group));
+        since_join.find(|group| !has_member(group)).map(|group| group.active_ns)
+    }
+
     /// Also the names of deleted groups.
     pub fn group_names(&self) -> Vec<String> {
         self.groups.keys().cloned().collect()

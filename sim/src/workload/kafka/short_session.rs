@@ -85,10 +85,12 @@ impl Member {
     }
 
     /// The leader's clock may run a quarter too fast. After a leader change, the earlier leader may have taken the
-    /// last heartbeat.
+    /// last heartbeat. A leader that regains its majority may commit a removal that it has proposed before.
     fn check_removal(&self) {
         let silent_ms = (now_ns() - self.renewed_ns) / 1_000_000;
-        let has_same_leader = self.maker.world.lock().health.led().is_some_and(|since_ns| since_ns < self.renewed_ns);
+        let Some(led_ns) = self.maker.world.lock().health.led() else { return };
+        let proposed_ns = self.maker.world.lock().model.removal_proposed_ns(GROUP, &self.id);
+        let has_same_leader = led_ns < self.renewed_ns && proposed_ns.is_none_or(|proposed_ns| led_ns < proposed_ns);
         if has_same_leader && silent_ms < SESSION_MS * 3 / 4 {
             self.complain(format!(
                 "was removed {silent_ms} ms after a successful request; its session has {SESSION_MS} ms"
