@@ -29,7 +29,7 @@ pub struct VerifiedTopic {
     pub name: String,
     pub id: TopicId,
     pub is_deleted: bool,
-    /// When the topic was deleted, in milliseconds since 1970. `None` even if the backup lacks that entry.
+    /// When the topic was deleted, in milliseconds since 1970. Also `None` if the backup lacks that entry.
     pub deleted_ms: Option<u64>,
     /// For each partition, the offsets of the records, with those that were trimmed later.
     pub partitions: Vec<Vec<Range<u64>>>,

@@ -81,7 +81,7 @@ async fn print_unconfirmed(
     let Ok(Found { addr, client, .. }) = connect::most_current_node(&args.cluster.servers).await else {
         return Err(cause);
     };
-    tracing::warn!("no leader is available; reading the committed records that {addr} has");
+    tracing::warn!("no leader has confirmed the topic; reading the committed records that {addr} has");
 
     let client = client.in_span(span).topic(&args.topic);
     let printed = match Source::open_local(&client, &addr, args.partition, args.from).await {

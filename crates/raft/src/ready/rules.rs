@@ -55,7 +55,7 @@ pub enum Unready {
     /// The cluster is new, and has too few voters to accept writes. Has the names of the founders that do not vote.
     #[error(
         "the new cluster is waiting for {} (--bootstrap-expect) to vote; check that the nodes can reach each other's \
-         gRPC port",
+         gRPC port, or take nodes that have left out of the list",
         missing.join(", ")
     )]
     AwaitingFounders { missing: Vec<String> },

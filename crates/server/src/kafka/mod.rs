@@ -1,4 +1,4 @@
-//! the Kafka protocol. Every node serves every request. docs/kafka.md lists the differences from Kafka, and
+//! The Kafka protocol. Every node serves every request. docs/kafka.md lists the differences from Kafka, and
 //! docs/internals/kafka.md has the reasons.
 
 mod alter_configs;
