@@ -37,8 +37,8 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
 
 
 def fill_partitions(cluster, prometheus) -> None:
-    query = "query?query=seedlog_limit_max%7Blimit=%22partitions%22%7D"
-    limit = int(prometheus.get(query)["result"][0]["value"][1])
+    query = 'seedlog_limit_max{limit="partitions"}'
+    limit = int(prometheus.get("query", query=query)["result"][0]["value"][1])
     topics = [f"wide-{number}" for number in range(limit // 1000)]
     for topic in topics:
         cluster.seedlog("topic", "create", topic, "--partitions=900")
