@@ -88,8 +88,10 @@ fn measure(budget: usize, least: &mut usize, bytes: impl Fn() -> usize, return_f
 mod process {
     /// The resident memory without the pages of files.
     pub fn bytes() -> usize {
-        let pages = procfs::process::Process::myself().and_then(|process| process.statm());
-        pages.map_or(0, |pages| pages.resident.saturating_sub(pages.shared) * procfs::page_size()) as usize
+        // Not `statm`, which counts pages: `procfs::page_size` crashes under Valgrind, in which `ci/bench --quick` runs.
+        let status = procfs::process::Process::myself().and_then(|process| process.status());
+        let kib = status.ok().and_then(|status| status.rssanon).unwrap_or(0);
+        kib as usize * 1024
     }
 
     pub fn return_free_pages() {
