@@ -15,8 +15,8 @@ use crate::storage::reserve::Purpose;
 use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{
-    Command, Kind, MERGED_BYTES_MAX, Need, Outcome, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError, Reader,
-    Relocation, Space, State, TrimmedBytes,
+    Command, EntryId, Kind, MERGED_BYTES_MAX, Need, Outcome, PartitionId, RELOCATION_BYTES_MAX,
+    RELOCATION_HEAD_BYTES_MAX, ReadError, Reader, Relocation, Space, State, TrimmedBytes,
 };
 use seedlog_runtime::{blocking, buggify, clock, select};
 use std::collections::BTreeMap;
@@ -102,66 +102,139 @@ pub async fn run(node: Node) {
     }
 }
 
-impl Relocator {
-    async fn step(&mut self) -> Result<Step, Box<dyn Error + Send + Sync>> {
-        let node = &self.node.clone();
-        let config = node.config();
-        let monitor = node.monitor();
-        let reader = node.log_store().reader().clone();
-        let (state, last) = {
-            let applied = node.applied();
-            let topics = applied.state.topics.clone();
-            let state = State { topics, deleted_end: applied.state.deleted_end, ..State::default() };
-            (state, applied.last)
-        };
-        let index = last.map_or(0, |last| last.index);
+/// The free space of the leader, and of the followers that it needs.
+struct Disks {
+    /// The room outside the reserve.
+    room_bytes: u64,
+    /// The room for entries that free space, which may use a part of the reserve.
+    freeing_room_bytes: u64,
+    is_full: bool,
+}
 
+impl Disks {
+    fn of(node: &Node) -> Disks {
+        let monitor = node.monitor();
         let reserve_bytes = node.disk_space().reserve_bytes();
         let free_bytes = monitor.disk_free_bytes().unwrap_or(u64::MAX);
-        let follower = monitor.blocked_by_full_disks();
-        let room = if follower.is_some() { 0 } else { free_bytes.saturating_sub(reserve_bytes) };
-        let is_full = follower.is_some() || monitor.is_disk_full();
-        let is_forced = buggify!("early_relocation");
+        let freeing_room_bytes = Purpose::Freeing.room_bytes(free_bytes, reserve_bytes);
 
-        let usual_min = config.log.segment_bytes(reader.checkpoint_bytes()).saturating_mul(DEAD_SEGMENTS_MIN);
-        let worth_min = config.log.worth_freeing_bytes(reader.checkpoint_bytes());
+        let Some(follower) = monitor.blocked_by_full_disks() else {
+            let room_bytes = free_bytes.saturating_sub(reserve_bytes);
+            return Disks { room_bytes, freeing_room_bytes, is_full: monitor.is_disk_full() };
+        };
+        let follower_room_bytes = Purpose::Freeing.room_bytes(follower.free_bytes, follower.reserve_bytes);
+        Disks { room_bytes: 0, freeing_room_bytes: freeing_room_bytes.min(follower_room_bytes), is_full: true }
+    }
+}
+
+/// What one step decides from.
+struct Facts {
+    /// Only the topics and `deleted_end`.
+    state: State,
+    /// The last applied entry.
+    last: Option<EntryId>,
+    disks: Disks,
+    has_full_follower: bool,
+    /// The least dead bytes that start a relocation while the disks have room.
+    dead_min: u64,
+    /// The least dead bytes that start a relocation at all.
+    worth_min: u64,
+}
+
+impl Facts {
+    fn of(node: &Node) -> Facts {
+        let applied = node.applied();
+        let topics = applied.state.topics.clone();
+        let state = State { topics, deleted_end: applied.state.deleted_end, ..State::default() };
+        let last = applied.last;
+        drop(applied);
+
+        let log = &node.config().log;
+        let checkpoint_bytes = node.log_store().reader().checkpoint_bytes();
+        let usual_min = log.segment_bytes(checkpoint_bytes).saturating_mul(DEAD_SEGMENTS_MIN);
+        let worth_min = log.worth_freeing_bytes(checkpoint_bytes);
         // A full follower that the majority does not need is no reason to rewrite more bytes than are freed.
-        let dead_min = if node.peers().contact().full().is_empty() { usual_min } else { worth_min };
-        let is_measured = self.measured.deleted_end == state.deleted_end && !is_full && dead_min == usual_min;
-        let live_min = if is_measured { self.measured.live_bytes } else { 0 };
-        let dead_max = reader.bytes_before(index).saturating_sub(live_min);
-        if !is_forced && dead_max <= dead_min.max(live_min).min(room.max(worth_min)) {
+        let has_full_follower = !node.peers().contact().full().is_empty();
+        let dead_min = if has_full_follower { worth_min } else { usual_min };
+        Facts { state, last, disks: Disks::of(node), has_full_follower, dead_min, worth_min }
+    }
+
+    fn index(&self) -> u64 {
+        self.last.map_or(0, |last| last.index)
+    }
+
+    /// Whether the dead bytes exceed the free space, and are worth the work.
+    fn is_short(&self, space: &Space) -> bool {
+        space.dead_bytes > self.disks.room_bytes.max(self.worth_min).max(space.live_bytes / LIVE_PER_DEAD_MAX)
+    }
+
+    /// `sizes` are the bytes of each partition that are in the way.
+    fn held_back(&self, obstacle: Obstacle, dead_bytes: u64, sizes: Vec<(PartitionId, u64)>) -> Step {
+        Step::Idle(Some(HeldBack { obstacle, dead_bytes, topics: largest(&self.state, sizes) }))
+    }
+}
+
+type StepError = Box<dyn Error + Send + Sync>;
+
+impl Relocator {
+    async fn step(&mut self) -> Result<Step, StepError> {
+        let facts = Facts::of(&self.node);
+        let is_forced = buggify!("early_relocation");
+        if !is_forced && !self.may_be_due(&facts) {
             self.has_closed = false;
             return Ok(Step::Idle(None));
         }
 
-        node.durable(last).await?;
+        let space = self.measure(&facts).await?;
+        let Space { live_bytes, dead_bytes, .. } = space;
+        let is_short = facts.is_short(&space);
+        self.has_closed &= is_short;
+
+        let is_forced = is_forced || self.frees_a_follower(live_bytes, facts.worth_min);
+        let is_due = is_short || is_forced || dead_bytes > facts.dead_min.max(live_bytes);
+        if is_due {
+            return self.relocate(&facts, space).await;
+        }
+        if facts.disks.is_full && live_bytes > dead_bytes {
+            let sizes = facts.state.topics.partitions().map(|it| (it.id, self.trimmed.live_bytes(it)));
+            return Ok(facts.held_back(Obstacle::AllLive, dead_bytes, sizes.collect()));
+        }
+        Ok(Step::Idle(None))
+    }
+
+    /// Whether the log can have enough dead bytes. Unlike [`Relocator::measure`], this visits no partition.
+    fn may_be_due(&self, facts: &Facts) -> bool {
+        let is_any_disk_full = facts.disks.is_full || facts.has_full_follower;
+        let is_measured = self.measured.deleted_end == facts.state.deleted_end && !is_any_disk_full;
+        let live_min = if is_measured { self.measured.live_bytes } else { 0 };
+        let dead_max = self.node.log_store().reader().bytes_before(facts.index()).saturating_sub(live_min);
+        dead_max > facts.dead_min.max(live_min) || dead_max > facts.disks.room_bytes.max(facts.worth_min)
+    }
+
+    async fn measure(&mut self, facts: &Facts) -> Result<Space, StepError> {
+        self.node.durable(facts.last).await?;
+
         let mut trimmed = std::mem::take(&mut self.trimmed);
-        let topics = state.topics.clone();
-        let reading = reader.clone();
-        let extents_max = config.limits.extents;
+        let topics = facts.state.topics.clone();
+        let index = facts.index();
+        let reader = self.node.log_store().reader().clone();
+        let extents_max = self.node.config().limits.extents;
         let measure = move || {
-            let space = reading.space(&topics, index, extents_max, &mut trimmed);
+            let space = reader.space(&topics, index, extents_max, &mut trimmed);
             (space, trimmed)
         };
-
         let (space, trimmed) = blocking(measure).await;
         self.trimmed = trimmed;
-        let Space { live_bytes, dead_bytes, oldest_end, needs } = self.repaired(space).await?;
-        self.measured = Measured { live_bytes, deleted_end: state.deleted_end };
 
-        let is_short = dead_bytes > room.max(worth_min).max(live_bytes / LIVE_PER_DEAD_MAX);
-        self.has_closed &= is_short;
-        let is_forced = is_forced || self.frees_a_follower(live_bytes, worth_min);
-        let held_back =
-            |obstacle, sizes: Vec<_>| Some(HeldBack { obstacle, dead_bytes, topics: largest(&state, sizes) });
-        if !(is_short || is_forced || dead_bytes > dead_min.max(live_bytes)) {
-            let sizes = state.topics.partitions().map(|it| (it.id, self.trimmed.live_bytes(it)));
-            let is_in_the_way = is_full && live_bytes > dead_bytes;
-            let held_back = if is_in_the_way { held_back(Obstacle::AllLive, sizes.collect()) } else { None };
-            return Ok(Step::Idle(held_back));
-        }
+        let space = self.repaired(space).await?;
+        self.measured = Measured { live_bytes: space.live_bytes, deleted_end: facts.state.deleted_end };
+        Ok(space)
+    }
 
+    /// Relocates the next live records of the oldest segment.
+    async fn relocate(&mut self, facts: &Facts, space: Space) -> Result<Step, StepError> {
+        let is_short = facts.is_short(&space);
+        let Space { live_bytes, dead_bytes, oldest_end, needs } = space;
         // Without live records, the purge is about to remove the segment.
         if needs.is_empty() || (!is_short && self.is_needed_by_a_member(oldest_end)) {
             return Ok(Step::Idle(None));
@@ -169,32 +242,33 @@ impl Relocator {
 
         let sizes: Vec<_> = needs.iter().map(|need| (need.partition, need.bytes)).collect();
         let needed_bytes = needs.iter().map(|need| need.bytes).fold(0, u64::saturating_add);
-        let rooms = follower.iter().map(|full| Purpose::Freeing.room_bytes(full.free_bytes, full.reserve_bytes));
-        let room_bytes = rooms.fold(Purpose::Freeing.room_bytes(free_bytes, reserve_bytes), u64::min);
-        if needed_bytes > room_bytes {
-            return Ok(Step::Idle(held_back(Obstacle::NoRoom { needed_bytes, room_bytes }, sizes)));
-        }
-
-        let is_late = is_short || dead_bytes / 9 > dead_min.max(live_bytes) / 8;
-        // On a full disk, a further copy of each small extent for each segment would take more space than it frees.
-        let spare_bytes =
-            if is_short { (room_bytes - needed_bytes) / 2 } else { (room_bytes - needed_bytes).min(room) };
-        let limits = self.limits(&state, live_bytes, needs.len(), is_late, spare_bytes);
-        let begins_segment = oldest_end.is_none() || (is_short && !self.has_closed);
-        let planning = state.clone();
-        let payloads = blocking(move || read(&reader, planning, needs, limits, begins_segment)).await;
-        let payloads = match self.repaired(payloads).await {
-            Err(error) if error.index_at().is_some() => return Ok(Step::Idle(held_back(Obstacle::Damage, sizes))),
-            payloads => payloads?,
+        let room_bytes = facts.disks.freeing_room_bytes;
+        let Some(left_bytes) = room_bytes.checked_sub(needed_bytes) else {
+            return Ok(facts.held_back(Obstacle::NoRoom { needed_bytes, room_bytes }, dead_bytes, sizes));
         };
 
+        let is_late = is_short || dead_bytes / 9 > facts.dead_min.max(live_bytes) / 8;
+        // On a full disk, a further copy of each small extent for each segment would take more space than it frees.
+        let spare_bytes = if is_short { left_bytes / 2 } else { left_bytes.min(facts.disks.room_bytes) };
+        let limits = self.limits(&facts.state, live_bytes, needs.len(), is_late, spare_bytes);
+        let begins_segment = oldest_end.is_none() || (is_short && !self.has_closed);
+
+        let reader = self.node.log_store().reader().clone();
+        let state = facts.state.clone();
+        let payloads = blocking(move || read(&reader, state, needs, limits, begins_segment)).await;
+        let payloads = match self.repaired(payloads).await {
+            Err(error) if error.index_at().is_some() => {
+                return Ok(facts.held_back(Obstacle::Damage, dead_bytes, sizes));
+            }
+            payloads => payloads?,
+        };
         if payloads.is_empty() {
-            let sizes =
-                state.topics.partitions().map(|it| (it.id, it.relocated_bytes.min(self.trimmed.live_bytes(it))));
-            return Ok(Step::Idle(held_back(Obstacle::Extents, sizes.collect())));
+            let partitions = facts.state.topics.partitions();
+            let sizes = partitions.map(|it| (it.id, it.relocated_bytes.min(self.trimmed.live_bytes(it))));
+            return Ok(facts.held_back(Obstacle::Extents, dead_bytes, sizes.collect()));
         }
 
-        propose_all(node, payloads).await?;
+        propose_all(&self.node, payloads).await?;
         self.has_closed |= begins_segment;
         Ok(Step::Relocated)
     }
