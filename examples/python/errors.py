@@ -29,6 +29,8 @@ def main(addresses: str) -> None:
         try:
             mistake()
         except LogError as error:
+            # The bookmark differs in each run, and says nothing about the mistake.
+            error.facts.pop("bookmark", None)
             facts = " ".join(f"{name}={fact}" for name, fact in sorted(error.facts.items()))
             written = "maybe written" if error.maybe_written else "not written"
             print(f"{what}: {error.code.name} {error.reason} ({facts}; {written}): {error}")

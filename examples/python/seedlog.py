@@ -68,10 +68,6 @@ class LogError(Exception):
         return self.reason in self.TRANSIENT or self.maybe_written
 
 
-class OtherHistory(Exception):
-    """The log no longer has the record that a tail read last, as after a return to an earlier copy of its disks."""
-
-
 def arguments() -> list[str]:
     """The arguments of this program. --tls-ca, --tls-cert and --tls-key are taken out: they replace the environment
     variables that `credentials` reads."""
@@ -89,6 +85,14 @@ def credentials() -> grpc.ChannelCredentials | None:
     if not paths[0]:
         return None
     return grpc.ssl_channel_credentials(*(pathlib.Path(path).read_bytes() if path else None for path in paths))
+
+
+def keep_bookmark(request: pb.ConsumeRequest, response) -> None:
+    """Replaces the bookmarks of the request with that of the response. A node refuses the request if the cluster has
+    lost what the response showed."""
+    if response.HasField("bookmark"):
+        del request.bookmarks[:]
+        request.bookmarks.append(response.bookmark)
 
 
 class Log:
@@ -156,18 +160,19 @@ class Log:
 
     def tail(self, topic: str, partition: int, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
-        node. Raises OtherHistory if that node has another record at the last offset."""
+        node. Raises a LogError with the reason OTHER_HISTORY if the cluster was rolled back to an earlier copy."""
         request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=1000)
+        described = self.describe(topic)
         # With the id, the tail never continues in a new topic of the same name.
-        request.topic_id = self.describe(topic).topic.id
-        failing_since, record = None, self._before(topic, partition, offset)
+        request.topic_id = described.topic.id
+        keep_bookmark(request, described)
+        failing_since = None
         while True:
             try:
                 stub = self._stub(next(self._servers))
-                if record:
-                    self._compare(stub, request, record)
                 for answer in stub.ConsumeStream(request, metadata=self._cluster):
                     failing_since = None
+                    keep_bookmark(request, answer)
                     for record in answer.records:
                         request.offset = record.offset + 1
                         yield record
@@ -178,28 +183,6 @@ class Log:
                     raise error from None
             time.sleep(PAUSE_SECONDS)
             self._find_servers()
-
-    def _before(self, topic: str, partition: int, offset: int) -> pb.Record | None:
-        """The record before a tail's first one, if the log has it."""
-        try:
-            return self.read(topic, partition, offset - 1, 1)[0] if offset else None
-        except LogError as error:
-            if error.reason != "OFFSET_OUT_OF_RANGE":
-                raise
-            return None
-
-    def _compare(self, stub, tail: pb.ConsumeRequest, last: pb.Record) -> None:
-        request = pb.ConsumeRequest(topic=tail.topic, topic_id=tail.topic_id, partition=tail.partition)
-        request.offset = last.offset
-        try:
-            is_same = stub.Consume(request, TRY_SECONDS, self._cluster).record == last
-        except grpc.RpcError as failed:
-            if (error := LogError(failed)).reason != "OFFSET_OUT_OF_RANGE":
-                raise
-            # A trimmed record cannot be compared.
-            is_same = last.offset < int(error.facts["first"])
-        if not is_same:
-            raise OtherHistory(f"the log no longer has the record that was read at offset {last.offset}")
 
     def close(self) -> None:
         for channel in self._channels.values():

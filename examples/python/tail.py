@@ -5,7 +5,7 @@
 
 import sys
 
-from seedlog import Log, LogError, OtherHistory, arguments
+from seedlog import Log, LogError, arguments
 
 
 def main(addresses: str, topic: str, partition: str = "0", offset: str = "0") -> None:
@@ -13,7 +13,7 @@ def main(addresses: str, topic: str, partition: str = "0", offset: str = "0") ->
     try:
         for record in log.tail(topic, int(partition), int(offset)):
             print(f"{record.offset}: {record.value.decode(errors='replace')}", flush=True)
-    except (LogError, OtherHistory) as error:
+    except LogError as error:
         # For example, the next record was trimmed. The message names the first offset that is left.
         sys.exit(str(error))
 

@@ -1,5 +1,6 @@
 //! The macro [`errors`]: all forms of an error follow from one declaration.
 
+use crate::v1::Bookmark;
 use std::fmt;
 
 /// The value of a field of an error.
@@ -46,6 +47,7 @@ fields! {
     u32: |number| Fact::Number((*number).into());
     u64: |number| Fact::Number(*number);
     usize: |number| Fact::Number(*number as u64);
+    Bookmark: |bookmark| Fact::Text(bookmark.to_string());
     String: |text| Fact::Text(text.clone());
 }
 

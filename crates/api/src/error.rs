@@ -3,7 +3,7 @@
 
 use crate::declare::{Fact, Field, errors};
 use crate::details::{Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
-use crate::v1::StreamError;
+use crate::v1::{Bookmark, StreamError};
 use bytes::Bytes;
 use prost::Message;
 use prost_types::Duration;
@@ -15,7 +15,8 @@ const RETRY_AFTER: Duration = Duration { seconds: 0, nanos: 500_000_000 };
 
 errors! {
     #[error("offset {asked} is out of range: {}", valid_offsets(*first, *next))]
-    OffsetOutOfRange { asked: u64, first: u64, next: u64 } = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
+    OffsetOutOfRange { asked: u64, first: u64, next: u64, bookmark: Option<Bookmark> }
+        = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
     #[error("record {index} has {bytes} bytes, the limit is {max}")]
     RecordTooLarge { index: usize, bytes: usize, max: usize } = "RECORD_TOO_LARGE", InvalidArgument, 413;
     #[error("the batch has {bytes} bytes, the limit is {max}")]
@@ -94,6 +95,12 @@ errors! {
         "connected to another cluster: this node belongs to {cluster}, and the expected cluster is {expected_cluster}"
     )]
     OtherCluster { expected_cluster: String, cluster: String } = "OTHER_CLUSTER", FailedPrecondition, 412;
+    /// The history of the cluster lacks a bookmark of the request. Nothing was read or written.
+    #[error(
+        "the cluster has lost changes that this client has seen (bookmark {bookmark}): its data was rolled back to an \
+         earlier copy, so the same offsets may now hold other records"
+    )]
+    OtherHistory { bookmark: String } = "OTHER_HISTORY", FailedPrecondition, 412;
     /// The node is still starting. Nothing was written.
     #[error("this node is still starting: {what}")]
     Starting { what: String } = "STARTING", Unavailable, 503;
@@ -186,6 +193,7 @@ impl ApiError {
                 | EpochTooOld { .. }
                 | TopicDeleted { .. }
                 | Mirrored { .. }
+                | OtherHistory { .. }
         )
     }
 
@@ -276,7 +284,9 @@ mod tests {
     #[test]
     fn an_offset_out_of_range_is_answered_with_the_valid_ones() {
         let message = |first, next| {
-            LocalizedMessage::find(&details(ApiError::OffsetOutOfRange { asked: 9, first, next })).unwrap().message
+            LocalizedMessage::find(&details(ApiError::OffsetOutOfRange { asked: 9, first, next, bookmark: None }))
+                .unwrap()
+                .message
         };
         assert_eq!(message(2, 7), "offset 9 is out of range: valid offsets are 2..7");
         assert_eq!(message(2, 3), "offset 9 is out of range: the only valid offset is 2");

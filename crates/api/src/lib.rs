@@ -1,6 +1,7 @@
 //! The generated code of the public API `log.v1` and of the peers' `raft.v1`, the conversion of records, and the
 //! table of all errors.
 
+mod bookmark;
 #[cfg(not(madsim))]
 mod codec;
 mod declare;
@@ -9,6 +10,7 @@ mod error;
 mod record;
 mod topic_limits;
 
+pub use bookmark::{BOOKMARK, BOOKMARKS_MAX};
 pub use declare::Fact;
 pub use error::ApiError;
 

@@ -1,20 +1,22 @@
 //! A client of one node. It never retries a call.
 
+use crate::bookmarks::{Bookmarks, CallBookmarks};
 use crate::conditions::Conditions;
 use crate::error::Error;
 use crate::options::Options;
 use crate::produce_stream::{self, ProduceResults, ProduceSender};
 use crate::produced::{Produced, deliverable, produced};
-use crate::tail::Tail;
+use crate::tail::{Fetched, Tail};
 use crate::target::Target;
 use prost::Message;
-use seedlog_api::LEADER;
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    self, ConsumeRequest, GetServersRequest, GetServersResponse, Record, RegisterProducerRequest, Server, StoredBatch,
+    self, ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, Record, RegisterProducerRequest,
+    Server,
 };
+use seedlog_api::{ApiError, BOOKMARK, LEADER};
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::{BadAddress, MESSAGE_BYTES_MAX, wire};
 use seedlog_trace::{Context, TRACEPARENT, TRACESTATE};
@@ -40,6 +42,8 @@ pub struct Client {
     trace: Option<Context>,
     /// The id of the cluster that the node must belong to.
     cluster: Option<AsciiMetadataValue>,
+    /// Requests carry these bookmarks, and responses update them.
+    bookmarks: Option<Bookmarks>,
 }
 
 /// Where to start reading.
@@ -62,6 +66,17 @@ pub struct Fetch {
     pub bytes_max: u32,
     /// How long the node waits for a record if there is none.
     pub wait: Duration,
+}
+
+impl Fetch {
+    fn request(self) -> ConsumeRequest {
+        ConsumeRequest {
+            max_records: self.records_max.max(1),
+            max_bytes: self.bytes_max,
+            wait_ms: u32::try_from(self.wait.as_millis()).unwrap_or(u32::MAX),
+            ..self.start.request()
+        }
+    }
 }
 
 impl Start {
@@ -108,7 +123,17 @@ impl Client {
         let log = LogClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        Ok(Client { log, admin, groups, options, target: Target::default(), hints: None, trace: None, cluster: None })
+        Ok(Client {
+            log,
+            admin,
+            groups,
+            options,
+            target: Target::default(),
+            hints: None,
+            trace: None,
+            cluster: None,
+            bookmarks: None,
+        })
     }
 
     /// The same client, whose calls belong to a span of the application. In a produce stream, the first 100 requests
@@ -134,7 +159,7 @@ impl Client {
         Client { target: Target { partition: Some(number), ..self.target.clone() }, ..self.clone() }
     }
 
-    /// The same client, whose calls fail with [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted) once the topic
+    /// The same client, whose calls fail with [`ApiError::TopicDeleted`] once the topic
     /// with this id is deleted, even if a new topic has its name. A node then reads without asking the leader.
     pub fn topic_id(&self, id: u32) -> Client {
         Client { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
@@ -142,6 +167,14 @@ impl Client {
 
     pub(crate) fn with_target(self, target: Target) -> Client {
         Client { target, ..self }
+    }
+
+    pub(crate) fn with_bookmarks(self, bookmarks: Option<Bookmarks>) -> Client {
+        Client { bookmarks, ..self }
+    }
+
+    pub(crate) fn call_bookmarks(&self) -> CallBookmarks {
+        CallBookmarks::begin(self.bookmarks.as_ref())
     }
 
     /// Adds the expected cluster, and the headers of W3C Trace Context.
@@ -202,19 +235,17 @@ impl Client {
     /// # Errors
     /// Those of [`Client::produce`], and one for each condition: [`ApiError::ExpectedOffset`], [`ApiError::Fenced`],
     /// [`ApiError::SequenceTooOld`], [`ApiError::SequenceGap`].
-    ///
-    /// [`ApiError::ExpectedOffset`]: crate::ApiError::ExpectedOffset
-    /// [`ApiError::Fenced`]: crate::ApiError::Fenced
-    /// [`ApiError::SequenceTooOld`]: crate::ApiError::SequenceTooOld
-    /// [`ApiError::SequenceGap`]: crate::ApiError::SequenceGap
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
-        let request = conditions.request(&records, self.options.compression)?;
+        let mut bookmarks = self.call_bookmarks();
+        let mut request = conditions.request(&records, self.options.compression)?;
+        request.bookmarks = bookmarks.for_request();
         let request = deliverable(self.target.produce(request))?;
 
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
         let request = self.timed(request, deadline);
         let response = with_timeout(deadline, self.hinted(log.produce(request))).await?;
+        bookmarks.note_response(response.bookmark);
         produced(wire(response)?)
     }
 
@@ -229,8 +260,7 @@ impl Client {
 
     /// Reads the record at `offset`.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
-        let request = self.target.consume(Start::Offset(offset).request());
-        let response = self.unary(request, |request| async { self.log.clone().consume(request).await }).await?;
+        let response = self.read(Start::Offset(offset).request()).await?;
         response.record.ok_or(Error::BadResponse { what: "no record in the consume response" })
     }
 
@@ -239,42 +269,52 @@ impl Client {
     /// # Errors
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
     pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
-        Ok(self.fetched(fetch, false).await?.records)
+        Ok(self.read(fetch.request()).await?.records)
     }
 
     /// Like [`Client::fetch`], but returns whole batches as the log stores them.
-    pub(crate) async fn fetch_batches(&self, fetch: Fetch) -> Result<Vec<StoredBatch>, Error> {
-        Ok(self.fetched(fetch, true).await?.batches)
+    pub(crate) async fn fetch_batches(&self, fetch: Fetch) -> Result<Fetched, Error> {
+        let response = self.read(ConsumeRequest { batches: true, ..fetch.request() }).await?;
+        Fetched::new(response, fetch.start.offset())
     }
 
-    /// The whole response to a read, with its batches or with its records.
-    pub(crate) async fn fetched(&self, fetch: Fetch, batches: bool) -> Result<v1::ConsumeResponse, Error> {
-        let request = wire(ConsumeRequest {
-            max_records: fetch.records_max.max(1),
-            max_bytes: fetch.bytes_max,
-            wait_ms: u32::try_from(fetch.wait.as_millis()).unwrap_or(u32::MAX),
-            batches,
-            ..self.target.consume(fetch.start.request())
-        })?;
+    /// Calls `Consume` with the target and the bookmarks of this client.
+    async fn read(&self, request: ConsumeRequest) -> Result<ConsumeResponse, Error> {
+        let mut bookmarks = self.call_bookmarks();
+        let request = wire(ConsumeRequest { bookmarks: bookmarks.for_request(), ..self.target.consume(request) })?;
 
         let mut log = self.log.clone();
-        let deadline = self.options.response_timeout + fetch.wait;
-        let response = with_timeout(deadline, log.consume(self.timed(request, deadline))).await?;
-        Ok(wire(response)?)
+        let deadline = self.options.response_timeout + Duration::from_millis(request.wait_ms.into());
+        let result = with_timeout(deadline, log.consume(self.timed(request, deadline))).await;
+
+        match &result {
+            Ok(response) => bookmarks.note_response(response.bookmark),
+            Err(Error::Server(ApiError::OffsetOutOfRange { bookmark, .. })) => bookmarks.note_response(*bookmark),
+            Err(_) => {}
+        }
+        Ok(wire(result?)?)
     }
 
     /// Reads all records from `start` on, and then new records, until the connection is lost.
     pub async fn consume_stream(&self, start: Start) -> Result<Tail, Error> {
+        let mut bookmarks = self.call_bookmarks();
         let request = wire(ConsumeRequest {
             max_records: self.options.tail_records_max.max(1),
             batches: true,
+            bookmarks: bookmarks.for_request(),
             ..self.target.consume(start.request())
         })?;
 
         let mut log = self.log.clone();
-        // The node gets no deadline, because it would apply the deadline to the whole stream.
-        let responses = with_timeout(self.options.response_timeout, log.consume_stream(self.request(request))).await?;
-        Ok(Tail::new(responses))
+        let call = async {
+            // The node gets no deadline, because it would apply the deadline to the whole stream.
+            let response = log.consume_stream(self.request(request)).await?;
+            let header = response.metadata().get(BOOKMARK);
+            bookmarks.note_response(header.and_then(|value| value.to_str().ok()?.parse().ok()));
+            Ok(response)
+        };
+        let responses = with_timeout(self.options.response_timeout, call).await?;
+        Ok(Tail::new(responses, bookmarks))
     }
 
     /// Opens a stream of produce requests, which need not wait for each other's responses. Drop the sender after the
@@ -284,7 +324,7 @@ impl Client {
         let call = |requests| async move {
             with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests)))).await
         };
-        produce_stream::open(&self.options, self.target.clone(), self.trace.clone(), call).await
+        produce_stream::open(&self.options, self.target.clone(), self.trace.clone(), self.call_bookmarks(), call).await
     }
 
     /// The nodes of the cluster, as this node knows them.
@@ -302,7 +342,7 @@ impl Client {
             let response = log.get_servers(self.timed(request, deadline)).await?;
             let Some(refusal) = response.metadata().get_bin(seedlog_api::REFUSAL) else { return Ok(response) };
             let what = String::from_utf8_lossy(&refusal.to_bytes().unwrap_or_default()).into_owned();
-            Err(seedlog_api::ApiError::PermissionDenied { what }.into())
+            Err(ApiError::PermissionDenied { what }.into())
         };
         let response = with_timeout(deadline, call).await?;
         Ok(wire(response)?)

@@ -36,13 +36,6 @@ pub enum Error {
     /// The last attempt wrote nothing, but an earlier attempt may have written the records.
     #[error("the records may be in the log: several attempts failed, the last one with: {last}")]
     Unsettled { last: Box<Error> },
-    /// The partition has another record at the offset of a tail's or a producer's last record, or ends before it. The
-    /// tail continues only after a `seek`. The producer ends.
-    #[error(
-        "the partition has lost the record that was at offset {offset}, so its next records belong to another \
-         history; a data directory may have been replaced with an earlier copy"
-    )]
-    OtherHistory { offset: u64 },
 }
 
 /// Whether the records of a failed produce are in the log.
@@ -59,11 +52,9 @@ impl Error {
     pub fn outcome(&self) -> Outcome {
         match self {
             Error::Server(ApiError::OutcomeUnknown | ApiError::Internal { .. }) => Outcome::Unknown,
-            Error::Server(_)
-            | Error::RequestTooLarge { .. }
-            | Error::StreamEnded
-            | Error::NoServer { .. }
-            | Error::OtherHistory { .. } => Outcome::NotWritten,
+            Error::Server(_) | Error::RequestTooLarge { .. } | Error::StreamEnded | Error::NoServer { .. } => {
+                Outcome::NotWritten
+            }
             Error::Status { code, .. } => match code {
                 // The node returns these codes before it handles the records.
                 Code::InvalidArgument | Code::Unimplemented | Code::PermissionDenied | Code::Unauthenticated => {
@@ -112,7 +103,18 @@ impl Error {
             | Error::StreamBroken { .. }
             | Error::StreamEnded
             | Error::NoServer { .. } => true,
-            Error::RequestTooLarge { .. } | Error::Unsettled { .. } | Error::OtherHistory { .. } => false,
+            Error::RequestTooLarge { .. } | Error::Unsettled { .. } => false,
+        }
+    }
+
+    /// Whether the cluster was rolled back to an earlier copy of its data, and has lost changes that this reader or
+    /// producer has seen: [`ApiError::OtherHistory`], also as the last error of [`Error::Unsettled`]. Only a new reader
+    /// or producer can continue.
+    pub fn is_other_history(&self) -> bool {
+        match self {
+            Error::Server(ApiError::OtherHistory { .. }) => true,
+            Error::Unsettled { last } => last.is_other_history(),
+            _ => false,
         }
     }
 
@@ -180,7 +182,9 @@ mod tests {
         assert!(Error::Server(ApiError::NoLeader).is_transient());
         assert!(Error::Deadline { after: Duration::ZERO }.is_transient());
         assert!(status(Code::Unavailable).is_transient());
-        assert!(!Error::Server(ApiError::OffsetOutOfRange { asked: 9, first: 2, next: 5 }).is_transient());
+        assert!(
+            !Error::Server(ApiError::OffsetOutOfRange { asked: 9, first: 2, next: 5, bookmark: None }).is_transient()
+        );
         assert!(!Error::Server(ApiError::SequenceGap { sequence: 9, expected: 5 }).is_transient());
         assert!(!Error::RequestTooLarge { bytes: 2, max: 1 }.is_transient());
         assert!(!status(Code::PermissionDenied).is_transient());
@@ -188,7 +192,7 @@ mod tests {
 
     #[test]
     fn the_facts_survive_the_way_through_a_status_and_through_a_stream() {
-        let facts = ApiError::OffsetOutOfRange { asked: 9, first: 2, next: 5 };
+        let facts = ApiError::OffsetOutOfRange { asked: 9, first: 2, next: 5, bookmark: None };
         assert_eq!(Error::from(Status::from(facts.clone())), Error::Server(facts.clone()));
         assert_eq!(Error::from(facts.to_stream_error()), Error::Server(facts.clone()));
         assert_eq!(Error::Server(facts).out_of_range(), Some(2..5));

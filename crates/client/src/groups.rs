@@ -15,9 +15,17 @@ impl Client {
     /// Any [`Error`]. The call changes nothing.
     pub async fn committed(&self, group: &str) -> Result<GroupTopic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
-        let request = GetOffsetsRequest { group: group.to_owned(), topic: Some(topic), topic_id };
+        let mut bookmarks = self.call_bookmarks();
+        let request = GetOffsetsRequest {
+            group: group.to_owned(),
+            topic: Some(topic),
+            topic_id,
+            bookmarks: bookmarks.for_request(),
+        };
+
         let call = |request| async { self.groups.clone().get_offsets(request).await };
         let mut response = self.unary(request, call).await?;
+        bookmarks.note_response(response.bookmark);
         response.topics.pop().ok_or(Error::BadResponse { what: "no topic with offsets" })
     }
 
@@ -33,9 +41,14 @@ impl Client {
     }
 
     /// Like [`Client::commit`], with all fields of the request.
-    pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
+    pub async fn commit_offsets(&self, mut request: CommitOffsetsRequest) -> Result<(), Error> {
+        let mut bookmarks = self.call_bookmarks();
+        request.bookmarks.extend(bookmarks.for_request());
+
         let call = |request| async { self.groups.clone().commit_offsets(request).await };
-        self.unary(request, call).await.map(|_| ())
+        let response = self.unary(request, call).await?;
+        bookmarks.note_response(response.bookmark);
+        Ok(())
     }
 
     /// Returns the groups that the caller may use, by name.

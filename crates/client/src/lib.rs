@@ -33,6 +33,7 @@
 //! member of a consumer group), `copy` (one partition into another) and `lock` (compare-and-append).
 
 mod admin;
+mod bookmarks;
 mod client;
 mod cluster;
 mod conditions;
@@ -48,6 +49,7 @@ mod tail;
 mod target;
 mod topics;
 
+pub use bookmarks::Bookmarks;
 pub use client::{Client, Fetch, Start};
 pub use cluster::{
     Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions, Resume, TailError, TopicTail,
@@ -60,8 +62,8 @@ pub use produce_stream::{ProduceResults, ProduceSender};
 pub use produced::Produced;
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
-    BackupResponse, Certainty, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse, Fencing,
-    Finding, GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack,
+    BackupResponse, Bookmark, Certainty, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse,
+    Fencing, Finding, GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack,
     LimitWarning, ListTopicsResponse, Liveness, MirrorConditions, Partition, PartitionOffset, ProducerPosition, Record,
     Retention, Role, ScrubResponse, Server, Setting, Topic, TopicChange, TopicConfig, TopicOffsets,
 };

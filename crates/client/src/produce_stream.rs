@@ -1,11 +1,12 @@
 //! A stream of produce requests to one node: many requests can be in flight at the same time.
 
+use crate::bookmarks::CallBookmarks;
 use crate::conditions::Conditions;
 use crate::error::Error;
 use crate::options::Options;
 use crate::produced::{Produced, deliverable, produced};
 use crate::target::Target;
-use seedlog_api::v1::{ProduceRequest, ProduceResponse, Record};
+use seedlog_api::v1::{Bookmark, ProduceRequest, ProduceResponse, Record};
 use seedlog_records::Compression;
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::wire;
@@ -28,6 +29,8 @@ pub struct ProduceSender {
     continue_on_error: bool,
     compression: Compression,
     target: Target,
+    /// The bookmarks from before the stream. Each request has them, because the stream may continue after a refusal.
+    bookmarks: Vec<Bookmark>,
     /// The span to which the next requests belong, and how many they are.
     trace: Option<(Context, u32)>,
 }
@@ -39,6 +42,7 @@ const TRACED_MAX: u32 = 100;
 #[derive(Debug)]
 pub struct ProduceResults {
     responses: Streaming<ProduceResponse>,
+    bookmarks: CallBookmarks,
     sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
     window: Arc<Semaphore>,
     response_timeout: Duration,
@@ -59,6 +63,7 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
     options: &Options,
     target: Target,
     trace: Option<Context>,
+    bookmarks: CallBookmarks,
     call: impl FnOnce(ReceiverStream<ProduceRequest>) -> F,
 ) -> Result<(ProduceSender, ProduceResults), Error> {
     let in_flight_max = u32::try_from(options.in_flight_max.max(1)).unwrap_or(u32::MAX);
@@ -70,6 +75,7 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
 
     let results = ProduceResults {
         responses: call(ReceiverStream::new(requested)).await?,
+        bookmarks,
         sent: sent_in_order,
         window: window.clone(),
         response_timeout,
@@ -80,7 +86,8 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
     };
 
     let trace = trace.map(|span| (span, TRACED_MAX));
-    Ok((ProduceSender { requests, sent, window, continue_on_error, compression, target, trace }, results))
+    let bookmarks = results.bookmarks.for_request();
+    Ok((ProduceSender { requests, sent, window, continue_on_error, compression, target, bookmarks, trace }, results))
 }
 
 impl ProduceSender {
@@ -108,6 +115,7 @@ impl ProduceSender {
 
     pub(crate) async fn send_request(&mut self, request: ProduceRequest) -> Result<(), Error> {
         let mut request = ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.produce(request) };
+        request.bookmarks.clone_from(&self.bookmarks);
         if let Some((span, left)) = &mut self.trace
             && *left > 0
         {
@@ -198,7 +206,10 @@ impl ProduceResults {
             None => clock::timeout(deadline - clock::now(), self.responses.message()).await,
         };
         let error = match received {
-            Ok(Ok(Some(response))) => return produced(wire(response)?),
+            Ok(Ok(Some(response))) => {
+                self.bookmarks.note_response(response.bookmark);
+                return produced(wire(response)?);
+            }
             Ok(Ok(None)) => Error::StreamBroken { why: "the node closed the stream".to_owned() },
             // The node sends the error after the responses to earlier requests, so it belongs to this request.
             Ok(Err(status)) => match Error::from(status) {

@@ -1,5 +1,6 @@
 //! Reads the records of one node as a stream.
 
+use crate::bookmarks::CallBookmarks;
 use crate::error::Error;
 use seedlog_api::v1::{ConsumeResponse, Record, StoredBatch};
 use seedlog_records::Batch;
@@ -14,16 +15,14 @@ const NO_BATCH: Error = Error::BadResponse { what: "a response without a batch" 
 #[derive(Debug)]
 pub struct Tail {
     responses: Streaming<ConsumeResponse>,
-    pub(crate) received: Received,
+    received: Received,
     topic_id: Option<u32>,
-    /// These fields are those of the last response.
-    pub(crate) run_id: u64,
-    pub(crate) entry_index: u64,
+    bookmarks: CallBookmarks,
 }
 
 impl Tail {
-    pub(crate) fn new(responses: Streaming<ConsumeResponse>) -> Tail {
-        Tail { responses, received: Received::default(), topic_id: None, run_id: 0, entry_index: 0 }
+    pub(crate) fn new(responses: Streaming<ConsumeResponse>, bookmarks: CallBookmarks) -> Tail {
+        Tail { responses, received: Received::default(), topic_id: None, bookmarks }
     }
 
     /// The topic id, from the first record on. A later stream should name it, so that it reads the same topic.
@@ -41,23 +40,37 @@ impl Tail {
             if let Some(record) = self.received.pop() {
                 return Some(record);
             }
-            let response = match self.responses.message().await {
-                Ok(response) => wire(response?),
-                Err(status) => Err(status),
-            };
-            match response {
-                Ok(response) if response.batches.is_empty() => {
-                    return Some(Err(NO_BATCH));
-                }
-                Ok(response) => {
-                    self.run_id = response.run_id;
-                    self.entry_index = response.entry_index;
-                    self.topic_id = Some(response.topic_id);
-                    self.received = Received::new(response.batches);
-                }
-                Err(status) => return Some(Err(status.into())),
+            match self.receive(None).await.transpose()? {
+                Ok(fetched) => self.received = Received::new(fetched.batches),
+                Err(error) => return Some(Err(error)),
             }
         }
+    }
+
+    /// Waits for the next response, which must begin at the offset `from` if this is known. `None` is the stream's end.
+    pub(crate) async fn receive(&mut self, from: Option<u64>) -> Result<Option<Fetched>, Error> {
+        let Some(response) = self.responses.message().await? else { return Ok(None) };
+        let response = wire(response)?;
+
+        self.bookmarks.note_response(response.bookmark);
+        self.topic_id = Some(response.topic_id);
+        Fetched::new(response, from).map(Some)
+    }
+}
+
+/// The batches of one response, at least one.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    pub batches: Vec<StoredBatch>,
+    /// Where the next read starts.
+    pub next_offset: u64,
+}
+
+impl Fetched {
+    /// Checks the response to a read from the offset `from`, if this is known.
+    pub fn new(response: ConsumeResponse, from: Option<u64>) -> Result<Fetched, Error> {
+        let next_offset = end_of(&response.batches, from)?;
+        Ok(Fetched { batches: response.batches, next_offset })
     }
 }
 
@@ -95,7 +108,7 @@ impl Received {
 ///
 /// # Errors
 /// Unless the batches begin at the offset `next`, if it is known, and have no gap.
-pub(crate) fn end_of(batches: &[StoredBatch], mut next: Option<u64>) -> Result<u64, Error> {
+fn end_of(batches: &[StoredBatch], mut next: Option<u64>) -> Result<u64, Error> {
     for stored in batches {
         let count = Batch::count_of(&stored.batch).map_err(|_| UNDECODABLE)?;
         if stored.skip >= count || next.is_some_and(|next| next != stored.first_offset + u64::from(stored.skip)) {

@@ -101,15 +101,13 @@ impl Client {
     /// Like [`Client::info`], but the node does not ask the leader, so the result may be stale. With
     /// [`Client::topic_id`], the returned offsets can be read from this node without a leader.
     pub async fn local_info(&self) -> Result<Topic, Error> {
-        let Target { topic, topic_id, .. } = self.target.clone();
-        let request = DescribeTopicRequest { topic, topic_id, local: true, ..DescribeTopicRequest::default() };
-        let call = |request| async { self.admin.clone().describe_topic(request).await };
-        present(self.unary(request, call).await?.topic)
+        let request = DescribeTopicRequest { local: true, ..DescribeTopicRequest::default() };
+        present(self.described(request).await?.topic)
     }
 
     /// Like [`Client::info`], with the limits of the node.
     pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
-        self.described(0, false).await
+        self.described(DescribeTopicRequest::default()).await
     }
 
     /// Like [`Client::describe`], but creates the topic if a produce would create it. With a `producer_id`, the
@@ -118,13 +116,20 @@ impl Client {
     /// # Errors
     /// [`ApiError::ProducerForgotten`](crate::ApiError::ProducerForgotten) if the log does not know the producer.
     pub async fn describe_for_produce(&self, producer_id: Option<u64>) -> Result<DescribeTopicResponse, Error> {
-        self.described(producer_id.unwrap_or(0), true).await
+        let producer_id = producer_id.unwrap_or(0);
+        self.described(DescribeTopicRequest { producer_id, for_produce: true, ..DescribeTopicRequest::default() }).await
     }
 
-    async fn described(&self, producer_id: u64, for_produce: bool) -> Result<DescribeTopicResponse, Error> {
+    /// Calls `DescribeTopic` with the topic and the bookmarks of this client.
+    async fn described(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
+        let mut bookmarks = self.call_bookmarks();
+        let request = DescribeTopicRequest { topic, topic_id, bookmarks: bookmarks.for_request(), ..request };
+
         let call = |request| async { self.admin.clone().describe_topic(request).await };
-        self.unary(DescribeTopicRequest { topic, topic_id, producer_id, for_produce, local: false }, call).await
+        let response = self.unary(request, call).await?;
+        bookmarks.note_response(response.bookmark);
+        Ok(response)
     }
 }
 

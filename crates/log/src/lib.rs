@@ -73,6 +73,7 @@ pub use state::generation::{Generation, GroupMember};
 pub use state::groups::{
     Committed, Committer, Group, GroupChange, Groups, METADATA_BYTES_MAX, OFFSET_BYTES, REBALANCES_KEPT,
 };
+pub use state::history::{Bookmark, History};
 pub use state::level::FeatureLevel;
 pub use state::limits::{GROUP_BYTES_MAX, Growth, StateLimits};
 pub use state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};

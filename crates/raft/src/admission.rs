@@ -58,7 +58,8 @@ impl Admission {
                 | Command::RaiseLevel { .. }
                 | Command::ExpireGroups { .. }
                 | Command::ApplyRetention(_)
-                | Command::ForgetProducers { .. } => None,
+                | Command::ForgetProducers { .. }
+                | Command::NewRun { .. } => None,
                 #[cfg(feature = "next_version")]
                 Command::Next => None,
             },

@@ -6,7 +6,7 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::status_reason;
 use seedlog_groups::{Request, Response};
-use seedlog_log::{Command, Committed, Committer, GroupChange, Groups, PartitionId, Refusal, Topics};
+use seedlog_log::{Bookmark, Command, Committed, Committer, GroupChange, Groups, PartitionId, Refusal, Topics};
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,12 +20,6 @@ pub struct Group<'a> {
 impl Node {
     pub fn consumer_group<'a>(&'a self, name: &'a str) -> Group<'a> {
         Group { node: self, name }
-    }
-
-    /// Returns when this node has learnt of another leader than `leading`, or knows none.
-    async fn leader_differs(&self, leading: &Leading) {
-        let mut seen = self.raft().server_metrics();
-        while self.leader_now() == *leading && seen.changed().await.is_ok() {}
     }
 }
 
@@ -64,7 +58,7 @@ impl Group<'_> {
         answer.is_ok_and(|response| response.waits_for_joins())
     }
 
-    /// Commits all offsets or none. `None` removes an offset.
+    /// Commits all offsets or none. `None` removes an offset. Returns the leader's bookmark.
     ///
     /// # Errors
     /// [`Refusal::Group`], [`Refusal::UnknownTopic`], and those of [`Partition::produce`](crate::Partition::produce).
@@ -72,7 +66,7 @@ impl Group<'_> {
         &self,
         by: Committer,
         offsets: BTreeMap<PartitionId, Option<Committed>>,
-    ) -> Result<(), ProduceError> {
+    ) -> Result<Option<Bookmark>, ProduceError> {
         self.change(GroupChange::CommitOffsets { by, offsets }).await
     }
 
@@ -81,12 +75,13 @@ impl Group<'_> {
     /// # Errors
     /// As [`Group::commit`].
     pub async fn delete(&self) -> Result<(), ProduceError> {
-        self.change(GroupChange::Delete).await
+        self.change(GroupChange::Delete).await.map(drop)
     }
 
-    async fn change(&self, change: GroupChange) -> Result<(), ProduceError> {
+    async fn change(&self, change: GroupChange) -> Result<Option<Bookmark>, ProduceError> {
         change.check().map_err(Refusal::Group)?;
-        self.node.submit_command(Command::Group { name: self.name.to_owned(), change }).await.map(drop)
+        let applied = self.node.commit_command(Command::Group { name: self.name.to_owned(), change }).await?;
+        Ok(applied.bookmark)
     }
 }
 

@@ -41,6 +41,12 @@ impl Node {
         }
     }
 
+    /// Returns when this node has learnt of another leader than `leading`, or knows none.
+    pub(crate) async fn leader_differs(&self, leading: &Leading) {
+        let mut seen = self.raft().server_metrics();
+        while self.leader_now() == *leading && seen.changed().await.is_ok() {}
+    }
+
     /// The name and the id of a member, for people.
     pub(crate) fn name_of(&self, node_id: u64) -> String {
         let seen = self.server_metrics().borrow_watched();

@@ -75,6 +75,8 @@ pub(crate) struct RaftGroup {
     pub pristine: bool,
     /// The wait for the founders is over; see `founders.rs`.
     pub has_formed: AtomicBool,
+    /// This process has committed its run id; see `run.rs`.
+    pub has_begun_run: watch::Sender<bool>,
     pub readiness: Readiness,
     pub catch_up: CatchUp,
     pub tail_lost: TailLost,

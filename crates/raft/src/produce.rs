@@ -22,7 +22,7 @@ use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
-use seedlog_log::{Append, Command, Conditions, Kind, Outcome};
+use seedlog_log::{Append, Bookmark, Command, Conditions, Kind, Outcome};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
 use seedlog_trace::Call;
@@ -44,6 +44,8 @@ pub struct Produced {
     pub term: u64,
     /// The log already had these records: an earlier call had the same producer and sequence.
     pub repeated: bool,
+    /// The leader's bookmark after these records.
+    pub bookmark: Option<Bookmark>,
 }
 
 /// A proposed batch. Dropping this value does not withdraw the batch.
@@ -159,11 +161,16 @@ impl Node {
     /// # Errors
     /// As [`Partition::produce`].
     pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProduceError> {
+        Ok(self.commit_command(command).await?.outcome)
+    }
+
+    /// As [`Node::submit_command`], with the term and the bookmark.
+    pub(crate) async fn commit_command(&self, command: Command) -> Applied {
         let draft = Draft::from(command);
         let applied = self.persist(None, &draft).await?;
         match applied.outcome {
             Outcome::Refused(refusal) => Err(refusal.into()),
-            outcome => Ok(outcome),
+            _ => Ok(applied),
         }
     }
 
@@ -219,6 +226,12 @@ impl Node {
         if draft.admission().purpose.is_some() && self.awaited_founders().is_some() {
             return Err(ProduceError::NotLeader { leader: None });
         }
+
+        let has_begun_run = *self.group.has_begun_run.borrow();
+        if !has_begun_run && draft.decoded.changes_history() {
+            Box::pin(self.wait_for_run()).await?;
+        }
+
         let Permits { memory, place } = self.admit(draft).await?;
         let pending = self.append(draft, memory, place).await?;
         Ok(pending.traced(call, None))
@@ -369,10 +382,14 @@ impl Node {
     }
 }
 
-fn produced(AppliedEntry { term, outcome }: AppliedEntry) -> Result<Produced, ProduceError> {
+fn produced(AppliedEntry { term, outcome, bookmark }: AppliedEntry) -> Result<Produced, ProduceError> {
     match outcome {
-        Outcome::Appended { first_offset, count } => Ok(Produced { first_offset, count, term, repeated: false }),
-        Outcome::Repeated { first_offset, count } => Ok(Produced { first_offset, count, term, repeated: true }),
+        Outcome::Appended { first_offset, count } => {
+            Ok(Produced { first_offset, count, term, bookmark, repeated: false })
+        }
+        Outcome::Repeated { first_offset, count } => {
+            Ok(Produced { first_offset, count, term, bookmark, repeated: true })
+        }
         Outcome::Refused(refusal) => Err(refusal.into()),
         other => Err(ProduceError::unexpected(&other)),
     }
@@ -424,7 +441,11 @@ impl Pending {
 
 fn local_outcome(node: &Node, response: Option<ClientWriteResult<TypeConfig>>) -> Applied {
     match response {
-        Some(Ok(response)) => Ok(AppliedEntry { term: response.log_id.leader_id.term, outcome: response.data }),
+        Some(Ok(response)) => Ok(AppliedEntry {
+            term: response.log_id.leader_id.term,
+            outcome: response.data,
+            bookmark: node.monitor().bookmark(),
+        }),
         // Each variant is matched here, because openraft's own conversion treats a discarded entry like one that was
         // never appended.
         Some(Err(ClientWriteError::ForwardToLeader(forward))) => {

@@ -200,6 +200,7 @@ fn new_raft_group(
         level_proposed: AtomicU32::new(0),
         pristine: past.is_empty() && !config.bootstrap,
         has_formed: AtomicBool::new(false),
+        has_begun_run: watch::channel(false).0,
         readiness: Readiness::new(opener.context.was_member),
         catch_up: CatchUp::default(),
         tail_lost: TailLost::new(opener.tail_lost.clone(), past.is_tail_lost),
@@ -209,6 +210,7 @@ fn new_raft_group(
 }
 
 fn spawn_tasks(node: &Node) {
+    spawn_until_stopped(&node.group.process.stop, crate::run::begin(node.clone()));
     drop(spawn(retention::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, relocation::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));

@@ -12,6 +12,7 @@ use seedlog_runtime::{Task, clock};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tracing::Instrument as _;
 
 impl Service {
     /// Returns the record, or the records, at the requested start. If there is none yet, waits up to `wait_ms`.
@@ -36,6 +37,7 @@ pub(crate) struct Fetched {
 impl Reader {
     pub async fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
         let opened = service.open(Action::Consume, &request.topic)?;
+        service.check_bookmarks(&request.bookmarks).await?;
         check_start(request)?;
         let target = opened.partition(request.topic_id, request.partition).await?;
         Ok(Reader::new(Arc::new(service.clone()), &request.topic, target))
@@ -104,7 +106,7 @@ impl Reader {
         let offsets = self.offsets_since(start_time_ms(request)).await?;
         if offsets.is_empty() {
             // Do not read at the end: a record appended there since may be older than the requested time.
-            return Err(ApiError::OffsetOutOfRange { asked: offsets.end, first: self.first(), next: offsets.end });
+            return Err(self.service.out_of_range(offsets.end, self.first()..offsets.end));
         }
         self.read_at(offsets.start, shape).await
     }
@@ -119,11 +121,11 @@ impl Reader {
     /// connection must close.
     pub(crate) async fn fetch(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
         let reader = self.clone();
-        let task = Task::spawn(async move {
+        let reading = async move {
             let read = pin!(reader.fetch_in_task(from, shape));
             reader.service.caller().account.while_open(read).await
-        });
-        match task.await {
+        };
+        match Task::spawn(reading.in_current_span()).await {
             Some(fetched) => fetched,
             None => Err(ApiError::NotReady { what: "the node is closing this connection".into() }),
         }
@@ -138,7 +140,8 @@ impl Reader {
         let stored = self.batches(from, limits, &mut charge, |length| length - HEADER_BYTES).await?;
         let batches: Vec<StoredBatch> = stored.iter().map(|batch| to_message(batch, self.number, from)).collect();
 
-        let mut response = ConsumeResponse { topic_id: self.topic_id, ..ConsumeResponse::default() };
+        let bookmark = self.service.bookmark();
+        let mut response = ConsumeResponse { topic_id: self.topic_id, bookmark, ..ConsumeResponse::default() };
         let bytes: usize;
         let next: u64;
         if shape.field == Field::Batches {
@@ -163,10 +166,6 @@ impl Reader {
 
         if shape.field == Field::Record {
             response.record = response.records.pop();
-        } else {
-            let last_sent = stored.iter().rfind(|batch| batch.first_offset < next);
-            response.run_id = self.service.run_id();
-            response.entry_index = last_sent.map_or(0, |batch| batch.index);
         }
         Ok(Fetched { response, next, charge })
     }

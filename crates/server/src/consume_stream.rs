@@ -92,6 +92,7 @@ impl Tail {
         Ok(ConsumeResponse {
             record: self.ahead.pop_front(),
             topic_id: self.reader.topic_id,
+            bookmark: self.reader.service.bookmark(),
             ..ConsumeResponse::default()
         })
     }

@@ -4,8 +4,10 @@ use crate::open::name_or_default;
 use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
+use seedlog_api::v1::Bookmark;
 use seedlog_log::{BadGroup, BadTopic, Refusal};
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
+use std::ops::Range;
 
 impl Service {
     /// Translates the error of a write to `topic`, or to the group of this name. Logs a full disk once, until records
@@ -23,7 +25,12 @@ impl Service {
     }
 
     pub(crate) fn read_error(&self, error: ReadError, topic: &str) -> ApiError {
-        self.explained(read(error, name_or_default(topic)))
+        self.explained(read(error, name_or_default(topic), self.bookmark()))
+    }
+
+    /// The error for the offset `asked` of a partition that has the offsets `valid`.
+    pub(crate) fn out_of_range(&self, asked: u64, valid: Range<u64>) -> ApiError {
+        ApiError::OffsetOutOfRange { asked, first: valid.start, next: valid.end, bookmark: self.bookmark() }
     }
 
     /// Says why the node is not ready, if it knows more than that there is no leader.
@@ -141,9 +148,9 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
     }
 }
 
-fn read(error: ReadError, topic: &str) -> ApiError {
+fn read(error: ReadError, topic: &str, bookmark: Option<Bookmark>) -> ApiError {
     match error {
-        ReadError::OutOfRange { asked, first, next } => ApiError::OffsetOutOfRange { asked, first, next },
+        ReadError::OutOfRange { asked, first, next } => ApiError::OffsetOutOfRange { asked, first, next, bookmark },
         ReadError::Deleted => ApiError::TopicDeleted { name: topic.to_owned() },
         ReadError::NotLeader { .. } => ApiError::NoLeader,
         ReadError::NoQuorum { reason } => {

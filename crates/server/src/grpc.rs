@@ -145,7 +145,12 @@ impl Log for Grpc {
 
     async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<ResponseStream<ConsumeResponse>> {
         let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request).await;
-        self.stream(Method::ConsumeStream, request, tail).await
+        let mut response = self.stream(Method::ConsumeStream, request, tail).await?;
+        if let Some(bookmark) = self.service.bookmark() {
+            let value = bookmark.to_string().parse().expect("a bookmark is ASCII");
+            response.metadata_mut().insert(seedlog_api::BOOKMARK, value);
+        }
+        Ok(response)
     }
 
     async fn produce_stream(

@@ -8,6 +8,7 @@
 mod activity;
 mod admin;
 mod backup;
+mod bookmarks;
 mod call;
 mod client_addrs;
 mod consume;

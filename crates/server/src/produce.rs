@@ -1,5 +1,6 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
+use crate::bookmarks::bookmark_message;
 use crate::error::malformed;
 use crate::limits::Limits;
 use crate::open::{Opened, Target};
@@ -63,7 +64,7 @@ impl Service {
         Ok(RegisterProducerResponse { producer_id: self.open_producer().await? })
     }
 
-    /// Checks the fields and the records of a request to the topic `opened`.
+    /// Checks the bookmarks, the fields and the records of a request to the topic `opened`.
     pub(crate) async fn validate<'a>(
         &'a self,
         opened: Opened<'a>,
@@ -73,6 +74,7 @@ impl Service {
         if mirror_claim.is_some() {
             self.open(Action::Admin, opened.name())?;
         }
+        self.check_bookmarks(&request.bookmarks).await?;
 
         let _growth = self.caller().account.charge(16 * request.records.len());
         let append = unchecked(request)?;
@@ -100,6 +102,7 @@ pub(crate) fn produce_response(produced: Produced, target: &Target) -> ProduceRe
         repeated: produced.repeated,
         partition: target.number,
         topic_id: target.topic_id,
+        bookmark: produced.bookmark.map(bookmark_message),
         error: None,
     }
 }

@@ -11,7 +11,6 @@ use crate::partitioning::RoundRobin;
 use crate::program::Program;
 use crate::stopping::Stopping;
 use crate::traffic::Traffic;
-use rand::Rng as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
@@ -52,7 +51,6 @@ pub struct Service {
 struct Shared {
     node: GuardedNode,
     cluster_id: u128,
-    run_id: u64,
     rpc_addr: String,
     limits: Limits,
     stopping: Stopping,
@@ -94,7 +92,6 @@ impl Service {
         let shared = Shared {
             node: GuardedNode::new(node, acl),
             cluster_id,
-            run_id: seedlog_runtime::rng("run id").next_u64(),
             rpc_addr,
             limits,
             stopping,
@@ -214,11 +211,6 @@ impl Service {
 
     pub(crate) fn node(&self) -> &GuardedNode {
         &self.shared.node
-    }
-
-    /// See `run_id` in `log.proto`.
-    pub(crate) fn run_id(&self) -> u64 {
-        self.shared.run_id
     }
 
     pub(crate) fn cluster_id(&self) -> u128 {

@@ -61,8 +61,10 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them.
     pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
-        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local } = request;
+        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local, bookmarks } = request;
         let opened = if for_produce { self.open(Action::Produce, &name)? } else { self.open_to_describe(&name)? };
+        self.check_bookmarks(&bookmarks).await?;
+
         let producer_id = Some(producer_id).filter(|id| *id != 0);
         if local && (for_produce || producer_id.is_some()) {
             return Err(ApiError::Malformed { what: "local cannot be used with producer_id or for_produce".into() });
@@ -93,6 +95,7 @@ impl Service {
             record_bytes_max: limits.record_bytes_max as u64,
             batch_bytes_max: limits.batch_bytes_max as u64,
             counted_ms: self.monitor().counted_ms(),
+            bookmark: self.bookmark(),
         })
     }
 
@@ -125,7 +128,7 @@ impl Service {
             opened.confirmed(Some(target.topic_id)).await?;
             let (first, next) = target.partition.range();
             if asked > next {
-                return Err(ApiError::OffsetOutOfRange { asked, first, next });
+                return Err(self.out_of_range(asked, first..next));
             }
         }
         Ok(TrimResponse { first_offset: self.trim_partition(opened.name(), &target, asked).await? })

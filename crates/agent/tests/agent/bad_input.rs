@@ -54,7 +54,7 @@ async fn a_request_that_is_too_large_is_refused_with_its_size_and_the_limit() {
     assert!(refused.message().contains(&MESSAGE_BYTES_MAX.to_string()), "{refused:?}");
 
     let miss = client.consume(ConsumeRequest { offset: 1, ..ConsumeRequest::default() }).await.unwrap_err();
-    assert_eq!(facts(&miss), ApiError::OffsetOutOfRange { asked: 1, first: 0, next: 1 });
+    assert!(matches!(facts(&miss), ApiError::OffsetOutOfRange { asked: 1, first: 0, next: 1, .. }));
     agent.shutdown().await;
 }
 

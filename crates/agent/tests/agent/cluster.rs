@@ -172,7 +172,10 @@ async fn a_miss_on_a_follower_is_the_leaders_word_and_a_wait_there_is_woken() {
     until("two voters", || voters(&second) == 2).await;
     let missed = client!(second).consume(at(0, 0)).await.unwrap_err();
     assert_eq!(missed.code(), Code::OutOfRange);
-    assert_eq!(ApiError::from_status(&missed), Some(ApiError::OffsetOutOfRange { asked: 0, first: 0, next: 0 }));
+    assert!(matches!(
+        ApiError::from_status(&missed),
+        Some(ApiError::OffsetOutOfRange { asked: 0, first: 0, next: 0, .. })
+    ));
     let mut waiter = client!(second);
     let waiting = seedlog_runtime::spawn(async move { waiter.consume(at(0, 20_000)).await });
     client!(first).produce(one("foo")).await.unwrap();

@@ -118,7 +118,7 @@ async fn a_miss_names_the_valid_range() {
     let agent = start(&Arc::new(SimDisk::new(1))).await;
     let mut client = client!(agent);
     let miss = client.consume(at(0)).await.unwrap_err();
-    assert_eq!(facts(&miss), ApiError::OffsetOutOfRange { asked: 0, first: 0, next: 0 });
+    assert!(matches!(facts(&miss), ApiError::OffsetOutOfRange { asked: 0, first: 0, next: 0, .. }));
     client.produce(batch(["a", "b"].map(String::from))).await.unwrap();
     let miss = client.consume(at(2)).await.unwrap_err();
     assert_eq!(miss.code(), Code::OutOfRange);
@@ -142,7 +142,7 @@ async fn a_miss_at_the_end_may_wait_for_a_record_but_not_for_ever() {
 
     let before = clock::now();
     let miss = client.consume(ConsumeRequest { wait_ms: 200, ..at(1) }).await.unwrap_err();
-    assert_eq!(facts(&miss), ApiError::OffsetOutOfRange { asked: 1, first: 0, next: 1 });
+    assert!(matches!(facts(&miss), ApiError::OffsetOutOfRange { asked: 1, first: 0, next: 1, .. }));
     assert!(before.elapsed() >= Duration::from_millis(200), "it waited only {:?}", before.elapsed());
     agent.shutdown().await;
 }
@@ -180,7 +180,7 @@ async fn a_failed_request_ends_the_stream_of_a_client_that_could_take_it_for_a_s
     assert_eq!(facts(&status), ApiError::RecordTooLarge { index: 0, bytes: (1 << 20) + 1, max: 1 << 20 });
     // The request after the refused one was not proposed.
     let miss = client.consume(at(1)).await.unwrap_err();
-    assert_eq!(facts(&miss), ApiError::OffsetOutOfRange { asked: 1, first: 0, next: 1 });
+    assert!(matches!(facts(&miss), ApiError::OffsetOutOfRange { asked: 1, first: 0, next: 1, .. }));
     agent.shutdown().await;
 }
 

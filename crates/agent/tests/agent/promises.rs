@@ -144,10 +144,12 @@ async fn a_trim_is_answered_with_the_first_offset_and_reads_before_it_say_so() {
     let after = admin.list_topics(ListTopicsRequest::default()).await.unwrap().into_inner();
     assert!(after.segments < before.segments && after.bytes < before.bytes, "{after:?}");
     let gone = facts(log.consume(ConsumeRequest { offset: 24, ..Default::default() }).await.unwrap_err());
-    assert_eq!(gone, ApiError::OffsetOutOfRange { asked: 24, first: 25, next: 30 });
+    assert!(matches!(gone, ApiError::OffsetOutOfRange { asked: 24, first: 25, next: 30, .. }));
     for asked in [31, u64::MAX] {
         let refused = facts(admin.trim(trim(asked)).await.unwrap_err());
-        assert_eq!(refused, ApiError::OffsetOutOfRange { asked, first: 25, next: 30 });
+        assert!(
+            matches!(refused, ApiError::OffsetOutOfRange { asked: named, first: 25, next: 30, .. } if named == asked)
+        );
     }
     assert_eq!(admin.trim(trim(30)).await.unwrap().into_inner().first_offset, 30);
     agent.shutdown().await;
@@ -211,7 +213,7 @@ async fn a_start_at_a_time_is_the_first_record_of_that_time_or_later() {
         assert_eq!(tail.message().await.unwrap().unwrap().record.unwrap().offset, first);
     }
     let late = facts(log.consume(since(times[19] + 1)).await.unwrap_err());
-    assert_eq!(late, ApiError::OffsetOutOfRange { asked: 20, first: 0, next: 20 });
+    assert!(matches!(late, ApiError::OffsetOutOfRange { asked: 20, first: 0, next: 20, .. }));
     agent.shutdown().await;
 }
 

@@ -1,13 +1,10 @@
 //! [`InTurn`]: reads one partition after the other. A tail connects when its turn comes.
 
-use seedlog_client::{Cluster, ClusterTail, Record, TailError};
+use seedlog_client::{ClusterTail, Record, TailError};
 use std::collections::VecDeque;
 
 pub struct InTurn {
-    cluster: Cluster,
     parts: VecDeque<Part>,
-    /// The newest record of the finished partitions, and the index of its entry.
-    newest: Option<(Record, Option<u64>)>,
     /// Whether the current partition has returned a record.
     has_begun: bool,
 }
@@ -23,15 +20,15 @@ pub struct Part {
 }
 
 impl InTurn {
-    /// `cluster` addresses the topic of the `parts`.
-    pub fn new(cluster: Cluster, parts: VecDeque<Part>) -> InTurn {
-        InTurn { cluster, parts, newest: None, has_begun: false }
+    /// The tails of the `parts` must share their bookmarks, so that they detect a rollback between two partitions.
+    pub fn new(parts: VecDeque<Part>) -> InTurn {
+        InTurn { parts, has_begun: false }
     }
 
     /// `None` is the end of the last partition.
     ///
     /// # Errors
-    /// As a tail, also if the cluster's data has gone back to an earlier copy between two partitions.
+    /// Those of a tail.
     pub async fn next(&mut self) -> Result<Option<Record>, TailError> {
         while let Some(part) = self.parts.front_mut() {
             if part.end.is_some() && part.tail.offset() >= part.end {
@@ -39,21 +36,9 @@ impl InTurn {
                 self.has_begun = false;
                 continue;
             }
-            let next = part.tail.next().await;
-            if !self.has_begun
-                && let Some((newest, _)) = &self.newest
-            {
-                let failed = |error| TailError { partition: Some(newest.partition), error };
-                self.cluster.check_history(newest).await.map_err(failed)?;
-            }
-            let error = match next {
+
+            let error = match part.tail.next().await {
                 Ok(record) => {
-                    let index = part.tail.entry_index();
-                    let is_newer =
-                        |(newest, at): &(Record, _)| (newest.append_time_ms, *at) <= (record.append_time_ms, index);
-                    if part.end == Some(record.offset + 1) && self.newest.as_ref().is_none_or(is_newer) {
-                        self.newest = Some((record.clone(), index));
-                    }
                     self.has_begun = true;
                     return Ok(Some(record));
                 }

@@ -6,7 +6,8 @@ use super::start::StartAt;
 use crate::failure::Failure;
 use crate::topic;
 use seedlog_client::{
-    ApiError, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic, TopicTail,
+    ApiError, Bookmarks, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic,
+    TopicTail,
 };
 use seedlog_runtime::{Task, clock};
 use std::collections::{BTreeMap, VecDeque};
@@ -24,7 +25,7 @@ pub struct Source {
 }
 
 enum Tails {
-    InTurn(Box<InTurn>),
+    InTurn(InTurn),
     /// All partitions at once, also those that the topic gets later.
     Together(Box<TopicTail>),
     Local(Box<Local>),
@@ -44,6 +45,7 @@ impl Source {
         follow: bool,
     ) -> Result<Source, Failure> {
         let failed = |error| Failure::call(addr, error);
+        let cluster = cluster.with_bookmarks(Bookmarks::default());
         let topic = match from {
             // The id and the partitions of `default` never change, so this tail also works without a leader.
             StartAt::Earliest | StartAt::Offset(_) if follow && name == DEFAULT_TOPIC => {
@@ -105,7 +107,7 @@ impl Source {
             let end = (!follow).then_some(end);
             parts.push_back(Part { number, tail, end, seeks_earliest: from == StartAt::Earliest });
         }
-        Ok(source(Tails::InTurn(Box::new(InTurn::new(cluster, parts)))))
+        Ok(source(Tails::InTurn(InTurn::new(parts))))
     }
 
     /// The records that the node of `client`, at `addr`, has applied now. Needs no leader.
@@ -169,10 +171,8 @@ impl Source {
             };
             return Failure::new(format!("{addr}: partition {number}: {error}{hint}"));
         }
-        if let (Some(number), Error::OtherHistory { .. }) = (partition, &error) {
-            return Failure::new(format!("{addr}: partition {number}: {error}"));
-        }
-        if self.reached.is_empty() || matches!(error, Error::Server(ApiError::TopicDeleted { .. })) {
+        let is_deleted = matches!(error, Error::Server(ApiError::TopicDeleted { .. }));
+        if self.reached.is_empty() || is_deleted || error.is_other_history() {
             return Failure::call(addr, error);
         }
 

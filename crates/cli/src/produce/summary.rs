@@ -154,7 +154,7 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
     };
 
     let is_forgotten = matches!(why, Why::Response(Error::Server(ApiError::ProducerForgotten { .. })));
-    let is_lost = matches!(why, Why::Response(Error::OtherHistory { .. }));
+    let is_lost = matches!(why, Why::Response(error) if error.is_other_history());
     let written = if is_lost { "acknowledged, maybe lost since then:" } else { "acknowledged, in the log:" };
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {

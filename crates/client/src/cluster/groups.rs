@@ -12,8 +12,9 @@ impl Cluster {
     /// # Errors
     /// If the topic does not exist, if the caller may not use topic or group, or if no node responds.
     pub async fn consumer(&self, group: &str, options: ConsumerOptions) -> Result<Consumer, Error> {
-        let topic = self.committed(group).await?;
-        Ok(Consumer::start(self.clone(), group, &topic, options))
+        let reader = self.for_reader();
+        let topic = reader.committed(group).await?;
+        Ok(Consumer::start(reader, group, &topic, options))
     }
 
     /// Like [`Client::committed`], but retries if a node fails.

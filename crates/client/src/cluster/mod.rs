@@ -1,15 +1,12 @@
 //! A client of a whole cluster. It finds the nodes, writes to the leader and reads from the followers, and retries
 //! failed calls where this cannot write records twice.
 
-mod compare;
 mod coordinator;
 mod groups;
 mod health;
-mod history;
-mod last_read;
-mod last_written;
 mod options;
 mod pipeline;
+mod position;
 mod producer;
 mod resolver;
 mod sending;
@@ -20,8 +17,6 @@ mod tries;
 mod view;
 
 pub(crate) use coordinator::Coordinator;
-pub(crate) use history::History;
-pub(crate) use last_read::LastRead;
 pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;
 pub use producer::{Delivery, Producer};
@@ -29,6 +24,7 @@ pub use tail::ClusterTail;
 pub use topic_tail::{TailError, TopicTail};
 pub(crate) use tries::{BACKOFF_MIN, next_backoff};
 
+use crate::bookmarks::Bookmarks;
 use crate::client::{Client, Fetch, Start};
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
@@ -74,6 +70,8 @@ pub struct Cluster {
     /// The span to which the calls belong.
     trace: Option<Context>,
     pub(crate) target: Target,
+    /// See [`Cluster::with_bookmarks`].
+    bookmarks: Option<Bookmarks>,
     /// They send the records of [`Cluster::produce`]. The first call for a topic starts its producer.
     producers: Arc<Mutex<BTreeMap<Target, Arc<Producer>>>>,
 }
@@ -96,7 +94,14 @@ impl Cluster {
     ) -> Result<Cluster, BadAddress> {
         let seeds = seeds.into_iter().map(|seed| seed.as_ref().to_owned()).collect();
         let resolver = Arc::new(Resolver::start(seeds, options.clone())?);
-        Ok(Cluster { resolver, options, trace: None, target: Target::default(), producers: Arc::default() })
+        Ok(Cluster {
+            resolver,
+            options,
+            trace: None,
+            target: Target::default(),
+            bookmarks: None,
+            producers: Arc::default(),
+        })
     }
 
     /// The same cluster, whose calls belong to a span of the application: the nodes add their steps to its trace. For
@@ -119,6 +124,21 @@ impl Cluster {
     /// with this id is deleted, even if a new topic has its name. A node then reads without asking the leader.
     pub fn topic_id(&self, id: u32) -> Cluster {
         Cluster { target: Target { topic_id: Some(id), ..self.target.clone() }, ..self.clone() }
+    }
+
+    /// The same client, whose calls stay in one history: they fail with [`Error::is_other_history`] once the cluster
+    /// has lost something that an earlier call has seen. This applies to reads, topic descriptions, committed offsets
+    /// and atomic batches.
+    ///
+    /// Tails and consumers of this client share `bookmarks`; otherwise each has its own. A [`Producer`], also that of
+    /// [`Cluster::produce`], always has its own.
+    pub fn with_bookmarks(&self, bookmarks: Bookmarks) -> Cluster {
+        Cluster { bookmarks: Some(bookmarks), ..self.clone() }
+    }
+
+    /// The client for a new tail or consumer, which always keeps bookmarks.
+    fn for_reader(&self) -> Cluster {
+        self.with_bookmarks(self.bookmarks.clone().unwrap_or_default())
     }
 
     /// Waits until the client knows the leader.
@@ -253,12 +273,12 @@ impl Cluster {
 
     /// Reads one partition from `start` on, and then its new records. Continues if a node fails: see [`ClusterTail`].
     pub fn tail(&self, start: Start) -> ClusterTail {
-        ClusterTail::new(self.clone(), start)
+        ClusterTail::new(self.for_reader(), start)
     }
 
     /// Like [`Cluster::tail`], for all partitions of the topic: see [`TopicTail`]. `start` applies to each partition.
     pub fn topic_tail(&self, start: Start) -> TopicTail {
-        TopicTail::new(self.clone(), start)
+        TopicTail::new(self.for_reader(), start)
     }
 
     /// Creates a producer that appends each record exactly once, many at a time: see [`Producer`].
@@ -283,7 +303,7 @@ impl Cluster {
     }
 
     fn bound(&self, client: Client) -> Client {
-        client.in_span(self.trace.clone()).with_target(self.target.clone())
+        client.in_span(self.trace.clone()).with_target(self.target.clone()).with_bookmarks(self.bookmarks.clone())
     }
 
     /// Makes one attempt at a node for reads.

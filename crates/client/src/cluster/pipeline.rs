@@ -8,7 +8,6 @@ mod route;
 pub use batch::Delivered;
 pub(super) use batch::{Caller, Entry, Settled};
 
-use super::last_written::LastWritten;
 use super::options::{BATCH_RECORDS_MAX, ProducerOptions, REQUESTS_MAX};
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
@@ -96,7 +95,7 @@ impl Pipeline {
             in_flight: VecDeque::new(),
             is_draining: false,
             has_abandoned: false,
-            results: Results { memory, unsettled: 0, failure: None, last_written: None },
+            results: Results { memory, unsettled: 0, failure: None },
             due: now,
             ended: None,
             not_ready: None,
@@ -120,10 +119,6 @@ impl Pipeline {
     /// The first failure of a record since the last call.
     pub fn take_failure(&mut self) -> Option<Error> {
         self.results.failure.take()
-    }
-
-    pub fn last_written(&self) -> Option<LastWritten> {
-        self.results.last_written
     }
 
     /// No request is unanswered, so the producer may change to another stream.
@@ -283,11 +278,7 @@ impl Pipeline {
         let error = &self.most_informative(error);
         let due = if self.is_empty() { now + self.options.delivery_timeout } else { self.due };
         let is_late = now >= due && !once_more;
-        let is_fatal = match error {
-            Error::Server(refused) => refused.is_final_for_the_producer(),
-            Error::OtherHistory { .. } => true,
-            _ => false,
-        };
+        let is_fatal = matches!(error, Error::Server(refused) if refused.is_final_for_the_producer());
 
         if is_fatal {
             self.end(error);

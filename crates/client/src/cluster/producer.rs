@@ -28,7 +28,7 @@ const REQUEST_BYTES: usize = 2048;
 ///
 /// The key of a record chooses its partition, unless the caller names one. Records without a key fill a batch for one
 /// partition, and then one for the next. The first record creates the topic, if the node permits this. The producer
-/// ends when that topic is deleted, and with [`Error::OtherHistory`] when the log has lost its acknowledged records.
+/// ends when that topic is deleted, and with [`Error::is_other_history`] when the cluster was rolled back.
 ///
 /// Records that arrive while other batches are in flight are sent together as the next batch. A record never waits for
 /// more records to come. When a stream ends, the producer sends all unanswered records again with the same sequences. A

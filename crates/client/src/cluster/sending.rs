@@ -4,6 +4,7 @@ use super::options::ProducerOptions;
 use super::pipeline::Pipeline;
 use super::resolver::{Picked, Resolver};
 use super::tries::{BACKOFF_MIN, next_backoff};
+use crate::bookmarks::Bookmarks;
 use crate::client::Client;
 use crate::error::Error;
 use crate::produce_stream::{ProduceResults, ProduceSender};
@@ -53,6 +54,7 @@ pub(super) struct Sending {
     /// Has the id of the topic from the first description on.
     target: Target,
     trace: Option<Context>,
+    bookmarks: Bookmarks,
     /// When to ask again whether the topic has more partitions.
     describe_at: Option<Instant>,
 }
@@ -74,7 +76,7 @@ impl Drop for Sending {
 
 impl Sending {
     pub fn new(resolver: Arc<Resolver>, shared: Arc<Shared>, target: Target, trace: Option<Context>) -> Sending {
-        Sending { resolver, shared, target, trace, describe_at: None }
+        Sending { resolver, shared, target, trace, bookmarks: Bookmarks::default(), describe_at: None }
     }
 
     pub async fn run(mut self) {
@@ -120,12 +122,9 @@ impl Sending {
         pipeline.needs_description() || (!pipeline.is_empty() && self.describe_at.is_some_and(|at| at <= clock::now()))
     }
 
-    /// Checks the history, asks for the partitions and for an id as far as they are needed, and opens a stream.
+    /// Asks for the partitions and for an id as far as they are needed, and opens a stream.
     async fn open(&mut self, client: Client) -> Result<(ProduceSender, ProduceResults), Error> {
-        let last_written = self.shared.pipeline().last_written();
-        if let Some(written) = last_written {
-            written.check(&client.clone().with_target(self.target.clone())).await?;
-        }
+        let client = client.with_bookmarks(Some(self.bookmarks.clone()));
 
         if self.needs_description(&self.shared.pipeline()) {
             let described = client.clone().with_target(self.target.clone()).describe_for_produce(None).await?;

@@ -1,12 +1,11 @@
 //! Reads a partition as a stream, and continues with another node if one fails.
 
 use super::Cluster;
-use super::history::Runs;
-use super::last_read::LastRead;
+use super::position::Position;
 use super::tries::Tries;
 use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
-use crate::tail::Tail;
+use crate::tail::{Received, Tail};
 use seedlog_api::v1::Record;
 use seedlog_runtime::buggify;
 use seedlog_runtime::clock::{self, Instant};
@@ -37,30 +36,22 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct ClusterTail {
     cluster: Cluster,
-    /// Where the next stream starts.
-    start: Start,
-    /// A tail that waits for a time reads from an offset, so that it notices a trim. It drops the older records.
-    since_ms: Option<i64>,
-    /// The node of each new stream must have this record.
-    last: Option<LastRead>,
-    /// The runs that had begun when the current stream compared this record: see `history.rs`.
-    runs: Runs,
+    position: Position,
     stream: Option<Stream>,
 }
 
 #[derive(Debug)]
 struct Stream {
     address: String,
-    records: Tail,
-    /// False if there was no record to compare.
-    is_compared: bool,
-    /// When the last record came, or when another node last confirmed that there is no new record.
-    last_seen: Instant,
+    responses: Tail,
+    received: Received,
+    /// Since when the tail waits for a response, or when another node last confirmed that there is no new record.
+    idle_since: Option<Instant>,
 }
 
 impl ClusterTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> ClusterTail {
-        ClusterTail { cluster, start, since_ms: start.time_ms(), last: None, runs: Runs::default(), stream: None }
+        ClusterTail { cluster, position: Position::new(start), stream: None }
     }
 
     /// Waits for the next record. Dropping the future loses no record.
@@ -68,33 +59,31 @@ impl ClusterTail {
     /// # Errors
     /// If no node answers within [`ClusterOptions::call_timeout`](super::ClusterOptions::call_timeout), or if the log
     /// does not have the next offset ([`Error::out_of_range`]: the record was deleted, or the log was never that long).
-    /// [`Error::OtherHistory`] if the log has lost the last record that the tail returned.
     /// The caller may call `next` again: it continues at the same offset, or at the offset of [`ClusterTail::seek`].
+    /// After [`Error::is_other_history`], only a new tail can continue.
     pub async fn next(&mut self) -> Result<Record, Error> {
         loop {
-            let record = self.next_of_any_time().await?;
-            if self.since_ms.is_none_or(|since_ms| since_ms <= record.append_time_ms) {
+            // Within a batch, no timer is needed.
+            let decoded = self.stream.as_mut().and_then(|stream| stream.received.decoded.next());
+            let record = match decoded {
+                Some(record) => record,
+                None => self.next_with_retries().await?,
+            };
+
+            if buggify!("tail_moves_on") {
+                self.stream = None;
+            }
+            if self.position.advance(&record) {
                 return Ok(record);
             }
         }
     }
 
-    async fn next_of_any_time(&mut self) -> Result<Record, Error> {
-        // Within a batch, the offsets have no gap and no timer is needed. The last record restarts the idle time.
-        if let Some(stream) = &mut self.stream
-            && stream.records.received.decoded.len() > 1
-            && let Some(record) = stream.records.received.decoded.next()
-        {
-            self.returned(&record);
-            return Ok(record);
-        }
+    async fn next_with_retries(&mut self) -> Result<Record, Error> {
         let mut tries = Tries::new(self.cluster.options.call_timeout);
         loop {
             let error = match self.try_next(&mut tries).await {
-                Ok(record) => {
-                    self.returned(&record);
-                    return Ok(record);
-                }
+                Ok(record) => return Ok(record),
                 Err(error) => error,
             };
             if let Some(stream) = self.stream.take()
@@ -110,15 +99,13 @@ impl ClusterTail {
 
     /// Makes the record at `offset` the next one.
     pub fn seek(&mut self, offset: u64) {
-        self.start = Start::Offset(offset);
-        self.since_ms = None;
-        self.last = None;
+        self.position = Position::new(Start::Offset(offset));
         self.stream = None;
     }
 
     /// The offset of the next record, if it is known.
     pub fn offset(&self) -> Option<u64> {
-        self.start.offset()
+        self.position.offset()
     }
 
     /// The id of the topic, once it is known. The tail never reads another topic with the same name: it fails with
@@ -127,43 +114,30 @@ impl ClusterTail {
         self.cluster.target.topic_id.or(self.cluster.target.is_default().then_some(0))
     }
 
-    /// The index of the Raft entry with the last record that the current stream has received. It orders the records of
-    /// different partitions, whose append times can be equal.
-    pub fn entry_index(&self) -> Option<u64> {
-        self.stream.as_ref().map(|stream| stream.records.entry_index)
-    }
-
-    fn returned(&mut self, record: &Record) {
-        self.start = Start::Offset(record.offset + 1);
-        self.last = Some(LastRead::of(record));
-        if buggify!("tail_moves_on") {
-            self.stream = None;
-        }
-    }
-
     async fn try_next(&mut self, tries: &mut Tries) -> Result<Record, Error> {
         loop {
             let stream = self.opened(tries).await?;
-            let idle_timeout = self.cluster.options.idle_timeout;
             let stream = self.stream.insert(stream);
+            if let Some(record) = stream.received.pop() {
+                return record;
+            }
+
             // The caller may drop this future earlier. Then the next call continues to count.
-            let silence = stream.last_seen + idle_timeout - clock::now();
-            match clock::timeout(silence, stream.records.next()).await {
-                // The node may have started after the comparison. The next stream compares again.
-                Ok(Some(Ok(_))) if stream.is_compared && !self.runs.contains(stream.records.run_id) => {
-                    self.runs.add(stream.records.run_id);
-                    self.stream = None;
-                }
-                Ok(Some(Ok(record))) => {
-                    stream.last_seen = clock::now();
-                    return self.in_turn(record);
-                }
-                Ok(Some(Err(error))) => return Err(error),
-                Ok(None) => return Err(Error::StreamBroken { why: "the node closed the stream".to_owned() }),
-                Err(_) => {
-                    Box::pin(self.check_silence(idle_timeout)).await?;
-                    self.stream.iter_mut().for_each(|stream| stream.last_seen = clock::now());
-                }
+            let idle_since = *stream.idle_since.get_or_insert_with(clock::now);
+            let idle_timeout = self.cluster.options.idle_timeout;
+            let receiving = stream.responses.receive(self.position.read_from().offset());
+            if let Ok(response) = clock::timeout(idle_since + idle_timeout - clock::now(), receiving).await {
+                let closed = || Error::StreamBroken { why: "the node closed the stream".to_owned() };
+                let fetched = response?.ok_or_else(closed)?;
+                self.position.note_fetched(&fetched);
+                stream.received = Received::new(fetched.batches);
+                stream.idle_since = None;
+                continue;
+            }
+
+            Box::pin(self.check_silence(idle_timeout)).await?;
+            if let Some(stream) = &mut self.stream {
+                stream.idle_since = None;
             }
             // No call has failed, so the next failure has the full time for its tries.
             *tries = Tries::new(self.cluster.options.call_timeout);
@@ -175,31 +149,24 @@ impl ClusterTail {
         if let Some(stream) = self.stream.take() {
             return Ok(stream);
         }
+
+        self.position.rewind();
         if self.topic_id().is_none() {
             self.cluster.target.topic_id = Some(Box::pin(self.cluster.info()).await?.id);
         }
-        if self.start == Start::Latest {
-            // Fix the offset now. A later stream would otherwise skip the records before its start.
-            self.start = Start::Offset(Box::pin(self.cluster.next_offset()).await?);
+        if self.position.read_from() == Start::Latest {
+            let end = Box::pin(self.cluster.next_offset()).await?;
+            self.position.move_to(end);
         }
+
         let picked = Box::pin(self.cluster.resolver.for_consume(tries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
         let client = self.cluster.bound(picked.client);
-        let start = &mut self.start;
-        let last = &mut self.last;
-        let opening = Box::pin(async move {
-            if start.offset().is_none() {
-                *start = end_if_empty(&client, *start).await.map_or(*start, Start::Offset);
-            }
-            let run_id;
-            (*last, run_id) = LastRead::check_or_find(*last, *start, &client).await?;
-            Ok((client.consume_stream(*start).await?, run_id))
-        });
+        let opening = Box::pin(open_stream(client, &mut self.position));
         match tries.with_timeout(opening).await {
-            Ok((records, run_id)) => {
-                run_id.into_iter().for_each(|run_id| self.runs.add(run_id));
+            Ok(responses) => {
                 self.cluster.resolver.answered(&picked.address);
-                Ok(Stream { address: picked.address, records, is_compared: run_id.is_some(), last_seen: clock::now() })
+                Ok(Stream { address: picked.address, responses, received: Received::default(), idle_since: None })
             }
             Err(error) => {
                 if error.is_transient() {
@@ -210,22 +177,12 @@ impl ClusterTail {
         }
     }
 
-    fn in_turn(&self, record: Record) -> Result<Record, Error> {
-        match self.offset() {
-            Some(offset) if record.offset != offset => {
-                Err(Error::BadResponse { what: "a record with the wrong offset" })
-            }
-            _ => Ok(record),
-        }
-    }
-
     /// Asks another node whether there really is no new record.
     ///
     /// # Errors
     /// If there is one, so that the stream should have returned it.
     async fn check_silence(&mut self, idle_timeout: Duration) -> Result<(), Error> {
-        let fetch = Fetch { start: self.start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-        let error = match self.cluster.fetch(fetch).await {
+        let error = match self.cluster.fetch(probe(&self.position)).await {
             Ok(records) if records.is_empty() => return Ok(()),
             Ok(_) => return Err(Error::Deadline { after: idle_timeout }),
             Err(error) => error,
@@ -237,20 +194,24 @@ impl ClusterTail {
             Some(valid) if self.offset().is_some_and(|offset| valid.contains(&offset)) => {
                 Err(Error::Deadline { after: idle_timeout })
             }
-            Some(valid) => match self.last {
-                Some(LastRead { offset, .. }) if valid.end <= offset => Err(Error::OtherHistory { offset }),
-                _ => Err(error),
-            },
-            None => Err(error),
+            _ => Err(error),
         }
     }
 }
 
-/// The end of the partition, if it has no record from `start` on. A tail that waits needs this offset. Otherwise its next
-/// stream would skip the records that were appended and trimmed meanwhile. `None` also if the node does not answer
-/// soon, as without a leader.
-async fn end_if_empty(client: &Client, start: Start) -> Option<u64> {
-    let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-    let kept = clock::timeout(Duration::from_secs(1), client.fetch_batches(fetch)).await.ok()?.err()?.out_of_range()?;
-    (kept.is_empty() || start != Start::Earliest).then_some(kept.end)
+/// Opens a stream at `position`. If the tail will wait for its first record, the position becomes an offset first,
+/// unless the node does not respond soon, as without a leader.
+async fn open_stream(client: Client, position: &mut Position) -> Result<Tail, Error> {
+    if position.offset().is_none() {
+        let probed = clock::timeout(Duration::from_secs(1), client.fetch_batches(probe(position))).await;
+        if let Ok(Err(error)) = probed {
+            position.note_end(&error);
+        }
+    }
+    client.consume_stream(position.read_from()).await
+}
+
+/// A read that only finds out whether there is a record at `position`.
+fn probe(position: &Position) -> Fetch {
+    Fetch { start: position.read_from(), records_max: 1, bytes_max: 0, wait: Duration::ZERO }
 }

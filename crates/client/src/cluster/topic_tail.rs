@@ -3,21 +3,18 @@
 //! A stream for each partition would exceed the node's limit of streams, and unread streams would fill the window of
 //! their connection. So each read is a call, and a task receives its answer.
 
-use super::history::History;
-use super::last_read::LastRead;
+use super::position::Position;
 use super::{Cluster, Prefer};
 use crate::client::{Fetch, Start};
 use crate::error::Error;
-use crate::tail::Received;
-use seedlog_api::ApiError;
-use seedlog_api::v1::{Record, StoredBatch, Topic};
+use crate::tail::{Fetched, Received};
+use seedlog_api::v1::{Partition, Record, Topic};
 use seedlog_runtime::Task;
 use seedlog_runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -43,9 +40,7 @@ pub struct TailError {
 pub struct TopicTail {
     cluster: Cluster,
     /// Where a partition starts that the tail learns of.
-    start: Start,
-    /// A tail that waits for a time reads from an offset, so that it notices a trim. It drops the older records.
-    since_ms: Option<i64>,
+    start: Position,
     places: BTreeMap<u32, Place>,
     /// The partitions that wait for a read, and the reads under way, the oldest first.
     due: VecDeque<u32>,
@@ -59,41 +54,37 @@ pub struct TopicTail {
     current: u32,
 }
 
-/// The batches of a read, and the offset after them.
-type Read = Result<(Vec<StoredBatch>, u64), Error>;
+type Read = Result<Fetched, Error>;
 
-/// The position in one partition.
+/// The state of one partition.
 struct Place {
-    /// The next record for the caller, and where the next read starts.
-    next: Start,
-    read_from: Start,
-    /// No record to read is before this offset. `None`: only a read can tell.
-    read_to: Option<u64>,
+    position: Position,
+    /// The caller has named the offset, and only a read can tell whether the partition has it.
+    is_unchecked: bool,
     /// The first offset of the partition when the tail learnt of it.
     first: u64,
-    /// The end of the partition in the last description, and the append time of its last record.
+    /// The end of the partition in the last description.
     end: u64,
-    last_time_ms: i64,
     /// The partition is in `due` or in `reads`.
     is_planned: bool,
-    history: Arc<History>,
-    /// The caller has named the offset, so the time of the start does not apply.
-    is_sought: bool,
 }
 
 impl Place {
-    fn at(start: Start, read_to: Option<u64>) -> Place {
-        Place {
-            next: start,
-            read_from: start,
-            read_to,
-            first: 0,
-            end: 0,
-            last_time_ms: 0,
-            is_planned: false,
-            history: Arc::default(),
-            is_sought: false,
-        }
+    fn at(offset: u64) -> Place {
+        let position = Position::new(Start::Offset(offset));
+        Place { position, is_unchecked: true, first: 0, end: 0, is_planned: false }
+    }
+
+    fn described(mut position: Position, partition: &Partition) -> Place {
+        position.note_description(partition);
+        let end = partition.next_offset;
+        let is_unchecked = position.offset().is_some_and(|offset| offset > end);
+        Place { position, is_unchecked, first: partition.first_offset, end, is_planned: false }
+    }
+
+    /// Whether a read would return records or an error without waiting.
+    fn needs_read(&self) -> bool {
+        self.is_unchecked || self.position.read_from().offset().is_none_or(|offset| offset < self.end)
     }
 }
 
@@ -101,8 +92,7 @@ impl TopicTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
         TopicTail {
             cluster,
-            start,
-            since_ms: start.time_ms(),
+            start: Position::new(start),
             places: BTreeMap::new(),
             due: VecDeque::new(),
             reads: VecDeque::new(),
@@ -126,15 +116,11 @@ impl TopicTail {
     /// [`TopicTail::seek`].
     pub async fn next(&mut self) -> Result<Record, TailError> {
         loop {
-            if let Some(record) = self.received.pop() {
+            while let Some(record) = self.received.pop() {
                 let record = record.map_err(|error| TailError { partition: Some(self.current), error })?;
-                let is_early = self.since_ms.is_some_and(|since_ms| record.append_time_ms < since_ms);
-                let place = self.place(self.current);
-                place.next = Start::Offset(record.offset + 1);
-                if is_early && !place.is_sought {
-                    continue;
+                if self.place(self.current).position.advance(&record) {
+                    return Ok(record);
                 }
-                return Ok(record);
             }
             poll_fn(|context| self.poll_answer(context)).await?;
             self.begin_reads();
@@ -147,34 +133,26 @@ impl TopicTail {
         let received = std::iter::from_fn(|| self.received.pop()?.ok());
         records.extend(received.take(count_max.saturating_sub(records.len())));
         if let Some(last) = records.last() {
-            self.place(self.current).next = Start::Offset(last.offset + 1);
+            self.place(self.current).position.advance(last);
         }
     }
 
     /// Makes the record at `offset` the next one of its partition.
     pub fn seek(&mut self, partition: u32, offset: u64) {
-        // A consumer seeks without its user's knowledge, so its tail must still notice another history afterwards.
-        let last = self.drop_place(partition).filter(|_| self.is_selective);
-        let history = Arc::new(History::with(last));
-        self.places.insert(partition, Place { history, is_sought: true, ..Place::at(Start::Offset(offset), None) });
+        self.drop_place(partition);
+        self.places.insert(partition, Place::at(offset));
         self.plan(partition);
     }
 
-    /// A selective tail no longer reads the partition. Returns the last record that the tail has read there.
-    pub(crate) fn forget(&mut self, partition: u32) -> Option<LastRead> {
-        let last = self.drop_place(partition);
+    /// A selective tail no longer reads the partition.
+    pub(crate) fn forget(&mut self, partition: u32) {
+        self.drop_place(partition);
         if self.places.len() == READS_MAX {
             self.plan_all();
         }
-        last
     }
 
-    /// The last record that the tail has read in the partition. The caller may not have got it yet.
-    pub(crate) fn last_read(&self, partition: u32) -> Option<LastRead> {
-        self.places.get(&partition)?.history.last()
-    }
-
-    fn drop_place(&mut self, partition: u32) -> Option<LastRead> {
+    fn drop_place(&mut self, partition: u32) {
         let place = self.places.remove(&partition);
         if place.is_some() {
             self.due.retain(|due| *due != partition);
@@ -183,12 +161,11 @@ impl TopicTail {
         if self.current == partition {
             self.received = Received::default();
         }
-        place?.history.last()
     }
 
     /// The offset of the next record of the partition, if it is known.
     pub fn offset(&self, partition: u32) -> Option<u64> {
-        self.places.get(&partition)?.next.offset()
+        self.places.get(&partition)?.position.offset()
     }
 
     /// The id of the topic, once it is known. The tail never reads another topic with the same name.
@@ -212,7 +189,7 @@ impl TopicTail {
     fn plan(&mut self, partition: u32) {
         let reads_wait = self.reads_wait();
         let place = self.place(partition);
-        if !place.is_planned && (reads_wait || place.read_to.is_none_or(|offset| offset < place.end)) {
+        if !place.is_planned && (reads_wait || place.needs_read()) {
             place.is_planned = true;
             self.due.push_back(partition);
         }
@@ -231,14 +208,12 @@ impl TopicTail {
             && let Some(partition) = self.due.pop_front()
         {
             let cluster = self.cluster.partition(partition);
-            let start = self.places[&partition].read_from;
+            let start = self.places[&partition].position.read_from();
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let history = self.places[&partition].history.clone();
             let first = self.places[&partition].first;
             let reading = Task::spawn(async move {
-                let history = &history;
                 let read = cluster
-                    .ask(|client| async move { history.fetch(&client, fetch).await }, wait, Prefer::Follower)
+                    .ask(|client| async move { client.fetch_batches(fetch).await }, wait, Prefer::Follower)
                     .await;
                 if let Some(end) = end_of_trimmed(&cluster, start, first, &read).await {
                     tracing::warn!(partition, "offsets {first}..{end} were deleted before this read");
@@ -292,29 +267,12 @@ impl TopicTail {
             if self.is_selective && !self.places.contains_key(&number) {
                 continue;
             }
-            let end = partition.next_offset;
-            // Only a read finds the record before the end, by which the tail notices another history.
-            let at_end = Place::at(Start::Offset(end), (end == 0).then_some(end));
-            let new = match self.start {
-                Start::Latest => at_end,
-                // Records that are appended and trimmed before the next read must not go unnoticed.
-                Start::Earliest | Start::Time(_) if partition.first_offset == end => at_end,
-                Start::Time(ms) if partition.last_time_ms < ms => at_end,
-                Start::Offset(offset) if offset == end => at_end,
-                Start::Offset(_) => Place::at(self.start, None),
-                Start::Earliest | Start::Time(_) => Place::at(self.start, Some(partition.first_offset)),
-            };
-            let place = self.places.entry(number).or_insert(Place { first: partition.first_offset, ..new });
-            if end < place.end || (end > 0 && end == place.end && partition.last_time_ms != place.last_time_ms) {
-                // The node is behind, or the partition has lost records.
-                place.read_to = None;
-            }
-            place.end = end;
-            place.last_time_ms = partition.last_time_ms;
+            let place = self.places.entry(number).or_insert_with(|| Place::described(self.start, partition));
+            place.end = partition.next_offset;
         }
         self.plan_all();
         // All records of a partition that is added later are new.
-        self.start = Start::Offset(0);
+        self.start.move_to(0);
         self.is_described = true;
     }
 
@@ -322,22 +280,19 @@ impl TopicTail {
         let place = self.place(partition);
         place.is_planned = false;
         match read {
-            Ok((batches, end)) => {
-                place.read_from = Start::Offset(end);
-                place.read_to = Some(end);
-                self.received = Received::new(batches);
+            Ok(fetched) => {
+                place.position.note_fetched(&fetched);
+                place.is_unchecked = false;
+                self.received = Received::new(fetched.batches);
                 self.current = partition;
             }
-            // The read began at the end of the partition.
-            Err(Error::Server(ApiError::OffsetOutOfRange { asked, first, next }))
-                if (first..=next).contains(&asked) =>
-            {
-                // Only a read from an offset notices the next trim, and finds the record before the end.
-                place.read_to = place.read_from.offset();
-                place.next = Start::Offset(asked);
-                place.read_from = Start::Offset(asked);
+            Err(error) => {
+                let was_at_end = place.position.note_end(&error);
+                if !was_at_end {
+                    return Err(error);
+                }
+                place.is_unchecked = false;
             }
-            Err(error) => return Err(error),
         }
         Ok(())
     }
@@ -346,7 +301,7 @@ impl TopicTail {
 /// The offset at which a first read began, if a trim may have moved it there. The partition began at `first` before.
 async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &Read) -> Option<u64> {
     let began = match read {
-        Ok((batches, _)) => batches[0].first_offset + u64::from(batches[0].skip),
+        Ok(Fetched { batches, .. }) => batches[0].first_offset + u64::from(batches[0].skip),
         Err(error) => error.out_of_range()?.start,
     };
     let is_moved = match start {

@@ -269,19 +269,11 @@ async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
 /// so that the next member does not choose a later one. `start` counts only for a new group, and is committed for all
 /// partitions at once. So a partition that has no offset later was added since, and all its records are new.
 async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<AddedPartition>, Error> {
-    // A member without partitions reads nothing, so only this call notices that the topic is gone.
+    // A join has neither bookmarks nor the topic id. This call detects a rollback and a deleted topic, also for a
+    // member that reads nothing.
+    let partitions = shared.cluster.committed(&shared.group).await?.partitions;
     if added.is_empty() && !shared.progress.borrow().partitions.is_empty() {
         return Ok(Vec::new());
-    }
-
-    let partitions = shared.cluster.committed(&shared.group).await?.partitions;
-    let seen = shared.progress.borrow().seen.clone();
-    shared.cluster.check_seen(&seen).await?;
-    // The member may continue from these offsets later, also in partitions of which it has read nothing.
-    if start != Start::Earliest
-        && let Some((partition, last)) = shared.cluster.newest_record().await?
-    {
-        shared.note_seen(partition, last);
     }
 
     let is_new = partitions.iter().all(|found| found.offset.is_none());
@@ -321,7 +313,6 @@ async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result
     shared.progress.send_modify(|progress| {
         progress.partitions.extend(positions);
         progress.reached = reached;
-        progress.seen.note_checked(&seen);
     });
 
     // A member without partitions only remembers the start, in case the group loses its offsets.

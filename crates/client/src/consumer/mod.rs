@@ -5,11 +5,9 @@ mod assign;
 mod member;
 mod options;
 mod progress;
-mod seen;
 mod session;
 
 pub use options::{ConsumerOptions, Strategy};
-pub(crate) use seen::Seen;
 
 use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
 use crate::error::Error;
@@ -30,8 +28,8 @@ use tokio::sync::mpsc;
 /// Delivery is at least once. A record is delivered twice only if a member exits without [`Consumer::close`], or
 /// exceeds a timeout of its [`ConsumerOptions`]. Rebalances and leader changes cause no duplicates.
 ///
-/// If the cluster's data goes back to an earlier copy, the consumer fails with [`Error::OtherHistory`]. A new consumer
-/// continues from the offsets that the group has in that copy.
+/// If the cluster is rolled back to an earlier copy of its data, the consumer fails with [`Error::is_other_history`].
+/// A new consumer continues from the offsets that the group has in that copy.
 ///
 /// ```
 /// # #[tokio::main]
@@ -155,9 +153,6 @@ impl Consumer {
             self.tail.add_received(&mut records, records_max);
             let last = records.last().expect("there is a first one");
             self.delivered = Some((last.partition, last.offset + 1));
-            if let Some(read) = self.tail.last_read(last.partition) {
-                self.shared.note_seen(last.partition, read);
-            }
             return Ok(records);
         }
     }
@@ -239,6 +234,7 @@ impl Consumer {
                             asked: start,
                             first: offsets.start,
                             next: offsets.end,
+                            bookmark: None,
                         });
                         self.past_the_end.push(TailError { partition: Some(partition), error });
                     }
@@ -247,9 +243,7 @@ impl Consumer {
             }
             Change::Revoke(partitions, done) => {
                 for partition in partitions {
-                    if let Some(last) = self.tail.forget(partition) {
-                        self.shared.note_seen(partition, last);
-                    }
+                    self.tail.forget(partition);
                     self.ends.remove(&partition);
                 }
                 self.is_assigned = false;

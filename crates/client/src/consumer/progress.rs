@@ -1,7 +1,6 @@
 //! The processed and the committed offsets of a consumer. The consumer and its task share them.
 
-use super::Seen;
-use crate::cluster::{Cluster, LastRead};
+use crate::cluster::Cluster;
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset};
@@ -10,7 +9,7 @@ use seedlog_runtime::watch;
 use std::collections::BTreeMap;
 
 pub struct Shared {
-    /// Has the topic id.
+    /// Has the topic id, and shares its bookmarks with the tail.
     pub cluster: Cluster,
     pub group: String,
     pub progress: watch::Sender<Progress>,
@@ -29,7 +28,6 @@ pub struct Progress {
     pub partitions: BTreeMap<u32, Position>,
     /// The member waits for the next generation.
     pub is_joining: bool,
-    pub seen: Seen,
     /// For each partition, an offset that the group has reached. If the group loses its offsets, as when it expires
     /// while the member is cut off, the member continues from here. A second use of its start would skip records.
     pub reached: BTreeMap<u32, u64>,
@@ -48,13 +46,6 @@ pub struct CommitAttempt {
 }
 
 impl Shared {
-    pub fn note_seen(&self, partition: u32, seen: LastRead) {
-        self.progress.send_if_modified(|progress| {
-            progress.seen.note(partition, seen);
-            false
-        });
-    }
-
     /// Commits the processed records. During a cooperative rebalance, the call may wait for the next generation.
     ///
     /// # Errors
@@ -107,20 +98,16 @@ impl Shared {
             topics: vec![self.cluster.target.offsets(offsets.iter().map(offset).collect())],
             member_id,
             generation: generation.cast_unsigned(),
-            fencing_token: None,
+            ..CommitOffsetsRequest::default()
         };
 
-        let seen = self.progress.borrow().seen.clone();
-        let result = self.cluster.commit_after(&seen, request).await;
+        let result = self.cluster.commit_offsets(request).await;
         let result = result.map_err(|error| match error {
             Error::Unsettled { last } => *last,
             error => error,
         });
 
         self.progress.send_if_modified(|progress| {
-            if result.is_ok() {
-                progress.seen.note_checked(&seen);
-            }
             if result.is_ok() && progress.generation == generation {
                 for (number, offset) in offsets {
                     progress.partitions.entry(number).and_modify(|position| position.committed = Some(offset));

@@ -4,8 +4,9 @@
 
 use super::pair::{Pair, PartitionStatus};
 use super::{Mirror, MirrorError, Side};
+use crate::bookmarks::Bookmarks;
 use crate::client::{Client, Fetch, Start};
-use crate::cluster::{Cluster, History};
+use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
@@ -28,16 +29,18 @@ struct Batches {
 
 impl Mirror {
     pub(super) async fn copy(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
-        // A connection can break and open again between two calls, without an error.
-        let history = History::with(self.compare(pair, status).await?);
+        // The bookmarks keep all reads of this turn in the history in which the comparison succeeded.
+        let bookmarks = Bookmarks::default();
+        self.compare(pair, status, bookmarks.clone()).await?;
         let (from, to) = self.sides(pair, status.partition);
+        let from = from.with_bookmarks(bookmarks);
 
-        let mut next = self.read(&from, &history, status.destination.end..status.source.end).await?;
+        let mut next = self.read(&from, status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = if reads < READS_MAX { batches.offsets.end..status.source.end } else { 0..0 };
             let writing = self.write(&from, &to, self.conditions(pair.existing_copy()), status, batches);
-            let (written, read) = join(writing, self.read(&from, &history, rest)).await;
+            let (written, read) = join(writing, self.read(&from, rest)).await;
             written?;
             next = read?;
         }
@@ -45,12 +48,7 @@ impl Mirror {
     }
 
     /// Reads the first batches of `wanted`, unless it is empty.
-    async fn read(
-        &self,
-        from: &Cluster,
-        history: &History,
-        wanted: Range<u64>,
-    ) -> Result<Option<Batches>, MirrorError> {
+    async fn read(&self, from: &Cluster, wanted: Range<u64>) -> Result<Option<Batches>, MirrorError> {
         if wanted.is_empty() {
             return Ok(None);
         }
@@ -58,9 +56,9 @@ impl Mirror {
         let fetch =
             Fetch { start: Start::Offset(wanted.start), records_max: u32::MAX, bytes_max, wait: Duration::ZERO };
         let read = from.read_once(|client| async move {
-            let (stored, end) = history.fetch(&client, fetch).await?;
-            let batches = stored.into_iter().map(copied).collect::<Result<_, _>>().map_err(|_| UNDECODABLE)?;
-            Ok(Some(Batches { batches, offsets: wanted.start..end }))
+            let fetched = client.fetch_batches(fetch).await?;
+            let batches = fetched.batches.into_iter().map(copied).collect::<Result<_, _>>().map_err(|_| UNDECODABLE)?;
+            Ok(Some(Batches { batches, offsets: wanted.start..fetched.next_offset }))
         });
         read.await.map_err(MirrorError::at(Side::Source))
     }

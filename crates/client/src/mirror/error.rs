@@ -84,7 +84,7 @@ impl MirrorError {
                 ExpectedOffset { .. } | OffsetOutOfRange { .. } | TopicDeleted { .. } | TopicExists { .. },
             ) => MirrorError::OutOfStep { error },
             // The next round compares the records, and names the place.
-            Error::OtherHistory { .. } => MirrorError::OutOfStep { error },
+            Error::Server(OtherHistory { .. }) => MirrorError::OutOfStep { error },
             // The next round finds out whether the mirror has lost the topic, and to whom.
             Error::Server(StaleClaim { .. } | Fenced { .. }) => MirrorError::OutOfStep { error },
             Error::Server(NotMirrored { name }) => MirrorError::Writable { topic: name },

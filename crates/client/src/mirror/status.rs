@@ -3,9 +3,10 @@
 use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus, was_written};
 use super::{Mirror, MirrorError, Side};
-use crate::cluster::{Cluster, LastRead};
+use crate::bookmarks::Bookmarks;
+use crate::cluster::Cluster;
 use crate::error::Error;
-use futures_util::future::{TryFutureExt as _, try_join};
+use futures_util::future::try_join;
 use seedlog_api::v1::{Record, Topic};
 use std::collections::BTreeMap;
 
@@ -91,7 +92,7 @@ impl Mirror {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
-        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status).map_ok(drop)).await?;
+        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status, Bookmarks::default())).await?;
 
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
         let gap = pairs.iter().filter(|pair| !pair.is_new_copy()).flat_map(Pair::partitions).find_map(|it| {
@@ -107,31 +108,36 @@ impl Mirror {
         (bound(&self.source, &pair.source), bound(&self.destination, pair.existing_copy()))
     }
 
-    /// Checks that the source has the last record of the copy at the same offset. Returns the record of the
-    /// source, if both sides have one.
-    pub(super) async fn compare(&self, pair: &Pair, status: &PartitionStatus) -> Result<Option<LastRead>, MirrorError> {
+    /// Checks that the source has the last record of the copy at the same offset. Adds the bookmark of the
+    /// source to `bookmarks`.
+    pub(super) async fn compare(
+        &self,
+        pair: &Pair,
+        status: &PartitionStatus,
+        bookmarks: Bookmarks,
+    ) -> Result<(), MirrorError> {
         let PartitionStatus { topic, partition, source, destination } = status.clone();
-        let Some(offset) = destination.end.checked_sub(1) else { return Ok(None) };
+        let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
         if !source.contains(&offset) || destination.is_empty() {
             // One side has deleted the record, so only the ids of cluster and topic identify it.
             return match pair.foreign_copy() {
                 Some(copy) => Err(MirrorError::OtherSource { topic, mirror_of: copy.mirror_of.clone() }),
-                None => Ok(None),
+                None => Ok(()),
             };
         }
 
         let (from, to) = self.sides(pair, partition);
-        let ((original, last), (copy, _)) =
+        let from = from.with_bookmarks(bookmarks);
+        let (original, copy) =
             try_join(content(from, Side::Source, offset), content(to, Side::Destination, offset)).await?;
-        if original == copy { Ok(Some(last)) } else { Err(MirrorError::Diverged { topic, partition, offset }) }
+        if original == copy { Ok(()) } else { Err(MirrorError::Diverged { topic, partition, offset }) }
     }
 }
 
-/// The record at `offset` without the fields that differ in a copy, and its identity on this side.
-async fn content(partition: Cluster, side: Side, offset: u64) -> Result<(Record, LastRead), MirrorError> {
+/// The record at `offset` without the fields that differ in a copy.
+async fn content(partition: Cluster, side: Side, offset: u64) -> Result<Record, MirrorError> {
     let record = partition.consume(offset).await.map_err(MirrorError::at(side))?;
-    let last = LastRead::of(&record);
-    Ok((Record { term: 0, append_time_ms: 0, ..record }, last))
+    Ok(Record { term: 0, append_time_ms: 0, ..record })
 }
 
 /// The cluster id, and its topics by name.

@@ -2,7 +2,7 @@
 
 use crate::cluster::Group;
 use crate::memory_log::record;
-use seedlog_client::{Cluster, Error, Record, Start};
+use seedlog_client::{Bookmarks, Cluster, Record, Start};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A log of twelve records, of which each read returns three.
@@ -15,26 +15,30 @@ async fn node_that_restarts_after(reads: u32, loses_records: bool) -> Cluster {
     group.cluster(&[0])
 }
 
-async fn read_from_offset_1(mut next: impl AsyncFnMut() -> Result<Record, Error>) -> Result<(), Error> {
-    for offset in 1..12 {
-        let read = next().await?;
-        assert_eq!((read.offset, read.value), (offset, "old".into()));
+#[tokio::test]
+async fn a_tail_takes_the_records_of_a_new_run_only_in_the_same_history() {
+    for reads in 1..=3 {
+        let mut tail = node_that_restarts_after(reads, false).await.topic_tail(Start::Offset(0));
+        for offset in 0..12 {
+            assert_eq!(tail.next().await.unwrap().offset, offset);
+        }
+
+        let mut tail = node_that_restarts_after(reads, true).await.topic_tail(Start::Offset(0));
+        for offset in 0..3 * u64::from(reads) {
+            assert_eq!(tail.next().await.unwrap().offset, offset);
+        }
+        assert!(tail.next().await.unwrap_err().error.is_other_history());
+        tail.seek(0, 0);
+        assert!(tail.next().await.unwrap_err().error.is_other_history());
     }
-    Ok(())
 }
 
 #[tokio::test]
-async fn tails_take_the_records_of_a_new_run_only_in_the_same_history() {
-    // The first read gets the record before the start.
-    for (reads, offset) in [(1, 0), (2, 3), (3, 6)] {
-        for (loses_records, wanted) in [(false, Ok(())), (true, Err(Error::OtherHistory { offset }))] {
-            let mut all = node_that_restarts_after(reads, loses_records).await.topic_tail(Start::Offset(1));
-            assert_eq!(read_from_offset_1(async || all.next().await.map_err(|it| it.error)).await, wanted);
-            // A real stream ends with its node.
-            if reads == 1 {
-                let mut one = node_that_restarts_after(reads, loses_records).await.tail(Start::Offset(1));
-                assert_eq!(read_from_offset_1(async || one.next().await).await, wanted);
-            }
-        }
-    }
+async fn a_read_without_records_binds_only_the_client_with_these_bookmarks() {
+    let cluster = node_that_restarts_after(1, true).await;
+    let reader = cluster.with_bookmarks(Bookmarks::default());
+    assert_eq!(reader.next_offset().await, Ok(12));
+
+    assert!(reader.consume(0).await.unwrap_err().is_other_history());
+    assert_eq!(cluster.consume(0).await.unwrap().offset, 0);
 }

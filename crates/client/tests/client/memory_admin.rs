@@ -18,9 +18,7 @@ macro_rules! admin_without {
                 _: Request<DescribeTopicRequest>,
             ) -> Result<Response<DescribeTopicResponse>, Status> {
                 let topic = Some(Topic { partitions: vec![Partition::default()], ..Topic::default() });
-                // This log loses no record, so it is never behind a producer.
-                let producer = vec![ProducerPosition { epoch: u32::MAX, next_sequence: 0 }];
-                Ok(Response::new(DescribeTopicResponse { topic, producer, batch_bytes_max: 4 << 20, ..Default::default() }))
+                Ok(Response::new(DescribeTopicResponse { topic, batch_bytes_max: 4 << 20, ..Default::default() }))
             }
 
             $(async fn $call(&self, _: Request<$request>) -> Result<Response<$answer>, Status> {

@@ -8,8 +8,8 @@ use seedlog_api::v1::StoredBatch;
 use seedlog_api::v1::admin_server::AdminServer;
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::{
-    ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse, Record,
-    RegisterProducerRequest, RegisterProducerResponse, Server, Start,
+    Bookmark, ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, ProduceRequest, ProduceResponse,
+    Record, RegisterProducerRequest, RegisterProducerResponse, Server, Start,
 };
 use seedlog_client::{Client, Dialer, Options};
 use seedlog_records::Batch;
@@ -34,8 +34,6 @@ pub const FAIL_STREAM: &str = "fail stream";
 pub const END_STREAM: &str = "end stream";
 /// The node answers and then ends the stream.
 pub const LAST: &str = "last";
-/// See [`Seen::loses_records`].
-pub const OTHER_HISTORY: &str = "other history";
 
 type Batches = BTreeMap<(u64, u16, u32), ProduceResponse>;
 
@@ -66,7 +64,7 @@ pub struct Seen {
     pub stalled: AtomicBool,
     /// The node starts again after it has answered so many reads, and the connections stay. 0: never.
     pub restarts_after: AtomicU32,
-    /// After this start, each record has the value [`OTHER_HISTORY`].
+    /// After this start, the node refuses the bookmarks of its first run.
     pub loses_records: AtomicBool,
     /// Reads, also those of streams.
     pub answered: AtomicU32,
@@ -179,24 +177,28 @@ impl MemoryLog {
     }
 
     fn read(&self, from: usize, request: &ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        let mut log = self.records.lock().unwrap();
+        let log = self.records.lock().unwrap();
         let answered = self.seen.answered.fetch_add(1, Ordering::Relaxed);
         let has_restarted = (1..=answered).contains(&self.seen.restarts_after.load(Ordering::Relaxed));
-        if has_restarted && self.seen.loses_records.load(Ordering::Relaxed) {
-            for record in log.iter_mut() {
-                record.value = OTHER_HISTORY.into();
-            }
+        let run_id = u64::from(has_restarted);
+        if self.seen.loses_records.load(Ordering::Relaxed)
+            && let Some(lost) = request.bookmarks.iter().find(|given| given.run_id != run_id)
+        {
+            return Err(ApiError::OtherHistory { bookmark: lost.to_string() });
         }
+
+        let bookmark = Some(Bookmark { run_id, term: 1, index: answered.into() });
         let next = log.len() as u64;
         let found = log.get(from..).unwrap_or_default();
-        let record = found.first().ok_or(ApiError::OffsetOutOfRange { asked: from as u64, first: 0, next })?;
+        let record =
+            found.first().ok_or(ApiError::OffsetOutOfRange { asked: from as u64, first: 0, next, bookmark })?;
         if request.max_records > 0 {
             let records: Vec<_> = found.iter().take(request.max_records as usize).cloned().collect();
             let batch = seedlog_api::encode(&records, 0, Default::default())?.bytes().clone();
             let batches = vec![StoredBatch { batch, first_offset: from as u64, ..Default::default() }];
-            return Ok(ConsumeResponse { records, batches, run_id: has_restarted.into(), ..Default::default() });
+            return Ok(ConsumeResponse { records, batches, bookmark, ..Default::default() });
         }
-        Ok(ConsumeResponse { record: Some(record.clone()), ..Default::default() })
+        Ok(ConsumeResponse { record: Some(record.clone()), bookmark, ..Default::default() })
     }
 }
 

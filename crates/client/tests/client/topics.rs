@@ -140,22 +140,6 @@ async fn no_producer_and_no_tail_moves_on_to_a_new_topic_with_the_same_name() {
 }
 
 #[tokio::test]
-async fn the_order_of_the_log_decides_between_partitions_with_equal_append_times() {
-    with_topic(async |topic| {
-        topic.create_topic(partitions(3)).await.unwrap();
-        for number in [2, 0, 1, 0] {
-            topic.partition(number).produce(record("a")).await.unwrap();
-            let mut ends = topic.info().await.unwrap().partitions;
-            for end in ends.iter_mut() {
-                end.last_time_ms = 1;
-            }
-            assert_eq!(topic.newest_partition((0..).zip(ends)).await.unwrap().unwrap().0, number);
-        }
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn a_partition_that_is_emptied_before_its_first_read_is_read_from_an_offset() {
     with_topic(async |topic| {
         topic.create_topic(partitions(20)).await.unwrap();

@@ -85,7 +85,7 @@ impl Checkpoint {
     }
 
     /// ```text
-    /// | version u8 | feature level u32, little endian | sections: head, ages, topics, producers, groups |
+    /// | version u8 | feature level u32, little endian | sections: head, ages, topics, producers, groups, history |
     /// ```
     /// `sections.rs` has the format of a section. Any version can read the level, to say that it is too old.
     pub fn encode(&self) -> Bytes {
@@ -108,6 +108,7 @@ impl Checkpoint {
         sections::put(&mut out, Tag::Topics, &state.topics);
         sections::put(&mut out, Tag::Producers, &state.producers);
         sections::put(&mut out, Tag::Groups, &state.groups);
+        sections::put(&mut out, Tag::History, &state.history);
         out.into()
     }
 
@@ -138,6 +139,7 @@ impl Checkpoint {
             topics: sections::take::<Topics>(&mut rest, Tag::Topics)?.with_derived().into(),
             producers: sections::take::<Producers>(&mut rest, Tag::Producers)?.with_derived().into(),
             groups: sections::take::<Groups>(&mut rest, Tag::Groups)?.with_derived()?.into(),
+            history: sections::take(&mut rest, Tag::History)?,
         };
         let Head { last, membership, membership_id, .. } = head;
         rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
@@ -159,7 +161,7 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 9;
+const VERSION: u8 = 10;
 /// The version and the feature level.
 const PREFIX_BYTES: usize = 5;
 

@@ -71,6 +71,10 @@ pub enum Command {
     ForgetProducers {
         before_ms: u64,
     },
+    /// A process leads for the first time. See [`crate::History`].
+    NewRun {
+        run_id: u64,
+    },
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -78,7 +82,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 14 } else { 13 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 15 } else { 14 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -103,7 +107,30 @@ impl Command {
             | Command::ExpireGroups { .. }
             | Command::Relocate(_)
             | Command::ApplyRetention(_)
-            | Command::ForgetProducers { .. } => FeatureLevel::FIRST,
+            | Command::ForgetProducers { .. }
+            | Command::NewRun { .. } => FeatureLevel::FIRST,
+        }
+    }
+
+    /// Whether the command changes records, topics or committed offsets, so that clients must notice its loss.
+    pub fn changes_history(&self) -> bool {
+        match self {
+            Command::CreateTopic { .. }
+            | Command::SetTopic { .. }
+            | Command::DeleteTopic { .. }
+            | Command::ContinueAt { .. }
+            | Command::ApplyRetention(_) => true,
+            Command::Trim(points) => !points.is_empty(),
+            Command::Group { change, .. } => matches!(change, GroupChange::CommitOffsets { .. } | GroupChange::Delete),
+            Command::RegisterProducer { .. }
+            | Command::CountTime { .. }
+            | Command::RaiseLevel { .. }
+            | Command::ExpireGroups { .. }
+            | Command::Relocate(_)
+            | Command::ForgetProducers { .. }
+            | Command::NewRun { .. } => false,
+            #[cfg(feature = "next_version")]
+            Command::Next => false,
         }
     }
 
@@ -162,6 +189,7 @@ mod tests {
             (Command::Group { name: "g".into(), change: GroupChange::Delete }, &[8, 1, b'g', 4]),
             (Command::ExpireGroups { idle_ms: 9, without_offsets_ms: 3 }, &[9, 9, 3]),
             (Command::ForgetProducers { before_ms: 7 }, &[12, 7]),
+            (Command::NewRun { run_id: 7 }, &[13, 7]),
             (
                 Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
                 &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4],

@@ -124,7 +124,8 @@ impl StateLimits {
             | Command::RaiseLevel { .. }
             | Command::ExpireGroups { .. }
             | Command::ApplyRetention(_)
-            | Command::ForgetProducers { .. } => Growth::default(),
+            | Command::ForgetProducers { .. }
+            | Command::NewRun { .. } => Growth::default(),
             #[cfg(feature = "next_version")]
             Command::Next => Growth::default(),
         })

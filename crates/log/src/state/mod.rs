@@ -10,6 +10,7 @@ pub(crate) mod entry;
 pub(crate) mod extents;
 pub mod generation;
 pub(crate) mod groups;
+pub(crate) mod history;
 pub(crate) mod level;
 pub(crate) mod limits;
 pub(crate) mod partition;

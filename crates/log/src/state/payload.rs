@@ -40,6 +40,15 @@ impl Decoded {
         }
     }
 
+    /// Whether the entry gets a [`Bookmark`](crate::Bookmark) unless it is refused.
+    pub fn changes_history(&self) -> bool {
+        match self {
+            Decoded::Records(_) => true,
+            Decoded::Command(command) => command.changes_history(),
+            Decoded::Other => false,
+        }
+    }
+
     /// The level that a node must support to read the payload and to apply it.
     pub fn level(&self) -> FeatureLevel {
         match self {

@@ -21,6 +21,7 @@ pub(crate) enum Tag {
     Topics = 3,
     Producers = 4,
     Groups = 5,
+    History = 6,
 }
 
 pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {

@@ -7,6 +7,7 @@ use crate::state::batch::{Append, AppendHeader};
 use crate::state::command::Command;
 use crate::state::entry::{BadPayload, Entry, EntryId, Kind};
 use crate::state::groups::{Groups, Now};
+use crate::state::history::History;
 use crate::state::level::FeatureLevel;
 use crate::state::partition::{PartitionId, Placement};
 use crate::state::producers::Producers;
@@ -38,6 +39,7 @@ pub struct State {
     pub producers: Arc<Producers>,
     pub groups: Arc<Groups>,
     pub ages: Ages,
+    pub history: History,
 }
 
 /// What the state machine did with an entry.
@@ -161,7 +163,14 @@ impl State {
         self.time_ms = time_ms;
         match effect {
             Effect::Unchanged(outcome) => outcome,
-            Effect::Command(command) => self.run(*command, entry.id).unwrap_or_else(Outcome::Refused),
+            Effect::Command(command) => {
+                let changes_history = command.changes_history();
+                let outcome = self.run(*command, entry.id);
+                if changes_history && outcome.is_ok() {
+                    self.history.note_change(entry.id);
+                }
+                outcome.unwrap_or_else(Outcome::Refused)
+            }
             Effect::Append { producer, timestamp_ms_max } => {
                 let bytes = FRAME_HEADER_BYTES + padded(entry.payload.len());
                 self.topics_mut().append(placement, bytes as u64, time_ms, timestamp_ms_max);
@@ -169,6 +178,7 @@ impl State {
                     Arc::make_mut(&mut self.producers).note(producer, placement, self.ages.counted_ms());
                 }
 
+                self.history.note_change(entry.id);
                 self.appended_records += u64::from(placement.count);
                 self.appended_end = entry.id.index.saturating_add(1);
                 Outcome::Appended { first_offset: placement.first_offset, count: placement.count }
@@ -227,6 +237,10 @@ impl State {
             }
             Command::ForgetProducers { before_ms } => {
                 Arc::make_mut(&mut self.producers).forget(before_ms);
+                Outcome::Nothing
+            }
+            Command::NewRun { run_id } => {
+                self.history.begin_run(run_id);
                 Outcome::Nothing
             }
             Command::CountTime { term, .. } if term != entry.term => Outcome::Nothing,

@@ -14,7 +14,7 @@ use futures_util::stream::{self, Stream, StreamExt};
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::forward_response::Result as Response;
-use seedlog_log::{CheckedBytes, Outcome};
+use seedlog_log::{Bookmark, CheckedBytes, Outcome};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::select;
 use std::collections::BTreeMap;
@@ -33,6 +33,8 @@ pub type Applied = Result<AppliedEntry, ProduceError>;
 pub struct AppliedEntry {
     pub term: u64,
     pub outcome: Outcome,
+    /// The bookmark of a state of the leader that includes the entry.
+    pub bookmark: Option<Bookmark>,
 }
 
 /// Forwards proposals to the leader.
@@ -223,7 +225,11 @@ fn from_response(response: Option<Response>) -> Applied {
     let unknown = |reason: &str| ProduceError::Unknown { reason: reason.to_owned() };
     match response {
         Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
-            Ok(outcome) => Ok(AppliedEntry { term: applied.term, outcome }),
+            Ok(outcome) => {
+                let bookmark =
+                    applied.bookmark.map(|v1::Bookmark { run_id, term, index }| Bookmark { run_id, term, index });
+                Ok(AppliedEntry { term: applied.term, outcome, bookmark })
+            }
             Err(_) => Err(unknown("cannot decode the leader's response")),
         },
         Some(Response::Failure(failure)) => Err(from_failure(failure)),
@@ -274,13 +280,14 @@ pub fn failure(error: &ProduceError) -> v1::Failure {
 /// The leader's response to a forwarded call.
 pub(super) fn response_of(id: u64, applied: Applied) -> v1::ForwardResponse {
     let result = match applied {
-        Ok(AppliedEntry { term, outcome }) => {
+        Ok(AppliedEntry { term, outcome, bookmark }) => {
             let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
-            Response::Applied(v1::Applied { term, outcome })
+            let bookmark = bookmark.map(|Bookmark { run_id, term, index }| v1::Bookmark { run_id, term, index });
+            Response::Applied(v1::Applied { term, outcome, bookmark })
         }
         // For the follower, a refusal by the leader is the same as one by the state machine.
         Err(ProduceError::Refused(refusal)) => {
-            return response_of(id, Ok(AppliedEntry { term: 0, outcome: Outcome::Refused(refusal) }));
+            return response_of(id, Ok(AppliedEntry { term: 0, outcome: Outcome::Refused(refusal), bookmark: None }));
         }
         Err(error) => Response::Failure(failure(&error)),
     };
@@ -295,10 +302,11 @@ mod tests {
     #[test]
     fn the_logs_decision_arrives_unchanged() {
         let refused = Outcome::Refused(Refusal::ExpectedOffset { expected: 3, next: u64::MAX });
+        let bookmark = Some(Bookmark { run_id: 1, term: 2, index: 3 });
         for outcome in [Outcome::Appended { first_offset: u64::MAX, count: 2 }, refused, Outcome::Nothing] {
-            let response = response_of(7, Ok(AppliedEntry { term: 4, outcome: outcome.clone() }));
+            let response = response_of(7, Ok(AppliedEntry { term: 4, bookmark, outcome: outcome.clone() }));
             assert_eq!(response.id, 7);
-            assert_eq!(from_response(response.result), Ok(AppliedEntry { term: 4, outcome }));
+            assert_eq!(from_response(response.result), Ok(AppliedEntry { term: 4, bookmark, outcome }));
         }
     }
 

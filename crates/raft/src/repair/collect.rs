@@ -33,7 +33,7 @@ enum Answer {
     /// The entries of this log from this index on were never committed. The peer has committed entries in their place.
     Superseded(u64),
     /// The peer trimmed the entries. This log must start after this checkpoint.
-    Trimmed(Checkpoint),
+    Trimmed(Box<Checkpoint>),
 }
 
 /// One survey of the damage, and what is needed to ask the peers.
@@ -82,7 +82,7 @@ impl Collect<'_> {
                         bytes += entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
                         repair.plan.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry)));
                     }
-                    Answer::Trimmed(start) => repair.plan.start = Some(start),
+                    Answer::Trimmed(start) => repair.plan.start = Some(*start),
                     Answer::Superseded(from) => {
                         tracing::warn!(
                             from,
@@ -148,14 +148,14 @@ impl Collect<'_> {
             return Err("the checkpoint does not cover the requested entries".to_owned());
         };
         if last.index + 1 >= self.report.end || self.report.committed >= Some(last.index) {
-            return Ok(Answer::Trimmed(start));
+            return Ok(Answer::Trimmed(start.into()));
         }
 
         let source = self.source.clone();
         let index = last.index;
         let here = blocking(move || source.entries(index, index + 1, 0)).await.map_err(|error| error.to_string())?;
         match here.first() {
-            Some(entry) if entry.id == last => Ok(Answer::Trimmed(start)),
+            Some(entry) if entry.id == last => Ok(Answer::Trimmed(start.into())),
             Some(_) => Ok(Answer::Superseded(index)),
             None => Err(format!("the entries up to {index} are trimmed, and this node has lost entry {index}, too")),
         }

@@ -8,6 +8,7 @@ pub(crate) use findings::findings;
 pub(crate) use shown::lag;
 pub(crate) use shown::{by_topic, committed};
 
+use crate::bookmarks::bookmark_message;
 use crate::error::malformed;
 use crate::limits::LIST_BYTES;
 use crate::open::TO_DESCRIBE_A_GROUP;
@@ -29,6 +30,8 @@ impl Service {
     /// Any [`ApiError`]; docs/clients.md lists them.
     pub async fn get_offsets(&self, request: GetOffsetsRequest) -> Result<GetOffsetsResponse, ApiError> {
         self.open_group(&[Action::Consume], &request.group)?;
+        self.check_bookmarks(&request.bookmarks).await?;
+
         let named = match &request.topic {
             Some(name) => Some(self.open(Action::Consume, name)?.confirmed(request.topic_id).await?),
             None => {
@@ -47,13 +50,15 @@ impl Service {
             None => group.iter().flat_map(|group| group.offsets.keys()).copied().collect(),
         };
         let shown = by_topic(&topics, partitions, |name| self.may(&[Action::Consume], name), |it| committed(group, it));
-        Ok(GetOffsetsResponse { topics: shown })
+        Ok(GetOffsetsResponse { topics: shown, bookmark: self.bookmark() })
     }
 
     /// # Errors
     /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the offsets may or may not be committed.
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<CommitOffsetsResponse, ApiError> {
         let group = self.open_group(&[Action::Consume], &request.group)?;
+        self.check_bookmarks(&request.bookmarks).await?;
+
         let mut by = committer(&request)?;
         let topics = request.topics;
         // An empty element has two bytes in the request, and the call may wait for the leader with all of them.
@@ -99,7 +104,7 @@ impl Service {
         }
 
         match group.commit(by, offsets).await {
-            Ok(()) => Ok(CommitOffsetsResponse {}),
+            Ok(bookmark) => Ok(CommitOffsetsResponse { bookmark: bookmark.map(bookmark_message) }),
             Err(
                 error
                 @ ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored | Refusal::StaleClaim { .. }),
@@ -142,7 +147,7 @@ impl Service {
 
         let mut group = shown::group(&name, stored, &topics, true, |topic| self.may_see(topic));
         group.is_rebalancing |= waits;
-        Ok(DescribeGroupResponse { group: Some(group) })
+        Ok(DescribeGroupResponse { group: Some(group), bookmark: self.bookmark() })
     }
 
     /// # Errors
@@ -158,7 +163,10 @@ impl Service {
                 }
                 let partitions = topics.get(topic).map(|topic| topic.partitions.to_vec()).unwrap_or_default();
                 let _counted = self.caller().account.charge(partitions.len() * REMOVAL_BYTES);
-                group.commit(Committer::NonMember, partitions.into_iter().map(|id| (id, None)).collect()).await
+                group
+                    .commit(Committer::NonMember, partitions.into_iter().map(|id| (id, None)).collect())
+                    .await
+                    .map(drop)
             }
             None => group.delete().await,
         };
@@ -201,7 +209,7 @@ fn check(opened: &crate::open::Opened<'_>, topic: &Topic, given: &PartitionOffse
     let partition = opened.partition_of(topic, Some(given.partition))?.partition;
     let (first, next) = partition.local_range().map_err(|_| opened.deleted())?;
     if given.offset > next {
-        return Err(ApiError::OffsetOutOfRange { asked: given.offset, first, next });
+        return Err(ApiError::OffsetOutOfRange { asked: given.offset, first, next, bookmark: None });
     }
     Ok(partition.id())
 }

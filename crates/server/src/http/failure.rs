@@ -35,15 +35,9 @@ pub enum Failure {
     #[error(transparent)]
     Query(#[from] BadQuery),
     #[error(
-        "the Last-Event-ID header is {given:?}, it must be the id of an event: OFFSET@CLUSTER/TOPIC_ID/CHECKSUM, \
-         with an offset up to {max}"
+        "the Last-Event-ID header is {given:?}, it must be the id of an event: NEXT_OFFSET@CLUSTER/TOPIC_ID/BOOKMARK"
     )]
-    LastEventId { given: String, max: u64 },
-    #[error(
-        "the partition has lost the record at offset {offset} that Last-Event-ID names, so its next records belong to \
-         another history; a data directory may have been replaced with an earlier copy"
-    )]
-    OtherHistory { offset: u64 },
+    LastEventId { given: String },
     #[error("the body has {bytes} bytes or more, the limit is {MESSAGE_BYTES_MAX}")]
     BodyTooLarge { bytes: u64 },
     #[error("the body did not arrive within {after:?}")]
@@ -95,7 +89,6 @@ impl Failure {
             Failure::Api(error) => StatusCode::from_u16(error.http_status()).expect("a test checks all"),
             Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => StatusCode::BAD_REQUEST,
             Failure::BodyBroken { .. } | Failure::BodyUnasked { .. } => StatusCode::BAD_REQUEST,
-            Failure::OtherHistory { .. } => StatusCode::PRECONDITION_FAILED,
             Failure::BodyTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Failure::BodyLate { .. } => StatusCode::REQUEST_TIMEOUT,
             Failure::NotAnswered { .. } => StatusCode::GATEWAY_TIMEOUT,
@@ -130,11 +123,8 @@ impl Failure {
             Failure::Query(BadQuery::Repeated { name } | BadQuery::Combination { name, .. }) => {
                 (INVALID, json!({"reason": "BAD_PARAMETER", "name": name}))
             }
-            Failure::LastEventId { given, .. } => {
+            Failure::LastEventId { given } => {
                 (INVALID, json!({"reason": "BAD_HEADER", "name": "Last-Event-ID", "given": given}))
-            }
-            Failure::OtherHistory { offset } => {
-                (Code::FailedPrecondition, json!({"reason": "OTHER_HISTORY", "offset": offset}))
             }
             Failure::BodyTooLarge { bytes } => {
                 (INVALID, json!({"reason": "BODY_TOO_LARGE", "bytes": bytes, "max": MESSAGE_BYTES_MAX}))
@@ -238,7 +228,7 @@ mod tests {
     async fn a_failure_carries_its_facts() {
         let cases = [
             (
-                Failure::from(ApiError::OffsetOutOfRange { asked: 3, first: 0, next: 3 }),
+                Failure::from(ApiError::OffsetOutOfRange { asked: 3, first: 0, next: 3, bookmark: None }),
                 (
                     404,
                     r#"{"error":{"code":"OUT_OF_RANGE","message":"offset 3 is out of range: valid offsets are 0..3","asked":3,"first":0,"next":3,"reason":"OFFSET_OUT_OF_RANGE"}}"#,

@@ -29,7 +29,7 @@ pub fn http(input: &[u8]) {
     if let Ok(value) = HeaderValue::from_bytes(header) {
         let headers = HeaderMap::from_iter([(axum::http::HeaderName::from_static("last-event-id"), value)]);
         match events::last_event_id(&headers) {
-            Ok(seen) => assert!(seen.is_none_or(|seen| seen.offset < u64::MAX && !header.starts_with(b"+"))),
+            Ok(id) => assert!(id.is_none() || !header.starts_with(b"+")),
             Err(failure) => check_error(failure, &[]),
         }
     }

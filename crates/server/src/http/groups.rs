@@ -118,7 +118,7 @@ pub async fn delete(service: &Service, name: &str) -> Result<Response, Failure> 
 pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Response, Failure> {
     let group = decode_name(name)?;
     let topic = query.text("topic").map(str::to_owned);
-    let found = service.get_offsets(GetOffsetsRequest { group, topic, topic_id: None }).await?;
+    let found = service.get_offsets(GetOffsetsRequest { group, topic, ..GetOffsetsRequest::default() }).await?;
 
     let offsets = partitions(&found.topics).filter_map(|(topic, it)| {
         let partition = it.partition;

@@ -74,8 +74,7 @@ mod tests {
         let all = vec![
             Failure::Body(BadBody::Empty { expected: "" }),
             Failure::Query(BadQuery::Repeated { name: "" }),
-            Failure::LastEventId { given: text(), max: 0 },
-            Failure::OtherHistory { offset: 0 },
+            Failure::LastEventId { given: text() },
             Failure::BodyTooLarge { bytes: 0 },
             Failure::BodyLate { after: Duration::ZERO },
             Failure::BodyBroken { error: text() },
@@ -89,7 +88,7 @@ mod tests {
         ];
         for failure in &all {
             match failure {
-                Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } | Failure::OtherHistory { .. } => {}
+                Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => {}
                 Failure::BodyTooLarge { .. } | Failure::BodyLate { .. } | Failure::BodyBroken { .. } => {}
                 Failure::BodyUnasked { .. } | Failure::NotAnswered { .. } => {}
                 Failure::ForeignHost { .. } | Failure::ForeignOrigin { .. } => {}

@@ -310,7 +310,13 @@ impl Cursor {
         let next = asked.offset.cast_unsigned();
         let offsets = reader.offsets()?;
         if next < offsets.start || next > offsets.end {
-            return Err(ApiError::OffsetOutOfRange { asked: next, first: offsets.start, next: offsets.end }.into());
+            return Err(ApiError::OffsetOutOfRange {
+                asked: next,
+                first: offsets.start,
+                next: offsets.end,
+                bookmark: None,
+            }
+            .into());
         }
 
         let bytes_left = byte_limit(asked.max_bytes);

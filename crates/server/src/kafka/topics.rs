@@ -118,7 +118,7 @@ async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result
     let (first, next) = target.partition.range();
     let asked = if offset == LATEST { next } else { offset.cast_unsigned() };
     if asked > next {
-        return Err(ApiError::OffsetOutOfRange { asked, first, next }.into());
+        return Err(ApiError::OffsetOutOfRange { asked, first, next, bookmark: None }.into());
     }
     Ok(handler.service.trim_partition(name, &target, asked).await?)
 }

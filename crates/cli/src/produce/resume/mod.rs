@@ -18,7 +18,7 @@ use crc_fast::Digest;
 use position::Lost;
 use seedlog_client::{Cluster, DescribeTopicResponse, ProducerSequence, Record, Resume, partition_of_key};
 use seedlog_runtime::blocking;
-use state::{State, StateFile, Witness};
+use state::{State, StateFile};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -154,9 +154,9 @@ impl Progress {
             return Ok(());
         }
         // Without a response, the state stays as after a kill at this point, which the next run can handle.
-        if let Some(witness) = Witness::of(cluster, &self.state).await {
+        if let Some(bookmark) = position::bookmark_after_run(cluster, &self.state).await {
             self.state.acked_lines = acked;
-            self.state.witness = Some(witness);
+            self.state.bookmark = Some(bookmark.to_string());
             self.save().await?;
         }
         blocking(move || open_unchanged(&self.input, &self.state).map(drop)).await

@@ -1,9 +1,8 @@
 //! Asks a cluster how many of the sent lines it has.
 
-use super::state::{State, Witness};
+use super::state::State;
 use crate::connect::own_of;
-use seedlog_api::fingerprint;
-use seedlog_client::{ApiError, Cluster, DescribeTopicResponse, Error};
+use seedlog_client::{ApiError, Bookmark, Cluster, DescribeTopicResponse, Error};
 
 /// Why the resume position cannot be determined.
 #[derive(Debug, thiserror::Error)]
@@ -21,40 +20,16 @@ pub enum Lost {
     Forgotten { first: u64, last: u64 },
     #[error("the producer's position in the log does not match the state file, so that file is an outdated copy")]
     Outdated,
-    #[error("the topic has lost records: it no longer has the offset {offset} in partition {partition} as it was")]
-    WentBack { partition: u32, offset: u64 },
+    #[error("the cluster was rolled back to an earlier copy of its data, and may have lost lines of earlier runs")]
+    RolledBack,
 }
 
-impl Witness {
-    /// The newest record of the partitions to which the producer has written. `None` also if the cluster does not
-    /// respond.
-    pub async fn of(cluster: &Cluster, state: &State) -> Option<Witness> {
-        let ends = (0..).zip(cluster.describe().await.ok()?.topic?.partitions);
-        let written =
-            ends.filter(|(partition, _)| state.sent_records.get(*partition as usize).is_some_and(|sent| *sent > 0));
-        let (partition, end) = cluster.newest_partition(written).await.ok()??;
-        let offset = end.next_offset.checked_sub(1)?;
-        let fingerprint = cluster.partition(partition).consume(offset).await.ok().as_ref().map(fingerprint);
-        Some(Witness { partition, offset, append_time_ms: end.last_time_ms, fingerprint })
+/// A bookmark after the acknowledged lines. `None` if the producer has sent none, or the cluster does not respond.
+pub async fn bookmark_after_run(cluster: &Cluster, state: &State) -> Option<Bookmark> {
+    if state.sent_lines == state.earlier_lines {
+        return None;
     }
-
-    /// Checks that the topic has the record, or has trimmed its offset.
-    async fn check(self, cluster: &Cluster, described: &DescribeTopicResponse) -> Result<(), Lost> {
-        let Witness { partition, offset, append_time_ms, fingerprint: known } = self;
-        let is_there = match described.topic.as_ref().and_then(|topic| topic.partitions.get(partition as usize)) {
-            // This case needs no permission to read.
-            Some(now) if known.is_none() && now.next_offset.checked_sub(1) == Some(offset) => {
-                now.last_time_ms == append_time_ms
-            }
-            Some(now) if offset < now.first_offset => true,
-            Some(now) if offset < now.next_offset => {
-                let record = cluster.partition(partition).consume(offset).await?;
-                known.map_or(record.append_time_ms == append_time_ms, |known| known == fingerprint(&record))
-            }
-            _ => false,
-        };
-        if is_there { Ok(()) } else { Err(Lost::WentBack { partition, offset }) }
-    }
+    cluster.describe().await.ok()?.bookmark
 }
 
 /// Returns the topic, and for each partition of the state how many records the log has from the state's producer.
@@ -83,10 +58,7 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
             return Err(Lost::TopicDeleted { name });
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) if state.acked_lines == state.sent_lines => {
-            let described = cluster.describe().await?;
-            if let Some(witness) = state.witness {
-                witness.check(&cluster, &described).await?;
-            }
+            let described = describe_in_same_history(&cluster, state).await?;
             return Ok((described, register(&cluster, state).await?));
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) => {
@@ -106,8 +78,20 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
     if is_other_cluster {
         state.cluster_id = cluster_id;
         state.acked_lines = state.earlier_lines;
+        state.bookmark = None;
     }
     Ok((described, sequences))
+}
+
+/// Describes the topic, if the cluster has the bookmark of the state.
+async fn describe_in_same_history(cluster: &Cluster, state: &State) -> Result<DescribeTopicResponse, Lost> {
+    let Some(text) = &state.bookmark else { return Ok(cluster.describe().await?) };
+    let bookmark: Bookmark = text.parse().map_err(Error::Server)?;
+
+    match cluster.with_bookmarks(bookmark.into()).describe().await {
+        Err(error) if error.is_other_history() => Err(Lost::RolledBack),
+        described => Ok(described?),
+    }
 }
 
 /// Begins a producer after the sent lines, all of which are in the log.

@@ -27,22 +27,12 @@ pub struct State {
     pub sent_checksum: u64,
     /// How many of these lines belong to this producer, in each partition that the topic had at the first run.
     pub sent_records: Vec<u32>,
-    /// Set by a run that ends with all sent lines in the log.
-    pub witness: Option<Witness>,
+    /// The cluster's bookmark, as text, after a run that ended with all sent lines in the log. If the cluster has this
+    /// bookmark and does not know the producer, it has forgotten the producer. Otherwise it was rolled back.
+    pub bookmark: Option<String>,
     /// Identifies the file into which the state was saved. Two copies of a state could give the same sequences to
     /// different lines, and the log would take the later line for a repeat.
     pub saved_in: String,
-}
-
-/// A record that was appended after the producer's registration. If the log has this record and does not know the
-/// producer, it has forgotten the producer. Otherwise its data directory went back to an earlier copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Witness {
-    pub partition: u32,
-    pub offset: u64,
-    pub append_time_ms: i64,
-    /// `None` if the caller may not read the record.
-    pub fingerprint: Option<u32>,
 }
 
 /// The file of a [`State`]. Only one process at a time has it.

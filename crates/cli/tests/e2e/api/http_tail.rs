@@ -30,8 +30,8 @@ fn records_arrive_as_events_and_a_client_that_reconnects_continues() {
         format!("GET /v1/topics/default/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}Connection: close\r\n\r\n");
     let elsewhere = Node::start_with(&[]).http(request.as_bytes());
     assert_eq!((elsewhere.status, elsewhere.error()["reason"].as_str()), (412, Some("OTHER_CLUSTER")));
-    // Another record has this offset, or none.
-    for other in [format!("{}/1", last_event.rsplit_once('/').unwrap().0), last_event.trim().replace(" 1@", " 9@")] {
+    // A bookmark of another run, and one of an entry that does not exist.
+    for other in [format!("{}/1-1-3", last_event.rsplit_once('/').unwrap().0), format!("{}00", last_event.trim())] {
         let refused = node.http(request.replace(last_event.trim(), &other).as_bytes());
         assert_eq!((refused.status, refused.error()["reason"].as_str()), (412, Some("OTHER_HISTORY")), "{other}");
     }
@@ -54,12 +54,12 @@ fn a_client_that_reconnects_before_its_first_record_misses_none() {
     let node = Node::start_with(&[]);
     for start in ["", "start=time&start_time_ms=0"] {
         let id = Events::open(&node, start, "").line();
-        assert!(id.starts_with("id: 0@") && id.ends_with("/next"), "{start}: {id}");
+        assert!(id.starts_with("id: 0@") && id.ends_with('/'), "{start}: {id}");
     }
-    // The second time, the id names the record before, so that the node can notice another history.
+    // The second time, the id has a bookmark, so that the node can notice another history.
     for (value, is_empty) in [("first", true), ("second", false)] {
         let last_event = Events::open(&node, "start=latest", "").line().replace("id:", "Last-Event-ID:");
-        assert_eq!(last_event.ends_with("/next"), is_empty, "{last_event}");
+        assert_eq!(last_event.ends_with('/'), is_empty, "{last_event}");
         produce(&node, value);
         let mut again = Events::open(&node, "start=latest&values=text", &format!("{last_event}\r\n"));
         assert_eq!(again.next().data["value_text"], value);

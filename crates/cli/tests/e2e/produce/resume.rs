@@ -126,7 +126,7 @@ fn a_data_directory_that_went_back_is_noticed_although_other_lines_have_filled_t
     let node = Node::start(&earlier);
     user.addr.clone_from(&node.rpc);
     for _ in 0..4 {
-        user.fails(RESUME, 1, "the topic has lost records");
+        user.fails(RESUME, 1, "the cluster was rolled back");
         user.must("produce -t t -m other");
     }
 }

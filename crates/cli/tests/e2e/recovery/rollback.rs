@@ -10,6 +10,7 @@ use crate::fixtures::wait::within;
 use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, Consumer, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
 use seedlog_runtime::clock;
+use std::fmt::Debug;
 use std::process::Command;
 use std::time::Duration;
 
@@ -37,6 +38,17 @@ impl Dirs {
     fn copy(&self) {
         assert!(Command::new("cp").args(["-r", &self.path("data"), &self.path("copy")]).status().unwrap().success());
     }
+}
+
+#[track_caller]
+fn assert_other_history<T: Debug>(result: Result<T, Error>) {
+    assert!(result.as_ref().is_err_and(Error::is_other_history), "{result:?}");
+}
+
+/// Polls until the member's task reports the rollback, and not only one of its reads.
+async fn poll_until_join_fails(member: &mut Consumer) {
+    let is_from_task = |failed: TailError| failed.partition.is_none() && failed.error.is_other_history();
+    clock::timeout(SOON, async { while !member.poll(1).await.is_err_and(is_from_task) {} }).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,30 +82,33 @@ async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
     let mut late_all = cluster.topic_tail(Start::Latest);
     let mut late = async |wait| {
         let both = join(clock::timeout(wait, late_one.next()), clock::timeout(wait, late_all.next())).await;
-        [both.0.ok(), both.1.ok().map(|read| read.map_err(|failed| failed.error))].map(|read| read?.err())
+        [both.0.ok(), both.1.ok().map(|read| read.map_err(|failed| failed.error))]
     };
     assert_eq!(late(Duration::from_secs(2)).await, [None, None]);
     node.kill();
 
     let _node = dirs.start("copy");
-    let lost = [0; 2].map(|offset| Err(Error::OtherHistory { offset }));
-    assert_eq!(next().await, lost, "the partition ends earlier");
-    assert!(text(&run(&resume, b"").stderr).contains("no longer has the offset 0 in partition 0"));
+    // The partition ends earlier.
+    next().await.into_iter().for_each(assert_other_history);
+    assert!(text(&run(&resume, b"").stderr).contains("the cluster was rolled back"));
     for _ in 0..4 {
         produce(b"new\n");
     }
-    assert_eq!(next().await, lost, "the partition has another record");
-    assert_eq!(late(SOON).await, lost.clone().map(Result::err));
-    // The copy does not know the member. After its join, the error comes from its task and not from a read.
-    let ended = Err(TailError { partition: None, error: Error::OtherHistory { offset: 0 } });
-    clock::timeout(SOON, async { while member.poll(1).await != ended {} }).await.unwrap();
+    // The partition has other records.
+    next().await.into_iter().for_each(assert_other_history);
+    for read in late(SOON).await {
+        assert_other_history(read.unwrap());
+    }
+    // The copy does not know the member, so it joins again.
+    poll_until_join_fails(&mut member).await;
     let refused = run(&backup, b"");
     assert_eq!(refused.status.code(), Some(1));
     assert!(text(&refused.stderr).contains("has lost committed entries"), "{}", text(&refused.stderr));
 
-    // A trimmed record cannot be compared.
+    // A trim does not hide the rollback. Only a new tail continues.
     must(&["topic", "trim", "default", "1", "--yes", "--addr", &rpc], b"");
-    assert_eq!(next().await, ["new"; 2].map(|value| Ok(value.to_owned())));
+    next().await.into_iter().for_each(assert_other_history);
+    assert_eq!(cluster.tail(Start::Earliest).next().await.unwrap().value, "new");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,14 +134,23 @@ async fn a_member_does_not_commit_its_offset_in_another_history() {
     node.kill();
 
     let node = dirs.start("copy");
-    // The member cannot compare its newest record.
+    // The offset of the member's newest record is trimmed.
     produce(&node, "2", b"new\n");
     must(&["topic", "trim", "t", "1", "-p", "2", "--yes", "--addr", &node.rpc], b"");
     produce(&node, "0", b"new\nnew\n");
-    // This partition has lost nothing, so the member gets a newer record there.
+    // This partition has lost nothing, but the member must not read it either.
     produce(&node, "1", b"newer\n");
-    clock::timeout(SOON, async { while member.poll(1).await.unwrap_or_default().is_empty() {} }).await.unwrap();
-    assert_eq!(member.close().await, Err(Error::OtherHistory { offset: 0 }));
+    let polled = clock::timeout(SOON, async {
+        loop {
+            match member.poll(1).await.map_err(|failed| failed.error) {
+                Err(error) if error.is_transient() => {}
+                Ok(records) if records.is_empty() => {}
+                polled => return polled,
+            }
+        }
+    });
+    assert_other_history(polled.await.unwrap());
+    assert_other_history(member.close().await);
     assert_eq!(cluster.committed("g").await.unwrap().partitions[0].offset, Some(0));
 }
 
@@ -166,9 +190,8 @@ async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
 
     let node = dirs.start("copy");
     must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
-    let lost = Some(Error::OtherHistory { offset: 0 });
-    assert_eq!(one.next().await.err(), lost);
-    assert_eq!(all.next().await.err().map(|failed| failed.error), lost);
+    assert_other_history(one.next().await);
+    assert_other_history(all.next().await.map_err(|failed| failed.error));
     let head = format!("GET /v1/topics/default/tail HTTP/1.1\r\nHost: localhost\r\n{last_event}\r\nConnection: close");
     assert_eq!(node.http(format!("{head}\r\n\r\n").as_bytes()).status, 412);
 }
@@ -226,7 +249,7 @@ async fn a_tail_of_many_partitions_notices_another_history() {
     let _node = dirs.start("copy");
     for tail in &mut tails {
         let ended = clock::timeout(SOON, tail.next()).await.unwrap();
-        assert_eq!(ended, Err(TailError { partition: Some(0), error: Error::OtherHistory { offset: 0 } }));
+        assert_other_history(ended.map_err(|failed| failed.error));
     }
 }
 
@@ -238,21 +261,24 @@ async fn a_member_whose_group_has_lost_its_offsets_does_not_start_at_the_end_aga
 
 async fn the_group_loses_its_offsets(owner_goes_on: bool) {
     let dirs = Dirs::new();
-    let append = |name: &str, line: &[u8]| {
-        let mut node = dirs.start(name);
-        must(&["produce", "--addr", &node.rpc], line);
-        assert_eq!(node.terminate(), Some(0));
-    };
-    append("data", b"old\n");
-    dirs.copy();
-    append("copy", b"new\n");
     let node = dirs.start("data");
+    must(&["produce", "--addr", &node.rpc], b"old\n");
     let mut member = one_of_two_members(&node, owner_goes_on).await;
     node.kill();
-    // After the end of its session, the member reads nothing before it has joined again.
-    clock::sleep(SESSION).await;
 
-    let _node = dirs.start("copy");
+    // The member cannot reach the node at another port. The group can be deleted when its sessions have ended.
+    let mut node = Node::start(&dirs.dir.path().join("data"));
+    let cluster = Cluster::connect([&node.rpc]).unwrap();
+    let deleted = async {
+        while cluster.delete_group("g", None).await.is_err() {
+            clock::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    clock::timeout(SOON, deleted).await.unwrap();
+    must(&["produce", "--addr", &node.rpc], b"new\n");
+    assert_eq!(node.terminate(), Some(0));
+
+    let _node = dirs.start("data");
     let first = async {
         loop {
             if let Some(record) = member.poll(1).await.unwrap_or_default().pop() {
@@ -290,7 +316,7 @@ async fn a_producer_does_not_continue_in_another_history() {
     for producer in [&known, &shorter, &longer] {
         // The record may first go to the stream that the kill has broken. Its outcome is unknown then.
         assert!(write(producer, 1).await.is_err());
-        assert_eq!(producer.ended().await, Error::OtherHistory { offset: 0 });
+        assert!(producer.ended().await.is_other_history());
     }
 }
 
@@ -345,7 +371,7 @@ ssize_t pread64(int file, void *into, size_t bytes, off64_t at) {
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_disk_does_not_keep_a_tail_or_a_producer_from_comparing_its_record() {
+async fn a_slow_disk_does_not_keep_a_tail_or_a_producer_from_noticing_another_history() {
     let dirs = Dirs::new();
     let library = compile(dirs.dir.path(), SLOW_READS).display().to_string();
     let start_slow = |name, lines: &[u8]| {
@@ -369,9 +395,9 @@ async fn a_slow_disk_does_not_keep_a_tail_or_a_producer_from_comparing_its_recor
     node.kill();
 
     let _node = start_slow("copy", b"new\nnew\nnew\n");
-    assert_eq!(tail.next().await, Err(Error::OtherHistory { offset: 1 }));
+    assert_other_history(tail.next().await);
     assert!(producer.send(Record::default()).await.unwrap().await.is_err());
-    assert_eq!(producer.ended().await, Error::OtherHistory { offset: 1 });
+    assert!(producer.ended().await.is_other_history());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -386,8 +412,7 @@ async fn a_member_without_partitions_notices_another_history() {
 
     let node = dirs.start("copy");
     must(&["produce", "--addr", &node.rpc], b"new\nnew\n");
-    let ended = Err(TailError { partition: None, error: Error::OtherHistory { offset: 0 } });
-    clock::timeout(SOON, async { while member.poll(1).await != ended {} }).await.unwrap();
+    poll_until_join_fails(&mut member).await;
 }
 
 /// Two members begin together at the end of one partition. Returns its owner, or the other one.

@@ -1,6 +1,5 @@
 //! The records of one request, and the callers that wait for their results.
 
-use crate::cluster::last_written::LastWritten;
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
 use seedlog_api::v1::Record;
@@ -99,7 +98,6 @@ pub struct Results {
     pub unsettled: usize,
     /// The first failure of a record since the last flush.
     pub failure: Option<Error>,
-    pub last_written: Option<LastWritten>,
 }
 
 impl Results {

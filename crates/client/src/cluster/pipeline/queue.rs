@@ -4,7 +4,6 @@
 //! Only then may batches get other sequences, and they get them in a new epoch, in which no late request counts.
 
 use super::batch::{Batch, Results};
-use crate::cluster::last_written::LastWritten;
 use crate::cluster::options::ProducerOptions;
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
@@ -59,10 +58,6 @@ impl Queue {
                 self.sent -= 1;
                 let written = self.pop_written();
                 results.written(written.callers, *produced);
-
-                let partition = produced.partition;
-                let offset = produced.first_offset + u64::from(produced.count) - 1;
-                results.last_written = self.position.map(|after| LastWritten { partition, offset, after });
                 return Ok(());
             }
             // The batch may have reached the leader before the previous one.
