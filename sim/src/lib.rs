@@ -7,6 +7,7 @@
 //!                         -> workload/   (clients)          -> histories.rs (a history.rs for each partition) -> checks/
 //!                         -> probes.rs   (committed entries) -> model/ (what each response must be)
 //!                         -> event.rs, trace.rs (events and their hash) -> story/ (report), timeline/ (HTML, Perfetto)
+//!                         -> rollback/   (another cluster, which goes back to an earlier copy of its data)
 //! a failing plan -> shrink/ -> a smaller one
 //! command/: the command line `cargo sim`
 //! chaos/: the same plans, clients and checks with real processes, without cfg(madsim)
@@ -43,6 +44,8 @@ mod mirrored;
 mod policy;
 #[cfg(madsim)]
 mod probes;
+#[cfg(madsim)]
+mod rollback;
 #[cfg(madsim)]
 pub mod run;
 #[cfg(madsim)]

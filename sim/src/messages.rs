@@ -1,37 +1,70 @@
-//! Describes the messages between machines in a few words, for the timeline.
+//! Describes the messages between machines in a few words, for the timeline, and finds refused bookmarks.
 
 use crate::event::Subject;
 use crate::timeline::Message;
 use crate::world::{World, now_ns};
 use prost::bytes::Bytes;
+use seedlog_api::ApiError;
 use seedlog_api::raft_v1 as raft;
 use seedlog_api::v1 as api;
 use seedlog_runtime::sim;
 use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
 
-/// Records each message. This does not change the run.
-pub fn observe(world: &World) {
+/// Complains about each `OTHER_HISTORY` whose bookmark `may_refuse` does not allow, and records each message if the
+/// world has a recording. This does not change the run.
+pub fn observe(world: &World, may_refuse: impl Fn(api::Bookmark) -> bool + 'static) {
     let world = world.clone();
+    let is_recorded = world.lock().recording.is_some();
     sim::observe_messages(move |message| {
-        let Some(from) = subject(message.from) else { return };
-        let Some(to) = subject(message.to) else { return };
-        let method = message.path.rsplit('/').next().unwrap_or_default();
-        let said = match message.body {
-            Ok(body) => words(body),
-            Err(status) => format!("{:?}: {}", status.code(), status.message()),
-        };
-        let text = match (message.is_answer, said.is_empty()) {
-            (_, true) => method.to_owned(),
-            (false, _) => format!("{method} {said}"),
-            (true, _) => format!("{method} answered {said}"),
-        };
-        let kind = kind(message.path, message.is_answer, &message.body.ok());
-        let message = Message { at_ns: now_ns(), from, to, is_answer: message.is_answer, kind, text };
-        if let Some(recording) = &mut world.lock().recording {
-            recording.message(message);
+        if let Some(ApiError::OtherHistory { bookmark }) = error_in(message)
+            && !bookmark.parse().is_ok_and(&may_refuse)
+            && !world.complained()
+        {
+            let node = name_of(message.from);
+            let client = name_of(message.to);
+            world
+                .complain("rollback", format!("{node} refused the bookmark {bookmark} of {client}, which is not lost"));
+        }
+        if is_recorded {
+            record(&world, message);
         }
     });
+}
+
+fn error_in(message: &sim::Message<'_>) -> Option<ApiError> {
+    match message.body {
+        Ok(body) => ApiError::from_stream_error(body.downcast_ref::<api::ProduceResponse>()?.error.as_ref()?),
+        Err(status) => ApiError::from_status(status),
+    }
+}
+
+fn name_of(address: SocketAddr) -> String {
+    match subject(address) {
+        Some(Subject::Node(number)) => format!("node {number}"),
+        Some(Subject::Client(number)) => format!("client {number}"),
+        _ => address.to_string(),
+    }
+}
+
+fn record(world: &World, message: &sim::Message<'_>) {
+    let Some(from) = subject(message.from) else { return };
+    let Some(to) = subject(message.to) else { return };
+    let method = message.path.rsplit('/').next().unwrap_or_default();
+    let said = match message.body {
+        Ok(body) => words(body),
+        Err(status) => format!("{:?}: {}", status.code(), status.message()),
+    };
+    let text = match (message.is_answer, said.is_empty()) {
+        (_, true) => method.to_owned(),
+        (false, _) => format!("{method} {said}"),
+        (true, _) => format!("{method} answered {said}"),
+    };
+    let kind = kind(message.path, message.is_answer, &message.body.ok());
+    let message = Message { at_ns: now_ns(), from, to, is_answer: message.is_answer, kind, text };
+    if let Some(recording) = &mut world.lock().recording {
+        recording.message(message);
+    }
 }
 
 /// The node or client with this address. `machine.rs` and `workload/mod.rs` assign the addresses.
@@ -101,7 +134,10 @@ fn words(body: &dyn Any) -> String {
         m: raft::RoomResponse => format!("{} bytes", m.bytes),
         m: api::ProduceRequest => format!("{} bytes to {}/{}", m.batch.len(), m.topic, m.partition()),
         m: api::ProduceResponse => format!("offset {}{}", m.offset, if m.repeated { ", again" } else { "" }),
-        m: api::ConsumeRequest => format!("from offset {} of {}/{}", m.offset, m.topic, m.partition()),
+        m: api::ConsumeRequest => {
+            let bookmarks: Vec<String> = m.bookmarks.iter().map(|bookmark| format!(", after {bookmark}")).collect();
+            format!("from offset {} of {}/{}{}", m.offset, m.topic, m.partition(), bookmarks.concat())
+        },
         m: api::ConsumeResponse => {
             let last = m.records.last().or(m.record.as_ref());
             last.map_or(String::new(), |last| format!("{} records up to offset {}", m.records.len().max(1), last.offset))

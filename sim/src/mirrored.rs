@@ -2,7 +2,7 @@
 //! end both logs are compared.
 
 use crate::plan::{Mirroring, Plan};
-use crate::run::{CONVERGE, Report, Site, outcome};
+use crate::run::{CONVERGE, Site};
 use crate::workload::mirror::MirrorMachine;
 use crate::world::{World, now_ns};
 use futures_util::future::join3;
@@ -34,25 +34,4 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
     source.end().await;
     destination.end().await;
     now_ns()
-}
-
-/// Adds the destination's results to the report.
-pub fn add(report_of_source: &mut Report, plan: &Plan, there: &World) {
-    let Report { trace_hash, events, fired, acked_records, unknown_produces, read_records, violations, story, .. } =
-        report_of_source;
-    let (destination, _) = outcome(plan, 0, there);
-    trace_hash.push_str(&destination.trace_hash);
-    *events += destination.events;
-    for (what, times) in destination.fired {
-        *fired.entry(what).or_default() += times;
-    }
-    *acked_records += destination.acked_records;
-    *unknown_produces += destination.unknown_produces;
-    *read_records += destination.read_records;
-    for mut found in destination.violations {
-        found.what.insert_str(0, "in the destination: ");
-        violations.push(found);
-    }
-    violations.sort_by(|a, b| a.at_s.unwrap_or(f64::MAX).total_cmp(&b.at_s.unwrap_or(f64::MAX)));
-    story.extend(destination.story);
 }

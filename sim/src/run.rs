@@ -16,7 +16,7 @@ use crate::timeline::{self, Recording, Timeline};
 use crate::trace::Trace;
 use crate::workload::restored::RestoredCluster;
 use crate::world::{Inner, World, now_ns, partition};
-use crate::{messages, versions, workload};
+use crate::{messages, rollback, versions, workload};
 use futures_util::future::try_join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, Runtime};
@@ -55,6 +55,27 @@ pub struct Report {
     pub violations: Vec<Found>,
     /// If a check failed: the events that explain the first violation.
     pub story: Vec<Section>,
+}
+
+impl Report {
+    /// Adds the results of another cluster. Its violations begin with `prefix`.
+    fn add(&mut self, other: Report, prefix: &str) {
+        self.trace_hash.push_str(&other.trace_hash);
+        self.events += other.events;
+        for (what, times) in other.fired {
+            *self.fired.entry(what).or_default() += times;
+        }
+        self.acked_records += other.acked_records;
+        self.unknown_produces += other.unknown_produces;
+        self.read_records += other.read_records;
+
+        for mut found in other.violations {
+            found.what.insert_str(0, prefix);
+            self.violations.push(found);
+        }
+        self.violations.sort_by(|a, b| a.at_s.unwrap_or(f64::MAX).total_cmp(&b.at_s.unwrap_or(f64::MAX)));
+        self.story.extend(other.story);
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -110,9 +131,20 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     for (what, times) in rare {
         world.lock().count_in_the_end(what, times);
     }
-    let (mut report, timeline) = outcome(plan, simulated_ns, &world);
+    let (mut report, mut timeline) = outcome(plan, simulated_ns, &world);
     if let (Some(mirroring), Some(there)) = (&plan.mirror, there) {
-        mirrored::add(&mut report, &mirroring.destination, &there);
+        let (destination, _) = outcome(&mirroring.destination, 0, &there);
+        report.add(destination, "in the destination: ");
+    }
+
+    if let Some(rollback) = &plan.rollback
+        && report.violations.is_empty()
+    {
+        let (rolled_back, its_timeline) = rollback::run(rollback, options);
+        if !rolled_back.violations.is_empty() {
+            timeline = its_timeline;
+        }
+        report.add(rolled_back, "in the cluster that is rolled back: ");
     }
     (report, timeline)
 }
@@ -147,8 +179,8 @@ fn create_world(plan: &Plan, options: Options) -> World {
 
     if options.record {
         world.lock().recording = Some(Recording::default());
-        messages::observe(&world);
     }
+    messages::observe(&world, |_| false);
     if options.canary {
         world.lock().trace.event(0, format!("process {}", std::process::id()));
     }
@@ -172,7 +204,7 @@ fn check_nonces(world: &World) {
 }
 
 /// Checks one cluster's history and builds its report.
-pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option<Timeline>) {
+fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option<Timeline>) {
     world.lock().add_trimmed_records();
     let mut violations = checks::check(&mut world.lock().history);
     if violations.is_empty()
@@ -184,7 +216,16 @@ pub fn outcome(plan: &Plan, simulated_ns: u64, world: &World) -> (Report, Option
         );
         violations.push(Violation { check: "situation", what, at_ns: None });
     }
+    conclude(plan, simulated_ns, world, violations)
+}
 
+/// Builds the report of one cluster, and its timeline if it was recorded.
+pub(crate) fn conclude(
+    plan: &Plan,
+    simulated_ns: u64,
+    world: &World,
+    violations: Vec<Violation>,
+) -> (Report, Option<Timeline>) {
     let mut inner = world.lock();
     let timeline = inner.recording.take().map(|recording| timeline(plan, &inner, &violations, simulated_ns, recording));
     (report(plan, &inner, violations, simulated_ns), timeline)

@@ -681,6 +681,11 @@ impl World {
     #[cfg(madsim)]
     pub fn crashing(&self, number: u32) {
         self.observe();
+        self.ended(number);
+    }
+
+    /// Forgets the node's process.
+    pub fn ended(&self, number: u32) {
         let mut inner = self.lock();
         inner.health.node(number, false, now_ns());
         inner.said.remove(&number);

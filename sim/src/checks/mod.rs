@@ -18,6 +18,7 @@ pub mod raft;
 pub mod readiness;
 mod recovery;
 pub mod retention;
+pub mod rollback;
 pub mod same_state;
 pub mod served;
 pub mod space;
@@ -31,7 +32,7 @@ use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 26] = [
+pub const ALL: [(&str, Check); 27] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -57,6 +58,7 @@ pub const ALL: [(&str, Check); 26] = [
     ("status", noticed),
     ("mirror", noticed),
     ("backup", noticed),
+    ("rollback", noticed),
     ("situation", noticed),
 ];
 
@@ -78,9 +80,9 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
 }
 
 /// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`],
-/// [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], the situation of a
-/// scenario, and liveness after heal (every node serves and votes, every tail wakes, and a single record is
-/// acknowledged). The check [`topics`] needs the histories of all partitions.
+/// [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], [`rollback`], the
+/// situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and a single record
+/// is acknowledged). The check [`topics`] needs the histories of all partitions.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())
 }

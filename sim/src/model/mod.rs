@@ -141,6 +141,7 @@ impl Model {
             Command::Relocate(_) => self.relocate(outcome, entry.id.index),
             Command::Group { name, change } => self.change_group(&name, change, proposed.at_ns)?,
             Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,
+            Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
             _ => {}
         }
         Ok(())

@@ -88,8 +88,13 @@ const RARE: [&str; 75] = [
     "power_loss_while_slow",
 ];
 
-/// The states of the operator, which does not run beside a mirror.
-const RARE_WITHOUT_A_MIRROR: [&str; 7] = [
+/// The states of the operator and of the rollback, which do not run beside a mirror.
+const RARE_WITHOUT_A_MIRROR: [&str; 12] = [
+    "rollback_to_a_stopped_copy",
+    "rollback_to_a_running_copy",
+    "rollback_stopped_a_client",
+    "rollback_spared_a_client",
+    "lost_bookmark_refused",
     "group_expired",
     "kafka_group_deleted",
     "kafka_topic_created",

@@ -3,7 +3,7 @@
 use super::draw::{RESERVE_BYTES, draw};
 use super::fault::SCATTERED;
 use super::{
-    Buggified, Config, Fault, Limits, Network, Plan, Planned, Target, Way, Workload, buggify, topics, upgrade,
+    Buggified, Config, Fault, Limits, Network, Plan, Planned, Rollback, Target, Way, Workload, buggify, topics, upgrade,
 };
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
@@ -34,7 +34,7 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 /// cluster.
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
     let plan = alone(seed, nodes).sometimes_focused();
-    if mirror { plan.mirrored() } else { plan }
+    if mirror { plan.mirrored() } else { Plan { rollback: Rollback::draw(seed, plan.nodes), ..plan } }
 }
 
 /// The plan of one cluster, without a mirror.
@@ -102,6 +102,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         expect: Vec::new(),
         failure: None,
         mirror: None,
+        rollback: None,
     }
 }
 

@@ -12,6 +12,7 @@ mod focus;
 mod limits;
 mod mirror;
 mod point;
+mod rollback;
 mod topics;
 mod upgrade;
 
@@ -23,13 +24,14 @@ pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
 pub use limits::Limits;
 pub use mirror::{MirrorCrash, Mirroring};
 pub use point::{Point, Where};
+pub use rollback::Rollback;
 pub use topics::{NAMES, Topics};
 
 use defaults::{differences, is_default};
 use serde::{Deserialize, Serialize};
 
 /// A field that is absent from the TOML has its default; see `defaults.rs`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
     pub seed: u64,
@@ -77,6 +79,9 @@ pub struct Plan {
     /// The mirror and the second cluster, if the log is mirrored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Mirroring>,
+    /// If set: after the run, another cluster is rolled back to an earlier copy of its data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<Rollback>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

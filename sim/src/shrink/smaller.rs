@@ -1,14 +1,29 @@
 //! The steps of a shrink. Each returns plans that are one step smaller, the largest reduction first.
 
-use crate::plan::{Fault, Plan, Planned, Target, Topics, Workload};
+use crate::plan::{Fault, Plan, Planned, Rollback, Target, Topics, Workload};
 use serde_json::Value;
 
 pub type Step = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 8] = [nodes, last_things, buggified, topics, clients, operations, time, times_of_faults];
+pub const STEPS: [Step; 9] =
+    [rollback, nodes, last_things, buggified, topics, clients, operations, time, times_of_faults];
 
 /// Smaller savings are not worth a run.
 const TIME_MS_MIN: u64 = 10;
+
+/// Removes the rollback, or simplifies it.
+fn rollback(plan: &Plan) -> Vec<Plan> {
+    let Some(now) = &plan.rollback else { return Vec::new() };
+    let simpler = [
+        None,
+        Some(Rollback { nodes: 1, ..*now }),
+        Some(Rollback { restarts_leader: false, ..*now }),
+        Some(Rollback { stops_for_copy: false, ..*now }),
+        Some(Rollback { lost_ms: now.lost_ms.min(100), ..*now }),
+    ];
+    let changed = simpler.into_iter().filter(|rollback| *rollback != plan.rollback);
+    changed.map(|rollback| Plan { rollback, ..plan.clone() }).collect()
+}
 
 fn nodes(plan: &Plan) -> Vec<Plan> {
     (1..plan.nodes).flat_map(|nodes| [with_nodes(plan, nodes), with_nodes(&moved(plan, nodes), nodes)]).collect()

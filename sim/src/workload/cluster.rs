@@ -84,14 +84,14 @@ pub async fn produce(mut maker: Maker) {
     }
 }
 
-/// Whether the node complained about a sequence number, or the producer misses its records. No client that is the only
-/// one with its producer id, and repeats only what it sent before, may get this error.
+/// Whether the node complained about a sequence number. No client that is the only one with its producer id, and
+/// repeats only what it sent before, may get this error.
 pub fn is_out_of_sequence(error: &Error) -> bool {
     use ApiError::{EpochTooOld, SequenceGap, SequenceTooOld};
     match error {
         Error::Unsettled { last } => is_out_of_sequence(last),
         Error::Server(refused) => matches!(refused, SequenceTooOld { .. } | SequenceGap { .. } | EpochTooOld { .. }),
-        other => matches!(other, Error::OtherHistory { .. }),
+        _ => false,
     }
 }
 

@@ -163,7 +163,7 @@ async fn fetch_some(world: &World, client: &Client, number: u32, place: Place, f
                 check_failed_read(world, called_ns, failed_read(number, place, offset, &error), &error);
             }
 
-            let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error else { return None };
+            let Error::Server(ApiError::OffsetOutOfRange { asked, first, next, .. }) = error else { return None };
             let asked_ns = fetch.wait.as_nanos() as u64;
             // Otherwise the record existed and was trimmed.
             let at_the_end = asked >= next;

@@ -184,13 +184,10 @@ impl Posts<'_> {
 /// Complains if a node said that an offset is out of a range that contains the offset, or sent other records.
 fn sent_away(world: &World, client: u32, place: Place, error: &Error) {
     is_gone(world, client, place, error);
-    if let Error::OtherHistory { .. } = error {
-        world.complain("one truth", format!("the tail of client {client} in {place} says: {error}"));
-    }
     if let Error::BadResponse { what } = error {
         world.complain("in order", format!("in {place}, client {client} got {what}"));
     }
-    if let Error::Server(ApiError::OffsetOutOfRange { asked, first, next }) = error
+    if let Error::Server(ApiError::OffsetOutOfRange { asked, first, next, .. }) = error
         && (first..next).contains(&asked)
     {
         let what =

@@ -179,6 +179,7 @@ impl Crowd {
             mirror_claim: None,
         };
         let commit = CommitOffsetsRequest {
+            bookmarks: Vec::new(),
             group: group.to_owned(),
             topics: vec![offsets],
             member_id: member.member_id.clone(),

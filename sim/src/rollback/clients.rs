@@ -1,0 +1,142 @@
+//! Applications that use the client library across the rollback. They try again after every error, because a client
+//! must not forget that it was refused.
+
+use super::{PARTITIONS, Stage, TOPIC, client_machine};
+use crate::checks::rollback::{Experience, Fate};
+use crate::machine::address;
+use madsim::task::NodeId;
+use madsim::time::sleep;
+use seedlog_client::{Cluster, ClusterOptions, ConsumerOptions, Error, ProducerOptions, Record, Start};
+use std::time::Duration;
+
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+const PRODUCE_EVERY: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy)]
+pub enum Role {
+    Tail,
+    TopicTail,
+    Producer,
+    Consumer,
+}
+
+struct Application {
+    client: u32,
+    stage: Stage,
+    cluster: Cluster,
+}
+
+pub fn connect(stage: &Stage) -> Cluster {
+    let seeds = (1..=stage.plan.nodes).map(|number| address(0, number));
+    Cluster::connect_with(seeds, ClusterOptions::default()).expect("addresses").topic(TOPIC)
+}
+
+/// Starts a client, and returns its machine.
+pub fn start(stage: &Stage, role: Role) -> NodeId {
+    let client = stage.notes().clients.len() as u32;
+    stage.notes().clients.push(Experience::default());
+    stage.world.event(format!("client {client} is a {role:?}"));
+
+    let machine = client_machine(client);
+    let stage = stage.clone();
+    drop(machine.spawn(async move {
+        let application = Application { client, cluster: connect(&stage), stage };
+        match role {
+            Role::Tail => application.tail().await,
+            Role::TopicTail => application.tail_topic().await,
+            Role::Producer => application.produce().await,
+            Role::Consumer => application.consume().await,
+        }
+    }));
+    machine.id()
+}
+
+impl Application {
+    async fn tail(&self) {
+        let mut tail = self.cluster.partition(self.client % PARTITIONS).tail(Start::Earliest);
+        loop {
+            match tail.next().await {
+                Ok(record) => self.note_read(&record),
+                Err(error) => self.back_off(&error).await,
+            }
+        }
+    }
+
+    async fn tail_topic(&self) {
+        let mut tail = self.cluster.topic_tail(Start::Earliest);
+        loop {
+            match tail.next().await {
+                Ok(record) => self.note_read(&record),
+                Err(failed) => self.back_off(&failed.error).await,
+            }
+        }
+    }
+
+    async fn consume(&self) {
+        let group = format!("of-client-{}", self.client);
+        let options = ConsumerOptions {
+            session_timeout: Duration::from_secs(2),
+            rebalance_timeout: Duration::from_secs(2),
+            commit_every: Duration::from_millis(300),
+            ..ConsumerOptions::default()
+        };
+        let mut consumer = loop {
+            match self.cluster.consumer(&group, options.clone()).await {
+                Ok(consumer) => break consumer,
+                Err(error) => self.back_off(&error).await,
+            }
+        };
+
+        loop {
+            match consumer.poll(100).await {
+                Ok(records) => records.iter().for_each(|record| self.note_read(record)),
+                Err(failed) => self.back_off(&failed.error).await,
+            }
+        }
+    }
+
+    async fn produce(&self) {
+        let producer = self.cluster.producer(ProducerOptions::default());
+        let partition = self.client % PARTITIONS;
+        loop {
+            sleep(PRODUCE_EVERY).await;
+            let fate_before = self.stage.notes().truth.fate_now();
+            let delivered = async { producer.send_to(partition, Record::default()).await?.await }.await;
+            let fate_after = self.stage.notes().truth.fate_now();
+
+            let fate = if fate_before == fate_after { fate_after } else { Fate::Unknown };
+            match delivered {
+                Ok(delivered) => self.note("is acknowledged", partition, delivered.offset, fate),
+                Err(error) => self.back_off(&error).await,
+            }
+        }
+    }
+
+    fn note_read(&self, record: &Record) {
+        let fate = self.stage.notes().truth.fate_of_record(record.append_time_ms);
+        self.note("reads", record.partition, record.offset, fate);
+    }
+
+    fn note(&self, verb: &str, partition: u32, offset: u64, fate: Fate) {
+        let Application { client, stage, .. } = self;
+        let remark = match fate {
+            Fate::Kept | Fate::Unknown => "",
+            Fate::Lost => ", which the copy lacks",
+            Fate::New => ", from after the rollback",
+        };
+        let event = format!("client {client} {verb} offset {offset} of partition {partition}{remark}");
+        stage.world.event(&event);
+
+        let is_admitted = stage.notes().clients[*client as usize].admits(partition, fate);
+        if !is_admitted {
+            stage.complain(format!("{event}, although it has seen a lost record there"));
+        }
+    }
+
+    async fn back_off(&self, error: &Error) {
+        let Application { client, stage, .. } = self;
+        stage.world.event(format!("client {client}: {error}"));
+        stage.notes().clients[*client as usize].is_refused |= error.is_other_history();
+        sleep(RETRY_AFTER).await;
+    }
+}

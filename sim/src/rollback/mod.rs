@@ -1,0 +1,255 @@
+//! Rolls a whole cluster back to an earlier copy of its data directories, while clients work.
+//!
+//! A rollback loses acknowledged records, which the other checks forbid. So it has a small cluster in a simulated world
+//! of its own, and only the check [`rollback`](crate::checks::rollback).
+
+mod callers;
+mod clients;
+mod nodes;
+
+use crate::checks::rollback::{Experience, Truth};
+use crate::links::{Links, configure};
+use crate::messages;
+use crate::plan::{Plan, Rollback};
+use crate::run::{CONVERGE, Options, Report, conclude};
+use crate::timeline::{Recording, Timeline};
+use crate::trace::Trace;
+use crate::world::{World, now_ns};
+use clients::Role;
+use madsim::runtime::{Handle, NodeHandle, Runtime};
+use madsim::time::sleep;
+use nodes::{Node, wait_until_ready};
+use seedlog_client::TopicChange;
+use seedlog_log::{Bookmark, EntryId};
+use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::{clock, sim};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+const TOPIC: &str = "orders";
+const PARTITIONS: u32 = 3;
+/// The client number of the callers without the library.
+const CALLER: u32 = 100;
+
+/// The clients that work all the time.
+const ACTIVE: [Role; 4] = [Role::Tail, Role::TopicTail, Role::Producer, Role::Consumer];
+/// The clients that are paused from the copy until the new history is longer than the old one. Some have lost nothing.
+/// Others then get responses of the old history, while they already send requests to the new one.
+const PAUSED: [Role; 6] =
+    [Role::Tail, Role::TopicTail, Role::TopicTail, Role::TopicTail, Role::Producer, Role::Consumer];
+
+/// How long clients work before the copy, and after all of them have met the new history.
+const WORK: Duration = Duration::from_millis(600);
+const DOWNTIME: Duration = Duration::from_millis(50);
+const POLL_EVERY: Duration = Duration::from_millis(20);
+const STACK_BYTES: usize = 64 << 20;
+
+/// What all tasks of a rollback share.
+#[derive(Clone)]
+struct Stage {
+    plan: Arc<Plan>,
+    world: World,
+    notes: Arc<Mutex<Notes>>,
+}
+
+#[derive(Default)]
+struct Notes {
+    truth: Truth,
+    /// The bookmark after each entry that a node has written.
+    unapplied: BTreeMap<EntryId, Option<Bookmark>>,
+    /// By client number.
+    clients: Vec<Experience>,
+}
+
+impl Stage {
+    fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.notes.lock().expect("no holder panics")
+    }
+
+    fn complain(&self, what: String) {
+        if !self.world.complained() {
+            self.world.complain("rollback", what);
+        }
+    }
+}
+
+/// Runs the rollback on a new thread, because a simulated world belongs to its thread.
+pub fn run(rollback: &Rollback, options: Options) -> (Report, Option<Timeline>) {
+    let rollback = rollback.clone();
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || simulate(&rollback, options));
+    thread.expect("a thread starts").join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+fn simulate(rollback: &Rollback, options: Options) -> (Report, Option<Timeline>) {
+    let plan = Plan { seed: rollback.seed.into(), nodes: rollback.nodes, ..Plan::default() };
+    let mut config = madsim::Config::default();
+    configure(&plan.network, &mut config.net);
+    let runtime = Runtime::with_seed_and_config(plan.seed, config);
+    sim::set_seed(plan.seed);
+    sim::set_node_message_bytes_max(plan.network.message_bytes_max);
+
+    let world = World::new(Trace::new(options.echo).named("rollback: "), &plan);
+    world.lock().recording = options.record.then(Recording::default);
+    let stage = Stage { plan: Arc::new(plan), world, notes: Arc::default() };
+    let observer = stage.clone();
+    messages::observe(&stage.world, move |bookmark| observer.notes().truth.may_refuse(bookmark));
+
+    let simulated_ns = runtime.block_on(async {
+        let mut nodes: Vec<Node> = (1..=rollback.nodes).map(|number| Node::new(&stage, number)).collect();
+        match clock::timeout(3 * CONVERGE, live(&stage, rollback, &mut nodes)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(what)) => stage.complain(what),
+            Err(_) => stage.complain("a request or a shutdown did not end in time".to_owned()),
+        }
+        nodes.iter().for_each(Node::kill);
+        now_ns()
+    });
+
+    let violations = stage.world.lock().history.complaints.clone();
+    conclude(&stage.plan, simulated_ns, &stage.world, violations)
+}
+
+async fn live(stage: &Stage, rollback: &Rollback, nodes: &mut [Node]) -> Result<(), String> {
+    nodes.iter().for_each(Node::start);
+    wait_until_ready(stage).await?;
+    let caller = client_machine(CALLER);
+    caller.spawn(create_topic(stage.clone())).await.expect("a client does not panic")?;
+
+    for node in &*nodes {
+        drop(caller.spawn(callers::write(stage.clone(), node.number)));
+    }
+    let active = ACTIVE.map(|role| clients::start(stage, role));
+    let paused = PAUSED.map(|role| clients::start(stage, role));
+    sleep(WORK).await;
+
+    stage.world.event(format!("the clients from number {} on are paused", active.len()));
+    for machine in paused {
+        Handle::current().pause(machine);
+    }
+    let copies = copy(stage, rollback, nodes).await?;
+    work_in_vain(stage, rollback, nodes).await?;
+    roll_back(stage, nodes, copies).await?;
+
+    // Lost bookmarks are first beyond the end of the log, and then inside it.
+    caller.spawn(callers::audit(stage.clone())).await.expect("a client does not panic");
+    outgrow_old_history(stage).await?;
+    caller.spawn(callers::audit(stage.clone())).await.expect("a client does not panic");
+
+    stage.world.event("the paused clients continue");
+    for machine in paused {
+        Handle::current().resume(machine);
+    }
+    wait_for_clients(stage).await?;
+    let_a_follower_lag(stage, nodes, &caller).await;
+    Ok(())
+}
+
+async fn create_topic(stage: Stage) -> Result<(), String> {
+    let settings = TopicChange { partitions: Some(PARTITIONS), ..TopicChange::default() };
+    let created = clients::connect(&stage).create_topic(settings).await;
+    created.map(drop).map_err(|error| format!("the topic was not created: {error}"))
+}
+
+async fn copy(stage: &Stage, rollback: &Rollback, nodes: &[Node]) -> Result<Vec<SimDisk>, String> {
+    if rollback.stops_for_copy {
+        nodes::shut_down(nodes).await;
+    }
+
+    let copies = nodes.iter().map(Node::copy_disk).collect();
+    let extent = stage.notes().truth.now;
+    stage.notes().truth.at_copy = Some(extent);
+    stage.world.event(format!("the data directories are copied at {extent:?}"));
+
+    if rollback.stops_for_copy {
+        stage.world.fired("rollback_to_a_stopped_copy");
+        sleep(DOWNTIME).await;
+        nodes.iter().for_each(Node::start);
+        wait_until_ready(stage).await?;
+    } else {
+        stage.world.fired("rollback_to_a_running_copy");
+    }
+    Ok(copies)
+}
+
+/// Lets the clients make the changes that the rollback loses.
+async fn work_in_vain(stage: &Stage, rollback: &Rollback, nodes: &[Node]) -> Result<(), String> {
+    let lost = Duration::from_millis(rollback.lost_ms);
+    sleep(lost).await;
+
+    if rollback.restarts_leader
+        && let Some(leader) = nodes.iter().find(|node| !stage.world.is_follower(node.number))
+    {
+        leader.kill();
+        sleep(DOWNTIME).await;
+        leader.start();
+        wait_until_ready(stage).await?;
+        sleep(lost).await;
+    }
+    Ok(())
+}
+
+async fn roll_back(stage: &Stage, nodes: &mut [Node], copies: Vec<SimDisk>) -> Result<(), String> {
+    nodes.iter().for_each(Node::kill);
+    sleep(DOWNTIME).await;
+
+    let extent = stage.notes().truth.now;
+    stage.notes().truth.at_rollback = Some(extent);
+    stage.world.event(format!("the cluster is rolled back to the copy, from {extent:?}"));
+    for (node, copy) in nodes.iter_mut().zip(copies) {
+        node.disk = copy;
+        node.start();
+    }
+    wait_until_ready(stage).await
+}
+
+/// Waits until new entries have the indexes of all lost ones.
+async fn outgrow_old_history(stage: &Stage) -> Result<(), String> {
+    let old_index = stage.notes().truth.now.written_index;
+    let newest = || stage.world.leader().and_then(|(_, leader)| leader.node().monitor().bookmark());
+    let has_grown = wait_until(|| newest().is_some_and(|bookmark| bookmark.index > old_index)).await;
+    if has_grown { Ok(()) } else { Err("the cluster accepts no records after the rollback".to_owned()) }
+}
+
+/// Each client must be refused, or continue without a loss.
+async fn wait_for_clients(stage: &Stage) -> Result<(), String> {
+    let unsettled = || stage.notes().clients.iter().position(|client| !client.is_settled());
+    if wait_until(|| unsettled().is_none()).await {
+        // A lost record may still arrive, and a refused client may still continue.
+        sleep(WORK).await;
+        wait_until(|| unsettled().is_none()).await;
+    }
+
+    for (number, client) in stage.notes().clients.iter().enumerate() {
+        if !client.is_settled() {
+            return Err(format!("client {number} neither gets OTHER_HISTORY nor continues without a loss: {client:?}"));
+        }
+        stage.world.fired(if client.is_refused { "rollback_stopped_a_client" } else { "rollback_spared_a_client" });
+    }
+    Ok(())
+}
+
+async fn let_a_follower_lag(stage: &Stage, nodes: &[Node], caller: &NodeHandle) {
+    let Some((leader, _)) = stage.world.leader() else { return };
+    let Some(follower) = nodes.iter().find(|node| node.number != leader) else { return };
+
+    stage.world.event(format!("fault on node {}: it is cut off from its peers", follower.number));
+    Links::default().cut(&follower.links_to_peers(nodes));
+    let asking = callers::ask_lagging_node(stage.clone(), leader, follower.number);
+    caller.spawn(asking).await.expect("a client does not panic");
+}
+
+fn client_machine(client: u32) -> NodeHandle {
+    let ip = format!("10.0.1.{}", 1 + client).parse().expect("an address");
+    Handle::current().create_node().name(format!("client-{client}")).ip(ip).build()
+}
+
+/// Returns whether the condition came true within [`CONVERGE`].
+async fn wait_until(condition: impl Fn() -> bool) -> bool {
+    let polling = async {
+        while !condition() {
+            sleep(POLL_EVERY).await;
+        }
+    };
+    clock::timeout(CONVERGE, polling).await.is_ok()
+}
