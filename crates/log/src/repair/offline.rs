@@ -40,19 +40,7 @@ pub struct RepairPlan {
 /// [`OpenError::BadCopy`] if a copy differs from the entry that the store contained. Otherwise as [`crate::diagnose`].
 pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -> Result<(), OpenError> {
     let mut survey = DamageSurvey::take(disk, dir, config)?;
-    let accepts_lost_end = survey.end_lost && plan.end_lost && plan.end.is_some();
-    if survey.end_unknown && !accepts_lost_end {
-        // The store may have been readable when the missing entries were determined. A repair now would cut off the
-        // entries that cannot be read.
-        let first_index = survey.segments.last().map_or(0, |newest| newest.first_index);
-        let error = io::Error::other("the end of the log is unreadable");
-        return Err(OpenError::Io { what: "read", path: path(dir, first_index, "store"), error });
-    }
-
-    let write_start = |start: Start| {
-        let path = start_path(dir);
-        start.write(disk, dir).map_err(|error| OpenError::Io { what: "write", path, error })
-    };
+    check_end_known(dir, &survey, plan)?;
     if let Some(index) = plan.end {
         cut_end(disk, dir, &mut survey, index)?;
     }
@@ -62,39 +50,82 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
     if let Some(start) = start
         && first >= survey.end
     {
-        return write_start(Start { before: start.clone(), installing: true });
+        return write_start(disk, dir, Start { before: start.clone(), installing: true });
     }
 
-    // The state after the previous segment, if it is known.
-    let mut state_after: Option<Checkpoint> = None;
-    for (at, segment) in survey.segments.iter().enumerate() {
-        let end = survey.end_of(at);
-        if start.is_some() && end <= first {
-            continue;
+    let log_repair = LogRepair { disk, dir, config, copies: &plan.copies, survey: &survey, start };
+    let mut previous_state: Option<Checkpoint> = None;
+    for at in 0..survey.segments.len() {
+        let is_trimmed = start.is_some() && survey.end_of(at) <= first;
+        if !is_trimmed {
+            previous_state = log_repair.repair_segment(at, previous_state.as_ref())?;
         }
+    }
+    Ok(())
+}
+
+/// Fails if the end of the log is unreadable, unless the plan accepts its loss.
+fn check_end_known(dir: &Path, survey: &DamageSurvey, plan: &RepairPlan) -> Result<(), OpenError> {
+    let accepts_lost_end = survey.end_lost && plan.end_lost && plan.end.is_some();
+    if survey.end_unknown && !accepts_lost_end {
+        // The store may have been readable when the missing entries were determined. A repair now would cut off the
+        // entries that cannot be read.
+        let first_index = survey.segments.last().map_or(0, |newest| newest.first_index);
+        let error = io::Error::other("the end of the log is unreadable");
+        return Err(OpenError::Io { what: "read", path: path(dir, first_index, "store"), error });
+    }
+    Ok(())
+}
+
+fn write_start(disk: &dyn Disk, dir: &Path, start: Start) -> Result<(), OpenError> {
+    let path = start_path(dir);
+    start.write(disk, dir).map_err(|error| OpenError::Io { what: "write", path, error })
+}
+
+fn write_state(disk: &dyn Disk, dir: &Path, state: &Checkpoint) -> Result<(), OpenError> {
+    let path = path(dir, state.next_index(), "state");
+    files::write_state(disk, dir, state).map_err(|error| OpenError::Io { what: "write", path, error })
+}
+
+/// The input that the repairs of all segments share.
+struct LogRepair<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    config: &'a Config,
+    copies: &'a BTreeMap<u64, Entry>,
+    survey: &'a DamageSurvey,
+    /// The new start of the log, if it moves.
+    start: Option<&'a Checkpoint>,
+}
+
+impl LogRepair<'_> {
+    /// Repairs the damaged files of the segment at position `at`. `previous_state` is the state after the previous
+    /// segment, if it is known. Returns the state after this segment, if it was computed.
+    fn repair_segment(&self, at: usize, previous_state: Option<&Checkpoint>) -> Result<Option<Checkpoint>, OpenError> {
+        let LogRepair { disk, dir, config, copies, survey, start } = *self;
+        let segment = &survey.segments[at];
+        let end = survey.end_of(at);
 
         let new_start = start.filter(|start| start.next_index() >= segment.first_index);
         let sound = segment.header.filter(|_| segment.is_sound() && segment.sound_end() >= end && new_start.is_none());
         let state_follows = survey.segments.get(at + 1).is_some_and(|next| next.state.is_some());
         if sound.is_some() && !segment.state_damaged && state_follows {
-            state_after = None;
-            continue;
+            return Ok(None);
         }
 
         let state = survey.state(disk, dir, at)?;
-        let Some(before) = new_start.or(state.as_ref()).or(state_after.as_ref()) else {
+        let Some(before) = new_start.or(state.as_ref()).or(previous_state) else {
             // The state is missing, and the previous segment, from which it is computed, is not complete yet. Later
             // segments must not wait for it: the copies may come only after the end is cut.
-            continue;
+            return Ok(None);
         };
         if segment.state_damaged && new_start.is_none() {
             write_state(disk, dir, before)?;
         }
 
-        state_after = match sound {
+        let state_after = match sound {
             None => {
                 let next_state = survey.state(disk, dir, at + 1)?;
-                let copies = &plan.copies;
                 let state = state.as_ref();
                 let next_state = next_state.as_ref();
                 SegmentRepair { disk, dir, config, copies, segment, end, state, next_state }.repair(before)?
@@ -108,15 +139,10 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
         if let Some(new_start) = new_start
             && state_after.is_some()
         {
-            write_start(Start { before: new_start.clone(), installing: false })?;
+            write_start(disk, dir, Start { before: new_start.clone(), installing: false })?;
         }
+        Ok(state_after)
     }
-    Ok(())
-}
-
-fn write_state(disk: &dyn Disk, dir: &Path, state: &Checkpoint) -> Result<(), OpenError> {
-    let path = path(dir, state.next_index(), "state");
-    files::write_state(disk, dir, state).map_err(|error| OpenError::Io { what: "write", path, error })
 }
 
 /// The repair of one segment.

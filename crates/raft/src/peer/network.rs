@@ -4,9 +4,9 @@ use super::ack_timeout::InFlight;
 use super::append_requests::AppendRequests;
 use super::budget;
 use super::connection::{Client, Connection};
-use super::contact::LeaderHints;
+use super::contact::{Contact, LeaderHints};
 use super::peers::Peers;
-use super::session::cancellable;
+use super::session::{Session, cancellable};
 use crate::journal::Action;
 use crate::storage::shared::SharedLog;
 use crate::types::{Peer, Snapshot, TypeConfig, Vote, entry_id};
@@ -29,7 +29,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tonic::{Code, Status};
+use tonic::{Code, Status, Streaming};
 
 /// How long new entries gather into one append request while the follower has not answered the last one. Fewer requests
 /// wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even more.
@@ -154,6 +154,47 @@ impl Link {
         Err(Unreachable::from_string("this node has lost the end of its log, and does not stand for election").into())
     }
 
+    /// Encodes the first request of an append stream. Only this one carries the route and the acknowledged entry.
+    fn opening_request(&self, request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
+        let route = self.route();
+        let acknowledged = self.peers.acknowledged.to(&request.vote, self.target).map(wire::log_id);
+        v1::AppendRequest { route, acknowledged, ..wire::append(request) }
+    }
+
+    /// Decodes the responses of an append stream. The first rejection, error or timeout ends the stream and `session`.
+    fn append_results(
+        &self,
+        responses: Streaming<v1::AppendResponse>,
+        in_flight: InFlight,
+        session: Session,
+        leader: Vote,
+    ) -> BoxStream<'_, Result<StreamAppendResult<TypeConfig>, Failure>> {
+        let patience = self.peers.patience;
+        let open = Some((responses, in_flight, session));
+        let results = stream::unfold(open, move |open| async move {
+            let (mut responses, in_flight, session) = open?;
+            let response = select! {
+                response = responses.next() => response?,
+                () = in_flight.overdue(patience) => {
+                    return Some((Err(self.late(RPCTypes::AppendEntries, patience)), None));
+                }
+            };
+
+            let sent = in_flight.answered();
+            let response = self.receive_appended(response);
+            if let Ok(Ok(Some(last))) = &response {
+                let began = sent.unwrap_or_else(clock::now);
+                let replicate = (Action::Replicate { peer: self.target }, began, clock::now());
+                self.log.journal.note(Some(entry_id(last)), [replicate]);
+                self.peers.acknowledged.note(self.target, &leader, *last);
+            }
+
+            let open = matches!(response, Ok(Ok(_))).then_some((responses, in_flight, session));
+            Some((response, open))
+        });
+        results.boxed()
+    }
+
     /// Decodes a follower's response to an append, and notes what the follower reports about itself.
     fn receive_appended(
         &self,
@@ -201,6 +242,28 @@ impl Link {
     }
 }
 
+/// Encodes the requests after the first one. Each waits for the outstanding responses, for at most [`GATHER_MAX`].
+fn paced_requests<S>(
+    requests: AppendRequests<S>,
+    in_flight: InFlight,
+) -> impl Stream<Item = v1::AppendRequest> + Send + 'static
+where
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+{
+    stream::unfold((requests, in_flight), |(mut requests, in_flight)| async move {
+        in_flight.settled(GATHER_MAX).await;
+        requests.next().await.map(|request| (wire::append(&request), (requests, in_flight)))
+    })
+}
+
+/// Adds the leader's current [`LeaderHints`] to a request.
+fn with_hints(request: v1::AppendRequest, contact: &Contact) -> v1::AppendRequest {
+    let LeaderHints { missing, stuck, majority_ahead_ms, use_reserve } = contact.hints();
+    let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
+    let stuck = stuck.into_iter().collect();
+    v1::AppendRequest { missing, stuck, clock_ms, use_reserve, ..request }
+}
+
 impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = Checkpoint;
 
@@ -234,22 +297,14 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let mut client = self.client()?;
 
             let in_flight = InFlight::default();
-            let route = self.route();
             let leader = first.vote;
-            let acknowledged = self.peers.acknowledged.to(&leader, self.target).map(wire::log_id);
-            let first = v1::AppendRequest { route, acknowledged, ..wire::append(&first) };
-            let rest = stream::unfold((requests, in_flight.clone()), |(mut requests, in_flight)| async move {
-                in_flight.settled(GATHER_MAX).await;
-                requests.next().await.map(|request| (wire::append(&request), (requests, in_flight)))
-            });
+            let first = self.opening_request(&first);
+            let rest = paced_requests(requests, in_flight.clone());
 
             let counted = in_flight.clone();
             let contact = self.peers.contact().clone();
             let requests = stream::iter([first]).chain(rest).map(move |request| {
-                let LeaderHints { missing, stuck, majority_ahead_ms, use_reserve } = contact.hints();
-                let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
-                let stuck = stuck.into_iter().collect();
-                let request = v1::AppendRequest { missing, stuck, clock_ms, use_reserve, ..request };
+                let request = with_hints(request, &contact);
                 counted.sent(request.encoded_len());
                 request
             });
@@ -263,28 +318,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let responses = responses.map_err(|status| self.failed(&status))?.into_inner();
 
             let link: &'s Link = self;
-            let open = Some((responses, in_flight, session));
-            let responses = stream::unfold(open, move |open| async move {
-                let (mut responses, in_flight, session) = open?;
-                let response = select! {
-                    response = responses.next() => response?,
-                    () = in_flight.overdue(patience) => {
-                        return Some((Err(link.late(RPCTypes::AppendEntries, patience)), None));
-                    }
-                };
-
-                let sent = in_flight.answered();
-                let response = link.receive_appended(response);
-                if let Ok(Ok(Some(last))) = &response {
-                    let replicate =
-                        (Action::Replicate { peer: link.target }, sent.unwrap_or_else(clock::now), clock::now());
-                    link.log.journal.note(Some(entry_id(last)), [replicate]);
-                    link.peers.acknowledged.note(link.target, &leader, *last);
-                }
-                let open = matches!(response, Ok(Ok(_))).then_some((responses, in_flight, session));
-                Some((response, open))
-            });
-            Ok(responses.boxed())
+            Ok(link.append_results(responses, in_flight, session, leader))
         })
     }
 
