@@ -64,7 +64,7 @@ pub fn decide(config: &Config, seen: &Members, now: Instant) -> Formation {
 
 /// Bootstraps a cluster, but only after all join addresses have responded that they belong to none.
 fn begin(config: &Config, seen: &Members, now: Instant) -> Formation {
-    let has_responded = |address: &str| seen.join.get(address).is_some_and(|contact| contact.answered());
+    let has_responded = |address: &str| seen.join.get(address).is_some_and(|contact| contact.has_responded());
     let silent: Vec<&str> = config.join.iter().map(String::as_str).filter(|address| !has_responded(address)).collect();
     if !silent.is_empty() {
         return Formation::Wait(format!("a response from {}, which may belong to a cluster", silent.join(", ")));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cluster_is_begun_only_after_all_join_addresses_answered_that_there_is_none() {
+    async fn a_cluster_is_begun_only_after_all_join_addresses_reported_that_there_is_none() {
         let (mut config, members) = seen(&[], &[]);
         config.bootstrap = true;
         assert_eq!(decide(&config, &members, members.started), Formation::Begin);
@@ -193,14 +193,14 @@ mod tests {
         let (mut config, mut members) = seen(&[(2, 0)], &[3]);
         config.bootstrap = true;
         assert!(waits(&config, &members, "node-3:8401"));
-        // The node answered, but gossip has not told about it yet.
+        // The node responded, but gossip has not told about it yet.
         let found = BTreeMap::from([(member(3, 0).gossip_addr, Some(3))]);
         members.join.insert("node-3:8401".into(), Contact { found, error: None });
         assert!(waits(&config, &members, "gossip about"));
     }
 
     #[tokio::test]
-    async fn the_reason_names_each_asked_address_and_its_answer() {
+    async fn the_reason_names_each_asked_address_and_its_response() {
         let (mut config, mut members) = seen(&[(2, 0), (4, 7)], &[3]);
         config.join.push("nowhere:8401".into());
         config.join.push("late:8401".into());

@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_out_of_range_is_answered_with_the_valid_ones() {
+    fn an_offset_out_of_range_is_rejected_with_the_valid_ones() {
         let message = |first, next| {
             LocalizedMessage::find(&details(ApiError::OffsetOutOfRange { asked: 9, first, next, bookmark: None }))
                 .unwrap()

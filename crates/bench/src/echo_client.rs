@@ -69,7 +69,7 @@ async fn unary(client: Client, args: &Calls, mut all: Recorder) -> Result<Record
 async fn stream(mut client: Client, args: &Calls, mut recorder: Recorder) -> Result<Recorder, tonic::Status> {
     let (requests, requested) = mpsc::channel(1);
     let window = Arc::new(Semaphore::new(args.in_flight as usize));
-    let (made, mut unanswered) = mpsc::unbounded_channel();
+    let (made, mut outstanding) = mpsc::unbounded_channel();
     let mut responses = client.produce_stream(ReceiverStream::new(requested)).await?.into_inner();
 
     let request = request(args);
@@ -89,7 +89,7 @@ async fn stream(mut client: Client, args: &Calls, mut recorder: Recorder) -> Res
 
     let (records, bytes) = records_and_bytes(args);
     while responses.message().await?.is_some() {
-        let Some((made, _permit)) = unanswered.recv().await else { break };
+        let Some((made, _permit)) = outstanding.recv().await else { break };
         recorder.call(made, records, bytes);
     }
     Ok(recorder)

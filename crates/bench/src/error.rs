@@ -18,7 +18,7 @@ pub enum BenchError {
     NoDisk { dir: PathBuf, kind: String },
     #[error("{} has {free} bytes free, --large needs about {needed}", dir.display())]
     NoRoom { dir: PathBuf, free: u64, needed: u64 },
-    #[error("the server answered: {0}")]
+    #[error("the server responded: {0}")]
     Status(#[from] Box<tonic::Status>),
     #[error("the connection: {0}")]
     Transport(#[from] tonic::transport::Error),

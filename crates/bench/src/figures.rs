@@ -44,7 +44,7 @@ impl Recorder {
         Instant::now() < self.until
     }
 
-    /// Records a call that has just been answered. Responses after the end are ignored, and so is their time.
+    /// Records a call that has just completed. Responses after the end are ignored, and so is their time.
     pub fn call(&mut self, made: Instant, records: u64, value_bytes: u64) {
         let now = Instant::now();
         if now < self.warm_until {
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_calls_answered_in_the_measured_time_count() {
+    fn only_calls_completed_in_the_measured_time_count() {
         let hour = Duration::from_secs(3600);
         let made = Instant::now();
         let mut warming = Recorder::start(hour, hour);

@@ -23,7 +23,7 @@ pub struct Contact {
 
 impl Contact {
     /// Whether a node has responded at every address to which the name resolves.
-    pub fn answered(&self) -> bool {
+    pub fn has_responded(&self) -> bool {
         self.error.is_none() && !self.found.is_empty() && self.found.values().all(Option::is_some)
     }
 
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_that_answered_is_asked_again_only_while_a_node_is_missing_and_soon_if_all_are() {
+    async fn an_address_that_responded_is_asked_again_only_while_a_node_is_missing_and_soon_if_all_are() {
         let now = clock::now();
         let mut contacts = contacts(&["a:1"], now);
         assert_eq!(asked(&mut contacts, Urgency::None, now), [0; 0]);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_counts_once_and_only_if_it_was_asked_for() {
+    async fn a_response_counts_once_and_only_if_it_was_asked_for() {
         let mut contacts = contacts(&[], clock::now());
         let addr = "10.0.0.1:8401".parse().unwrap();
         let nonce = contacts.ask(Some("a:1".into()), addr);
@@ -197,16 +197,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_has_answered_when_all_that_it_stands_for_have() {
+    async fn an_address_has_responded_when_all_that_it_stands_for_have() {
         let one = "10.0.0.1:1".parse().unwrap();
         let two = "10.0.0.2:1".parse().unwrap();
         let mut contact = Contact::default();
-        assert!(!contact.answered());
+        assert!(!contact.has_responded());
         contact.found = [(one, Some(1)), (two, None)].into();
-        assert!(!contact.answered());
+        assert!(!contact.has_responded());
         contact.found.insert(two, Some(2));
-        assert!(contact.answered());
+        assert!(contact.has_responded());
         contact.error = Some("no such name".into());
-        assert!(!contact.answered());
+        assert!(!contact.has_responded());
     }
 }

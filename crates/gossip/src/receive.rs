@@ -146,10 +146,10 @@ impl Task {
     fn receive_here(&mut self, nonce: u64, identity: Identity) {
         let Some(Request { join, addr }) = self.contacts.take_request(nonce) else { return };
         if let Some(contact) = join.and_then(|address| self.members.join.get_mut(&address))
-            && let Some(answered) = contact.found.get_mut(&addr)
-            && *answered != Some(identity.node_id())
+            && let Some(responder) = contact.found.get_mut(&addr)
+            && *responder != Some(identity.node_id())
         {
-            *answered = Some(identity.node_id());
+            *responder = Some(identity.node_id());
             self.publish();
         }
 

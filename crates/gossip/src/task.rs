@@ -218,7 +218,7 @@ impl Task {
         let alone = self.members.is_alone();
         let dead = self.members.dead().next().is_some();
         let urgency = |address: &str| match &self.members.join[address] {
-            contact if alone || !contact.answered() => Urgency::High,
+            contact if alone || !contact.has_responded() => Urgency::High,
             _ if dead => Urgency::Low,
             _ => Urgency::None,
         };

@@ -33,7 +33,7 @@ pub fn stall(probe_interval: Duration) -> Duration {
     probe_interval / 2
 }
 
-/// The first pause before an unanswered address is asked again. It doubles up to [`contact_max`].
+/// The first pause before a silent address is asked again. It doubles up to [`contact_max`].
 pub fn contact_min(probe_interval: Duration) -> Duration {
     probe_interval / 2
 }
@@ -42,7 +42,7 @@ pub fn contact_max(probe_interval: Duration) -> Duration {
     probe_interval * 5
 }
 
-/// How often answered addresses are asked again while some nodes are dead.
+/// How often responsive addresses are asked again while some nodes are dead.
 pub fn contact_again(probe_interval: Duration) -> Duration {
     probe_interval * 15
 }

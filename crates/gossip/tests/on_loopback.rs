@@ -78,7 +78,7 @@ async fn three() -> (Vec<Gossip>, Vec<SocketAddr>) {
 #[tokio::test]
 async fn three_nodes_find_each_other_and_know_which_node_answered_at_which_address() {
     let (nodes, addrs) = three().await;
-    until(&nodes[1], "both answered", |members| members.join.values().all(|contact| contact.answered())).await;
+    until(&nodes[1], "both answered", |members| members.join.values().all(|contact| contact.has_responded())).await;
     let members = nodes[1].members().borrow().clone();
     assert_eq!(members.join[&addrs[1].to_string()].found[&addrs[1]], Some(2), "its own address");
     assert_eq!(members.join[&format!("localhost:{}", addrs[0].port())].found[&addrs[0]], Some(1));
@@ -208,7 +208,7 @@ async fn nodes_with_the_same_key_find_each_other_also_through_their_own_address_
     }
     for node in &nodes {
         until(node, "all three", |members| alive(members) == [1, 2, 3]).await;
-        until(node, "all answered", |members| members.join.values().all(|contact| contact.answered())).await;
+        until(node, "all answered", |members| members.join.values().all(|contact| contact.has_responded())).await;
     }
     let (plain, _) = start(4, &join).await;
     clock::timeout(PATIENCE, async {

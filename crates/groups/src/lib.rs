@@ -5,8 +5,8 @@
 //! requests that wait. So a new leader continues without a rebalance, and gives each member a full session.
 //!
 //! ```text
-//! a member joins, leaves or is silent --> all members join --> BeginGeneration is applied --> the joins are answered
-//!                 --> the group's leader syncs --> Assign is applied --> the syncs are answered
+//! a member joins, leaves or is silent --> all members join --> BeginGeneration is applied --> the joins complete
+//!                 --> the group's leader syncs --> Assign is applied --> the syncs complete
 //! ```
 //!
 //! `rebalance.rs` says what starts a rebalance. Commits do not come here: the log itself checks them.

@@ -10,7 +10,7 @@ pub(crate) struct Session<R> {
     pub member: GroupMember,
     /// One for each protocol of the member.
     pub subscriptions: Vec<Bytes>,
-    /// When the last request came or was answered.
+    /// When the last request arrived or completed.
     pub last_seen: Duration,
     /// The requests that wait.
     pub joining: Option<R>,

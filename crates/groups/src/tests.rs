@@ -140,7 +140,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_join_and_a_sync_are_answered_only_when_the_log_has_the_answer() {
+fn a_join_and_a_sync_complete_only_when_the_log_has_the_result() {
     let mut cluster = Cluster::with(&["a"], None);
     cluster.join("b", true, None, "t");
     assert_eq!(cluster.heartbeat("a", 1), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -265,7 +265,7 @@ fn a_generation_that_is_applied_after_its_proposal_was_given_up_counts() {
     let mut cluster = Cluster::with(&["a"], None);
     cluster.join("b", true, None, "t");
     cluster.join("a", false, None, "t");
-    cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("no answer".into()) });
+    cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("no response".into()) });
     assert_eq!(cluster.responses["b"].error(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     cluster.append();
     cluster.join("b", false, None, "t");

@@ -33,8 +33,8 @@ impl Node {
     /// # Errors
     /// If this node does not lead, or stops leading before the response.
     pub(crate) async fn coordinate_here(&self, request: Request) -> Result<Response, ReadError> {
-        let answer = self.group.coordinator.push(request)?;
-        let response = answer.await.map_err(|_| ReadError::NotLeader { leader: None })?;
+        let pending = self.group.coordinator.push(request)?;
+        let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
         if response.makes_the_member_join() {
             // A leader that was cut off sees all sessions end. Its refusals would start a rebalance at the next leader.
             self.read_log_id_here().await?;

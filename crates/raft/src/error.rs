@@ -62,7 +62,7 @@ impl From<Unreadable> for ProduceError {
 }
 
 impl ProduceError {
-    /// The leader answered with the outcome of another kind of entry.
+    /// The leader responded with the outcome of another kind of entry.
     pub(crate) fn unexpected(outcome: &Outcome) -> ProduceError {
         ProduceError::Unknown { reason: format!("the entry was applied as {outcome:?}") }
     }

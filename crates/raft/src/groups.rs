@@ -1,4 +1,4 @@
-//! [`Group`]: a consumer group. Each node takes the requests of its members, and the leader answers them.
+//! [`Group`]: a consumer group. Each node takes the requests of its members, and the leader responds to them.
 
 use crate::error::{ProduceError, ReadError};
 use crate::leader::Leading;
@@ -27,7 +27,7 @@ impl Group<'_> {
     /// Gives the request of a member to the coordinator. A join or a sync may wait for the other members.
     ///
     /// # Errors
-    /// If no leader answers. The member may send the request again.
+    /// If no leader responds. The member may send the request again.
     pub async fn coordinate(&self, request: Request) -> Result<Response, ReadError> {
         assert_eq!(request.group(), self.name, "the caller has opened another group");
         let node = self.node;
@@ -35,27 +35,27 @@ impl Group<'_> {
         let deadline = clock::now() + node.config().leader_wait_max;
         loop {
             let leading = node.next_leader(tried.as_ref(), deadline).await;
-            let answer = match &leading {
+            let result = match &leading {
                 Leading::ThisNode => node.coordinate_here(request.clone()).await,
                 Leading::OtherNode(leader) => select! {
-                    answer = node.peers().coordinate(leader, &request) => {
-                        answer.map_err(|status| ReadError::NoQuorum { reason: status_reason(&status) })
+                    result = node.peers().coordinate(leader, &request) => {
+                        result.map_err(|status| ReadError::NoQuorum { reason: status_reason(&status) })
                     }
                     () = node.leader_differs(&leading) => Err(ReadError::NotLeader { leader: None }),
                 },
                 Leading::Unknown => Err(ReadError::NotLeader { leader: None }),
             };
-            match answer {
+            match result {
                 Err(_) if clock::now() < deadline && node.stop_reason().is_none() => tried = Some(leading),
-                answer => return answer,
+                result => return result,
             }
         }
     }
 
-    /// Whether the coordinator waits for members to join. The log does not show this. False if no leader answers.
+    /// Whether the coordinator waits for members to join. The log does not show this. False if no leader responds.
     pub async fn waits_for_joins(&self) -> bool {
-        let answer = self.coordinate(Request::waits_for_joins(self.name)).await;
-        answer.is_ok_and(|response| response.waits_for_joins())
+        let result = self.coordinate(Request::waits_for_joins(self.name)).await;
+        result.is_ok_and(|response| response.waits_for_joins())
     }
 
     /// Commits all offsets or none. `None` removes an offset. Returns the leader's bookmark.

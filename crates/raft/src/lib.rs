@@ -20,7 +20,7 @@
 //! - `admission.rs`: what an entry needs before it is proposed. `growth.rs` keeps the state within its limits.
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
-//! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` answers them on the leader.
+//! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` responds to them on the leader.
 //! - `backup.rs` reads the committed entries for a backup.
 //! - `append_time.rs` chooses the time of new entries.
 //! - `journal/`: the recent steps of the node with their times, and the spans of traced calls.

@@ -102,7 +102,8 @@ impl Node {
         let _ = end.wait_for(|ends| *ends).await;
     }
 
-    /// Refuses new produce calls, answers the open ones, seals the log and stops. Also returns if the disk has failed.
+    /// Refuses new produce calls, completes the open ones, seals the log and stops. Also returns if the disk has
+    /// failed.
     pub async fn shutdown(&self) {
         let Process { in_flight, config, .. } = &self.group.process;
         let all = in_flight.clone();

@@ -61,7 +61,7 @@ pub struct Pending {
 
 enum Response {
     Local(OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>),
-    /// The leader answers a forwarded call.
+    /// The leader responds to a forwarded call.
     Forwarded(oneshot::Receiver<Applied>),
 }
 

@@ -154,7 +154,7 @@ impl Partition {
     /// call.
     ///
     /// # Errors
-    /// If there is no leader, or no majority answers the leader.
+    /// If there is no leader, or no majority responds to the leader.
     pub async fn confirmed_range(&self) -> Result<(u64, u64), ReadError> {
         self.node.linearize().await?;
         self.local_range()

@@ -171,7 +171,7 @@ impl Monitor {
         })
     }
 
-    /// Whether a majority of the voters answers, as far as this node or its leader knows.
+    /// Whether a majority of the voters responds, as far as this node or its leader knows.
     pub fn reaches_majority(&self) -> bool {
         let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
@@ -193,7 +193,7 @@ impl Monitor {
         caught_up.map(|member| member.node_id).filter(is_ready).collect()
     }
 
-    /// For how long another node has not answered this leader. `None` if it is reachable.
+    /// For how long another node has not responded to this leader. `None` if it is reachable.
     pub fn unreachable_for(&self, node_id: u64) -> Option<Duration> {
         (!self.is_reachable(node_id)).then(|| self.node.peers().contact().silence(node_id))
     }
@@ -222,13 +222,13 @@ impl Monitor {
         (is_followed && seen.state != ServerState::Leader).then_some(last)
     }
 
-    /// The voters that do not answer this node. Empty if the others are a majority.
+    /// The voters that do not respond to this node. Empty if the others are a majority.
     fn missing_voters(&self, seen: &RaftMetrics<TypeConfig>) -> Vec<u64> {
         let silent = self.silent_voters(seen);
         if is_majority_without(seen, &silent) { Vec::new() } else { silent.into_iter().collect() }
     }
 
-    /// Whether the other voters that answer this node are a majority without it.
+    /// Whether the other voters that respond to this node are a majority without it.
     pub(crate) fn are_others_a_majority(&self) -> bool {
         let metrics = self.node.raft().metrics();
         let seen = metrics.borrow_watched();
@@ -237,7 +237,7 @@ impl Monitor {
         is_majority_without(&seen, &missing)
     }
 
-    /// Whether a majority of the voters answers this leader, and says that its own calls do not reach the leader.
+    /// Whether a majority of the voters responds to this leader, and says that its own calls do not reach the leader.
     pub(crate) fn is_unreachable_for_a_majority(&self) -> bool {
         let cannot_call = self.node.peers().contact().reporting(|report| report.cannot_call);
         let metrics = self.node.raft().metrics();
@@ -263,7 +263,7 @@ impl Monitor {
         needed.filter(|_| seen.state == ServerState::Leader)
     }
 
-    /// The other voters that do not answer this node.
+    /// The other voters that do not respond to this node.
     fn silent_voters(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
         let contact = self.node.peers().contact();
         let longest = self.node.config().silence_max();
@@ -281,13 +281,14 @@ impl Monitor {
         })
     }
 
-    /// The voters that answer this leader, but so late that its lease has ended: openraft accepts entries only while a
-    /// majority has answered a request that is younger than the patience. Empty if the other voters are a majority.
-    fn answering_late(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
-        let Some(answered) = seen.heartbeat.as_ref().filter(|_| seen.state == ServerState::Leader) else {
+    /// The voters that respond to this leader, but so late that its lease has ended: openraft accepts entries only
+    /// while a majority has responded to a request that is younger than the patience. Empty if the other voters are a
+    /// majority.
+    fn responding_late(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
+        let Some(heartbeats) = seen.heartbeat.as_ref().filter(|_| seen.state == ServerState::Leader) else {
             return BTreeSet::new();
         };
-        let sent = |voter: &u64| answered.get(voter).copied().flatten();
+        let sent = |voter: &u64| heartbeats.get(voter).copied().flatten();
         let is_late = |voter: &u64| sent(voter).is_none_or(|sent| sent.elapsed() >= self.node.config().patience());
         let others = seen.membership_config.membership().voter_ids().filter(|voter| *voter != seen.id);
         let late: BTreeSet<u64> = others.filter(is_late).collect();
@@ -387,7 +388,7 @@ fn update_hints(node: &Node, stuck: &mut Stuck) {
     let use_reserve = monitor.blocked_by_full_disks().is_some();
     let metrics = node.raft().metrics();
     let seen = metrics.borrow_watched();
-    let late = stuck.late(monitor.answering_late(&seen), node.config().patience());
+    let late = stuck.late(monitor.responding_late(&seen), node.config().patience());
     let without_progress = stuck.update(monitor.lagging(&seen));
 
     let hints = if seen.state == ServerState::Leader {

@@ -54,7 +54,7 @@ pub struct NodeConfig {
     pub scrub_bytes_per_s: u64,
     /// The pause between two scrubs.
     pub scrub_pause: Duration,
-    /// How long a call waits for a leader that answers.
+    /// How long a call waits for a leader that responds.
     pub leader_wait_max: Duration,
     /// How long a proposal may take. After that its outcome is unknown.
     pub response_timeout: Duration,

@@ -63,7 +63,7 @@ impl Node {
     }
 
     /// As [`Node::start`], but repairs a damaged log first, with entries from the peers in `context`. The repair waits
-    /// until the peers answer.
+    /// until the peers respond.
     ///
     /// # Errors
     /// As [`Node::start`].

@@ -66,7 +66,7 @@ impl Topics {
     /// Returns when this node has applied all entries that were committed before this call.
     ///
     /// # Errors
-    /// If there is no leader, or no majority answers the leader.
+    /// If there is no leader, or no majority responds to the leader.
     pub async fn confirm(&self) -> Result<(), ReadError> {
         self.node.linearize().await.map(drop)
     }

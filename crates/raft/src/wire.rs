@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_arrive_as_they_were_given() {
+    fn responses_arrive_as_they_were_given() {
         let results: [StreamAppendResult<TypeConfig>; 4] = [
             Ok(None),
             Ok(Some(at(2, 0))),

@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_refused_membership_change_names_the_reason_and_the_server() {
-        let answered = |error, asked| change(error, Some(asked), |node_id| node_id < 10);
+        let converted = |error, asked| change(error, Some(asked), |node_id| node_id < 10);
         let id = |node_id| shown_id(node_id);
         let no_majority = ChangeError::NoLiveMajority { alive: 1, voters: 2, silent: "node-2".to_owned() };
         let refused = |reason: &str| ChangeError::Refused { reason: reason.to_owned() };
@@ -202,7 +202,7 @@ mod tests {
             (ChangeError::Unknown { reason: "late".into() }, 1, ApiError::OutcomeUnknown),
             (ChangeError::Stopped(StopReason::Shutdown), 1, ApiError::OutcomeUnknown),
         ] {
-            assert_eq!(answered(error.clone(), asked), wanted, "{error:?}");
+            assert_eq!(converted(error.clone(), asked), wanted, "{error:?}");
         }
     }
 }

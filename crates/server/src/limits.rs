@@ -24,7 +24,7 @@ pub struct Limits {
     pub record_bytes_max: usize,
     /// The bytes of one atomic batch without its header, before and after compression.
     pub batch_bytes_max: usize,
-    /// How many requests of one produce stream may be unanswered.
+    /// How many requests of one produce stream may be outstanding.
     pub in_flight_max: usize,
     /// The longest time that a `Consume` waits. A larger `wait_ms` is reduced to it.
     pub wait_ms_max: u32,
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_answer_fits_into_a_message() {
+    fn the_largest_response_fits_into_a_message() {
         let record_bytes_max = BATCH_BYTES_CEILING - 64;
         assert!(READ_RECORDS_MAX * 64 + READ_BYTES_MAX.max(record_bytes_max) <= MESSAGE_BYTES_MAX);
     }

@@ -1,7 +1,7 @@
 //! `log.v1.ProduceStream`: proposes requests as they arrive, and responds to them in order.
 //!
 //! A request does not wait for the responses to earlier ones, so the requests of one stream share writes and syncs with
-//! each other and with those of other clients. At most `in_flight_max` requests are unanswered.
+//! each other and with those of other clients. At most `in_flight_max` requests are outstanding.
 //!
 //! **Errors.** If a request set `errors_in_answers`, its response carries the `error`, and the stream continues. The
 //! clients of the book do not know this field and would read such a response as success at offset 0. For them the
@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tonic::Status;
 
-/// The memory of an unanswered request, without its records.
+/// The memory of an outstanding request, without its records.
 const QUEUED_BYTES: usize = 1 << 10;
 
 type StreamItem = Result<ProduceResponse, Status>;
@@ -64,7 +64,7 @@ impl Due {
 /// share.
 ///
 /// Proposed requests make progress by themselves. So the task waits only for the first one in flight: when that one is
-/// answered, most of the later ones are answered too, and they did not wake the task.
+/// complete, most of the later ones are complete too, and they did not wake the task.
 pub(crate) async fn pump<S>(service: Service, requests: S, responses: mpsc::Sender<StreamItem>)
 where
     S: Stream<Item = Result<ProduceRequest, Status>> + Send,

@@ -154,7 +154,7 @@ mod tests {
             start_ns: 4,
             end_ns: 5,
             attributes: vec![("peer", "b\"\n".into()), ("index", 7.into())],
-            error: Some("no answer".into()),
+            error: Some("no response".into()),
         };
         let line = SpanLine::of(&span, "a");
         let text = line.to_string();

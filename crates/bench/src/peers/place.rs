@@ -53,7 +53,7 @@ impl What {
 pub struct Point {
     pub size: u32,
     pub what: What,
-    /// The number of unanswered calls. None for a tail.
+    /// The number of outstanding calls. None for a tail.
     pub in_flight: Option<u32>,
 }
 
@@ -79,7 +79,7 @@ impl Point {
     }
 }
 
-/// The number of unanswered calls with which `what` wrote most records a second, by the median of the rounds.
+/// The number of outstanding calls with which `what` wrote most records a second, by the median of the rounds.
 pub fn fastest(rounds: &[Round], size: u32, what: What) -> Option<Point> {
     let points: BTreeSet<Point> = rounds.iter().flat_map(|round| round.keys().copied()).collect();
     let rate = |point: &Point| {

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_key_is_answered_with_the_nearest_valid_one() {
+    fn an_unknown_key_is_rejected_with_the_nearest_valid_one() {
         let names = ["data-dir", "rpc-port", "http-addr", "bind-addr", "server-tls-cert-file", "peer-tls-cert-file"];
         let cases: [(&str, &[&str]); 6] = [
             ("data_dir", &["data-dir"]),

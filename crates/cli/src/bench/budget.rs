@@ -51,7 +51,7 @@ impl Budget {
         self.take()
     }
 
-    /// After the first `false` the answer stays `false`.
+    /// After the first `false` the result stays `false`.
     fn take(&self) -> bool {
         if self.deadline.is_some_and(|deadline| clock::now() >= deadline) {
             return false;

@@ -75,7 +75,7 @@ mod tests {
         let mut calls = Calls::default();
         let replicate = SpanLine {
             attributes: [("peer".to_owned(), "c".into())].into(),
-            error: Some("no answer".into()),
+            error: Some("timed out".into()),
             ..span((5, 3), "a", "replicate", (500, 12_000))
         };
         for span in [
@@ -98,7 +98,7 @@ Produce                          a         0.000      2.700 ms
 ├─ propose                       a         0.000      0.100 ms
 ├─ commit                        a         0.100      2.400 ms
 │  ├─ sync                       a         0.400      2.000 ms
-│  └─ replicate to c: no answer  a         0.500     11.500 ms
+│  └─ replicate to c: timed out  a         0.500     11.500 ms
 └─ apply                         a         2.500      0.100 ms
 ";
         assert_eq!(shown(&call), wanted);

@@ -114,7 +114,7 @@ fn a_name_is_joined_when_it_begins_to_mean_something() {
         assert!(world.members(2).join["seed.example:8401"].error.is_some());
         simulator::<NetSim>().add_dns_record("seed.example", "10.0.0.1".parse().unwrap());
         world.all_see_all(10 * SECOND).await;
-        assert!(world.members(2).join["seed.example:8401"].answered());
+        assert!(world.members(2).join["seed.example:8401"].has_responded());
         world
     });
 }

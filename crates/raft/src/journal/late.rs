@@ -1,7 +1,7 @@
 //! Makes the spans of calls that are over. A majority is enough for a response, so peers and the leader's own disk may
 //! still write the entry.
 //!
-//! The spans of a call wait until all of them have the entry, or for [`ANSWERS_MAX`]. A peer that has been silent for
+//! The spans of a call wait until all of them have the entry, or for [`PEER_WAIT_MAX`]. A peer that has been silent for
 //! longer is not waited for. Then each peer without a response, and a disk that has not finished, gets a span that says
 //! so.
 
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How long after its response a call waits for the slowest node.
-const ANSWERS_MAX: Duration = Duration::from_secs(1);
+const PEER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Exports the spans of the calls in turn, until the node has stopped.
 pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
@@ -43,7 +43,7 @@ pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
 /// Returns the peers that do not have the call's entry. Waits for this node's own disk, too.
 async fn wait_for_peers(node: &Node, call: &EndedCall) -> Vec<u64> {
     let me = node.config().node_id;
-    let deadline = call.kept.ended + ANSWERS_MAX;
+    let deadline = call.kept.ended + PEER_WAIT_MAX;
     let is_silent = |peer: &u64| node.peers().contact().is_silent(*peer, node.config().patience());
     let mut metrics = node.raft().metrics();
     loop {

@@ -2,7 +2,7 @@
 //!
 //! A step belongs to a write batch, an append request or a set of applied entries, never to a single record. So the
 //! journal costs some clock reads for each batch, however many records it has. When a call is over and the tracer keeps
-//! it, `spans.rs` looks up the steps that had its entry. `late.rs` waits for the peers that have not answered yet.
+//! it, `spans.rs` looks up the steps that had its entry. `late.rs` waits for the peers that have not responded yet.
 
 mod ended;
 mod late;
@@ -30,7 +30,7 @@ pub enum Action {
     Write,
     /// Made the batch durable.
     Sync,
-    /// Sent entries to this peer, which has made them durable and answered.
+    /// Sent entries to this peer, which has made them durable and responded.
     Replicate {
         peer: u64,
     },

@@ -124,7 +124,7 @@ impl<'a> Spans<'a> {
     }
 }
 
-/// The spans of an entry that this node committed as leader. `silent` are the peers that have not answered.
+/// The spans of an entry that this node committed as leader. `silent` are the peers that have not responded.
 pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
     let EndedCall { kept, proposed, entry, steps } = call;
     let proposed = *proposed;

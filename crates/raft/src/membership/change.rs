@@ -142,7 +142,7 @@ impl Membership {
         if others.is_empty() {
             return Err(ChangeError::LastVoter { node_id });
         }
-        self.majority_answers(&others).await?;
+        self.majority_responds(&others).await?;
         self.change_voters_locked(lock, BTreeSet::new(), BTreeSet::from([node_id])).await
     }
 

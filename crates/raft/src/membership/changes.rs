@@ -24,13 +24,13 @@ impl Membership {
         Changes { rare: self.node.raft().server_metrics(), all: self.node.raft().metrics() }
     }
 
-    /// The other members that have not answered this leader for longer than `for_long`. Leaves out members that have
-    /// never answered it. Empty if another node leads.
+    /// The other members that have not responded to this leader for longer than `for_long`. Leaves out members that
+    /// have never responded to it. Empty if another node leads.
     pub fn silent_members(&self, for_long: Duration) -> BTreeSet<u64> {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
-        let answered = metrics.heartbeat.iter().flatten().filter(|(node_id, _)| **node_id != metrics.id);
-        let silent = answered.filter(|(_, last)| last.is_some_and(|last| last.elapsed() > for_long));
+        let heartbeats = metrics.heartbeat.iter().flatten().filter(|(node_id, _)| **node_id != metrics.id);
+        let silent = heartbeats.filter(|(_, last)| last.is_some_and(|last| last.elapsed() > for_long));
         silent.map(|(node_id, _)| *node_id).collect()
     }
 

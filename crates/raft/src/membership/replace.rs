@@ -1,6 +1,6 @@
 //! Replaces a voter by another node in a single change, so that the number of voters never drops.
 //!
-//! Here a node is alive if it answers the leader itself. Gossip plays no part.
+//! Here a node is alive if it responds to the leader itself. Gossip plays no part.
 
 use crate::error::ChangeError;
 use crate::membership::Membership;
@@ -50,7 +50,7 @@ impl Membership {
         let mut voters = voters(&self.leading_status()?);
         voters.remove(&old);
         voters.insert(new);
-        self.majority_answers(&voters).await?;
+        self.majority_responds(&voters).await?;
         self.change_voters_locked(&lock, BTreeSet::from([new]), BTreeSet::from([old])).await
     }
 
@@ -88,13 +88,13 @@ impl Membership {
         }
     }
 
-    /// Returns when a majority of `voters` has answered a new request of this leader. An earlier response does not
+    /// Returns when a majority of `voters` has responded to a new request of this leader. An earlier response does not
     /// count, because its voter may have died since.
     ///
     /// # Errors
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
     /// change back.
-    pub(super) async fn majority_answers(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
+    pub(super) async fn majority_responds(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
         let mut metrics = self.node.raft().metrics();
         let began = clock::now();
         let deadline = began + self.node.config().heartbeat + self.node.config().patience();
@@ -126,7 +126,7 @@ impl Membership {
         self.is_heard_within(node_id, self.node.config().patience())
     }
 
-    /// Whether `node_id` has answered a request that this leader sent at most `longest` ago.
+    /// Whether `node_id` has responded to a request that this leader sent at most `longest` ago.
     fn is_heard_within(&self, node_id: u64, longest: Duration) -> bool {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();

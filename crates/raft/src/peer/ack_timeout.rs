@@ -1,5 +1,5 @@
 //! Detects a response that takes too long. A stream without open requests may be silent. An open request must be
-//! answered in time, and a large one gets more time for its bytes.
+//! completed in time, and a large one gets more time for its bytes.
 
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
@@ -11,13 +11,13 @@ use tokio::sync::Notify;
 /// In bytes per second. A slower connection counts as stuck.
 const RATE_MIN: u64 = 512 << 10;
 
-/// The requests without a response. They are answered in order.
+/// The requests without a response. Responses arrive in order.
 #[derive(Clone, Default)]
 pub struct InFlight {
     inner: Arc<Mutex<Inner>>,
     first_sent: Arc<Notify>,
     /// Wakes [`InFlight::settled`] after each response.
-    one_answered: Arc<Notify>,
+    response_arrived: Arc<Notify>,
 }
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ struct Inner {
     /// The size of each request, and when it was sent.
     requests: VecDeque<(usize, Instant)>,
     bytes: usize,
-    /// The time of the last response, or of the first request after all were answered.
+    /// The time of the last response, or of the first request after all had completed.
     waiting_since: Option<Instant>,
     last_sent: Option<Instant>,
 }
@@ -43,14 +43,14 @@ impl InFlight {
         inner.bytes += bytes;
     }
 
-    /// Returns when the answered request was sent. `None` if no request was open.
-    pub fn answered(&self) -> Option<Instant> {
+    /// Returns when the completed request was sent. `None` if no request was open.
+    pub fn note_response(&self) -> Option<Instant> {
         let mut inner = self.inner.lock().expect("no holder panics");
         let (bytes, sent) = inner.requests.pop_front().unzip();
         let bytes = bytes.unwrap_or_default();
         inner.bytes -= bytes;
         inner.waiting_since = (!inner.requests.is_empty()).then(clock::now);
-        self.one_answered.notify_one();
+        self.response_arrived.notify_one();
         sent
     }
 
@@ -58,19 +58,19 @@ impl InFlight {
     /// time.
     pub async fn settled(&self, longest: Duration) {
         let Some(sent) = self.last_sent() else { return };
-        let all_answered = async {
+        let all_completed = async {
             while self.last_sent().is_some() {
-                self.one_answered.notified().await;
+                self.response_arrived.notified().await;
             }
         };
 
         select! {
-            () = all_answered => {}
+            () = all_completed => {}
             () = clock::sleep_until(sent + longest) => {}
         }
     }
 
-    /// When the last request was sent; `None` if all are answered.
+    /// When the last request was sent; `None` if all have completed.
     fn last_sent(&self) -> Option<Instant> {
         let inner = self.inner.lock().expect("no holder panics");
         inner.last_sent.filter(|_| !inner.requests.is_empty())
@@ -109,32 +109,32 @@ mod tests {
         let in_flight = InFlight::default();
         assert!(!is_overdue(&in_flight, 2 * MS, 30 * MS).await);
         in_flight.sent(1);
-        in_flight.answered();
+        in_flight.note_response();
         assert!(!is_overdue(&in_flight, 2 * MS, 30 * MS).await);
     }
 
     #[tokio::test]
-    async fn a_request_without_an_answer_becomes_overdue() {
+    async fn a_request_without_a_response_becomes_overdue() {
         let in_flight = InFlight::default();
         in_flight.sent(1);
         in_flight.sent(1);
-        in_flight.answered();
+        in_flight.note_response();
         assert!(is_overdue(&in_flight, 5 * MS, 10_000 * MS).await);
     }
 
     #[tokio::test]
-    async fn the_next_request_waits_for_the_answers_but_not_for_long() {
+    async fn the_next_request_waits_for_the_responses_but_not_for_long() {
         let in_flight = InFlight::default();
         in_flight.settled(Duration::MAX).await;
         in_flight.sent(1);
         in_flight.sent(1);
-        in_flight.answered();
+        in_flight.note_response();
         let start = clock::now();
         in_flight.settled(5 * MS).await;
-        assert!(start.elapsed() >= 4 * MS, "one request has no answer yet");
+        assert!(start.elapsed() >= 4 * MS, "one request has no response yet");
         let waits = in_flight.clone();
         let settled = tokio::spawn(async move { waits.settled(Duration::MAX).await });
-        in_flight.answered();
+        in_flight.note_response();
         settled.await.unwrap();
     }
 

@@ -39,7 +39,7 @@ impl EndStatus {
     }
 }
 
-/// Answers the requests in order, until one does not match the log, or one side ends the stream.
+/// Responds to the requests in order, until one does not match the log, or one side ends the stream.
 pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::AppendResponse, Status>> + Send {
     let window = AppendWindow::new();
     let ended = EndStatus::default();

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_goes_on_while_the_log_has_the_next_entry() {
+    async fn a_stream_continues_while_the_log_has_the_next_entry() {
         assert_eq!(sent(vec![request(9, 0), request(9, 11), request(20, 0), request(20, 0)]).await, 4);
         // The follower has these entries from before the purge.
         assert_eq!(sent(vec![request(5, 2), request(7, 2), request(9, 1)]).await, 3);

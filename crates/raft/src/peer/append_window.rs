@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The limit for all entries that are accepted and not answered yet.
+/// The limit for all entries that are accepted and not acknowledged yet.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Counts requests that are answered in order.
+/// Counts requests that complete in order.
 #[derive(Clone)]
 pub struct AppendWindow {
     free: Arc<Semaphore>,

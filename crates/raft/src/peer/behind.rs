@@ -1,4 +1,4 @@
-//! [`Behind`]: a follower notices that it applies the committed entries too late to answer a read.
+//! [`Behind`]: a follower notices that it applies the committed entries too late to serve a read.
 
 use seedlog_runtime::clock::Instant;
 use std::time::Duration;

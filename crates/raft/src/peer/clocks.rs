@@ -25,7 +25,7 @@ impl PeerClocks {
         let heard = self.heard.lock().expect("no holder panics");
         let clock_of = |voter: &u64| match heard.get(voter) {
             _ if *voter == own.0 => Some(own.1),
-            // This node's monotonic clock continues the clock of a voter that no longer answers.
+            // This node's monotonic clock continues the clock of a voter that no longer responds.
             Some((clock_ms, at)) => Some(clock_ms.saturating_add(at.elapsed().as_millis() as u64)),
             None => None,
         };

@@ -20,7 +20,7 @@ struct Inner {
     responses: BTreeMap<u64, Instant>,
     /// The last request of the newest leader.
     leader: Option<FromLeader>,
-    /// The leader that does not answer this node's pings, although its requests arrive.
+    /// The leader that does not respond to this node's pings, although its requests arrive.
     unreachable: Option<Vote>,
     /// By follower: what its last response said.
     reports: BTreeMap<u64, Report>,
@@ -54,7 +54,7 @@ pub struct LeaderHints {
 pub struct FromLeader {
     pub leader: Vote,
     pub at: Instant,
-    /// The voters that do not answer the leader, if the others are not a majority.
+    /// The voters that do not respond to the leader, if the others are not a majority.
     pub missing: Vec<u64>,
     /// As [`LeaderHints::stuck`].
     pub stuck: BTreeSet<u64>,
@@ -80,12 +80,12 @@ impl Contact {
         self.inner.lock().expect("no holder panics")
     }
 
-    /// Notes that the node has answered a call.
+    /// Notes that the node has responded to a call.
     pub fn note_response(&self, node_id: u64) {
         self.lock().responses.insert(node_id, clock::now());
     }
 
-    /// Notes that a follower has answered, and what it says about itself.
+    /// Notes that a follower has responded, and what it says about itself.
     pub fn note_report(&self, node_id: u64, response: &AppendResponse) {
         let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *response;
         let mut inner = self.lock();
@@ -136,13 +136,13 @@ impl Contact {
         inner.leader.as_ref().is_some_and(|last| inner.unreachable == Some(last.leader))
     }
 
-    /// Whether the node has not answered for longer than `longest`. A node that follows a leader calls no other node,
+    /// Whether the node has not responded for longer than `longest`. A node that follows a leader calls no other node,
     /// so this time begins at the leader's last request.
     pub fn is_silent(&self, node_id: u64, longest: Duration) -> bool {
         self.silence(node_id) > longest
     }
 
-    /// For how long the node has not answered, as [`Contact::is_silent`] counts it.
+    /// For how long the node has not responded, as [`Contact::is_silent`] counts it.
     pub fn silence(&self, node_id: u64) -> Duration {
         let inner = self.lock();
         let last = inner.responses.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));

@@ -1,5 +1,5 @@
-//! Answers a peer that has lost entries. The response contains only entries that are certainly the lost ones, or that
-//! were committed in their place.
+//! Responds to a peer that has lost entries. The response contains only entries that are certainly the lost ones, or
+//! that were committed in their place.
 
 use super::budget;
 use crate::storage::log_store::LogStore;
@@ -179,8 +179,8 @@ fn not_committed(local: LocalView) -> NoEntries {
     })
 }
 
-/// Answers the query.
-pub async fn answer(source: &impl Source, query: &EntryQuery, sent_start: &SentStart) -> v1::EntriesResponse {
+/// Responds to the query.
+pub async fn respond(source: &impl Source, query: &EntryQuery, sent_start: &SentStart) -> v1::EntriesResponse {
     match read_entries(source, query).await {
         Ok(entries) => v1::EntriesResponse {
             entries: entries.into_iter().map(wire::entry_from_log).collect(),

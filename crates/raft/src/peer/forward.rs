@@ -109,7 +109,7 @@ impl Forwarder {
 
 /// The calls that were sent and have no response yet.
 #[derive(Clone, Default)]
-struct Unanswered {
+struct PendingCalls {
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -120,7 +120,7 @@ struct Inner {
     by_id: BTreeMap<u64, Waiting>,
 }
 
-impl Unanswered {
+impl PendingCalls {
     /// Returns the id for the call's response. `None` if the stream has ended.
     fn add(&self, waiting: Waiting) -> Option<u64> {
         let mut inner = self.inner.lock().expect("no holder panics");
@@ -154,32 +154,32 @@ impl Unanswered {
 }
 
 async fn run(peers: Peers, leader: LeaderHint, patience: Duration, queue: mpsc::UnboundedReceiver<Call>) {
-    let unanswered = Unanswered::default();
+    let pending = PendingCalls::default();
     let in_flight = InFlight::default();
     let route = peers.route(leader.node_id);
-    let requests = requests(route, queue, unanswered.clone(), in_flight.clone());
+    let requests = requests(route, queue, pending.clone(), in_flight.clone());
     let (_session, requests): (Session, _) = cancellable(requests);
     let ended = select! {
-        ended = exchange(&peers, &leader, requests, &unanswered, &in_flight) => ended,
+        ended = exchange(&peers, &leader, requests, &pending, &in_flight) => ended,
         () = in_flight.overdue(patience) => Status::deadline_exceeded(format!("no response for {patience:?}")),
     };
     let reason =
         format!("the leader, node {:016x} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());
-    unanswered.end(&reason);
+    pending.end(&reason);
 }
 
 fn requests(
     route: Option<v1::Route>,
     queue: mpsc::UnboundedReceiver<Call>,
-    unanswered: Unanswered,
+    pending: PendingCalls,
     in_flight: InFlight,
 ) -> impl Stream<Item = v1::ForwardRequest> + Send + 'static {
     stream::unfold((route, queue), move |(route, mut queue)| {
-        let unanswered = unanswered.clone();
+        let pending = pending.clone();
         let in_flight = in_flight.clone();
         async move {
             let Call { trace, command, payload, waiting, reserved: _reserved } = queue.recv().await?;
-            let id = unanswered.add(waiting)?;
+            let id = pending.add(waiting)?;
             in_flight.sent(payload.len());
             // The largest payload leaves no space for it.
             let trace =
@@ -196,7 +196,7 @@ async fn exchange(
     peers: &Peers,
     leader: &LeaderHint,
     requests: impl Stream<Item = v1::ForwardRequest> + Send + 'static,
-    unanswered: &Unanswered,
+    pending: &PendingCalls,
     in_flight: &InFlight,
 ) -> Status {
     let peer = match peers.connection(leader.node_id, &leader.rpc_addr) {
@@ -212,8 +212,8 @@ async fn exchange(
     loop {
         match responses.next().await.map(|response| response.and_then(as_encoded)) {
             Some(Ok(response)) => {
-                in_flight.answered();
-                unanswered.complete(response.id, from_response(response.result));
+                in_flight.note_response();
+                pending.complete(response.id, from_response(response.result));
             }
             Some(Err(status)) => return status,
             None => return Status::unavailable("the leader ended the stream"),
@@ -332,13 +332,13 @@ mod tests {
 
     #[tokio::test]
     async fn when_a_stream_ends_sent_calls_have_an_unknown_outcome_and_others_are_dropped() {
-        let unanswered = Unanswered::default();
+        let pending = PendingCalls::default();
         let (caller, response) = oneshot::channel();
-        assert_eq!(unanswered.add(Waiting { caller, place: None }), Some(0));
-        unanswered.end("gone");
+        assert_eq!(pending.add(Waiting { caller, place: None }), Some(0));
+        pending.end("gone");
         assert_eq!(response.await.unwrap(), Err(ProduceError::Unknown { reason: "gone".into() }));
         let (caller, response) = oneshot::channel();
-        assert_eq!(unanswered.add(Waiting { caller, place: None }), None);
+        assert_eq!(pending.add(Waiting { caller, place: None }), None);
         assert!(response.await.is_err());
     }
 }

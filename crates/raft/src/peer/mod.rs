@@ -2,7 +2,7 @@
 //!
 //! - `peers.rs`: [`Peers`] calls other nodes. `addresses.rs` knows where they are. `network.rs` has openraft's calls.
 //! - `connection.rs`: decides when a new connection replaces an old one.
-//! - `service.rs`: answers the calls of other nodes.
+//! - `service.rs`: responds to the calls of other nodes.
 //! - `append_requests.rs`: ends an append stream that cannot continue.
 //! - `append.rs`: a follower's side of replication. `append_window.rs` limits the memory for it.
 //! - `forward.rs`: sends produce calls of a follower to the leader. `serve_forward.rs` is the leader's side.
@@ -20,6 +20,7 @@ mod append_requests;
 mod append_window;
 pub mod behind;
 pub mod budget;
+mod call_limit;
 mod clocks;
 mod connection;
 pub mod contact;
@@ -33,7 +34,6 @@ mod serve_forward;
 mod service;
 mod session;
 pub mod stuck;
-mod unanswered;
 
 pub use entries::{EntryQuery, take_entries};
 pub use forward::{Applied, AppliedEntry, Forwarder};

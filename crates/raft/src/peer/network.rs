@@ -31,11 +31,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tonic::{Code, Status, Streaming};
 
-/// How long new entries gather into one append request while the follower has not answered the last one. Fewer requests
-/// wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even more.
+/// How long new entries gather into one append request while the follower has not responded to the last one. Fewer
+/// requests wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even
+/// more.
 const GATHER_MAX: Duration = Duration::from_millis(2);
 
-/// The follower decodes and stores a snapshot before it answers the last piece.
+/// The follower decodes and stores a snapshot before it responds to the last piece.
 const INSTALL_PER_MIB: Duration = Duration::from_secs(1);
 
 type Failure = RPCError<TypeConfig>;
@@ -180,7 +181,7 @@ impl Link {
                 }
             };
 
-            let sent = in_flight.answered();
+            let sent = in_flight.note_response();
             let response = self.receive_appended(response);
             if let Ok(Ok(Some(last))) = &response {
                 let began = sent.unwrap_or_else(clock::now);
@@ -202,7 +203,7 @@ impl Link {
     ) -> Result<StreamAppendResult<TypeConfig>, Failure> {
         if let Ok(response) = &response {
             self.peers.contact().note_report(self.target, response);
-            self.peers.unanswered.note_response(self.target);
+            self.peers.call_limit.note_response(self.target);
         }
 
         let response = match response.and_then(as_encoded) {
@@ -293,7 +294,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             // that request arrives, and a node that is down is not called without pause.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
             // A leader also opens a stream for each read that it confirms.
-            self.peers.unanswered.begin(self.target).map_err(|status| self.unreachable(&status))?;
+            self.peers.call_limit.begin(self.target).map_err(|status| self.unreachable(&status))?;
             let mut client = self.client()?;
 
             let in_flight = InFlight::default();

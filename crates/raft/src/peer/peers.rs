@@ -1,11 +1,11 @@
 //! [`Peers`]: this node's connections to the other nodes, and its own calls to them.
 
 use super::acknowledged::Acknowledged;
+use super::call_limit::CallLimit;
 use super::clocks::PeerClocks;
 use super::connection::Connection;
 use super::contact::Contact;
 use super::entries::EntryQuery;
-use super::unanswered::Unanswered;
 use crate::error::{ChangeError, LeaderHint};
 use crate::peer::addresses::Addresses;
 use crate::types::LogId;
@@ -44,7 +44,7 @@ pub struct Peers {
     /// For the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
     group_connections: Arc<Mutex<Vec<Arc<Connection>>>>,
     group_call_bytes: Arc<Semaphore>,
-    pub(super) unanswered: Unanswered,
+    pub(super) call_limit: CallLimit,
     pub(super) acknowledged: Acknowledged,
     clocks: PeerClocks,
     contact: Contact,
@@ -62,7 +62,7 @@ impl Peers {
             connections: Arc::default(),
             group_connections: Arc::default(),
             group_call_bytes: Arc::new(Semaphore::new(Budget::current().per_gib(GROUP_CALL_BYTES_MAX))),
-            unanswered: Unanswered::default(),
+            call_limit: CallLimit::default(),
             acknowledged: Acknowledged::default(),
             clocks: PeerClocks::default(),
             contact: Contact::new(),
@@ -106,9 +106,9 @@ impl Peers {
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogId, Status> {
         let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
-        self.unanswered.begin(leader.node_id)?;
+        self.call_limit.begin(leader.node_id)?;
         let response = as_encoded(peer.response(self.patience, peer.client().read_index(request)).await?)?;
-        self.unanswered.note_response(leader.node_id);
+        self.call_limit.note_response(leader.node_id);
         response.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the response has no log id"))
     }
 
@@ -126,9 +126,9 @@ impl Peers {
         let peer = self.group_connection(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
         let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
-        self.unanswered.begin(leader.node_id)?;
+        self.call_limit.begin(leader.node_id)?;
         let response = as_encoded(peer.response(longest, peer.client().coordinate(request)).await?)?;
-        self.unanswered.note_response(leader.node_id);
+        self.call_limit.note_response(leader.node_id);
         groups::Response::decode(&response.response).ok_or_else(|| Status::internal("cannot decode the response"))
     }
 
@@ -159,7 +159,7 @@ impl Peers {
     pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
         let peer = self.connection(node_id, known)?;
         match peer.response(self.patience, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await {
-            // A node of an older version has answered, too.
+            // A node of an older version has responded, too.
             Err(status) if status.code() != Code::Unimplemented => Err(status),
             _ => Ok(()),
         }

@@ -1,4 +1,5 @@
-//! The leader's side of `forward.rs`: proposes the calls of a follower in order, and answers each when it is applied.
+//! The leader's side of `forward.rs`: proposes the calls of a follower in order, and responds to each when it is
+//! applied.
 
 use super::forward::response_of;
 use crate::admission::Draft;

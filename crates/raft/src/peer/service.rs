@@ -1,4 +1,4 @@
-//! Answers the calls of other nodes.
+//! Responds to the calls of other nodes.
 
 use super::entries::{self, EntryQuery, SentStart};
 use super::{append, serve_forward};
@@ -280,8 +280,8 @@ impl Raft for Service {
         self.check(request.route.as_ref())?;
         let query = EntryQuery::of(&request)?;
         let served = match &self.backend {
-            Backend::Node(node) => entries::answer(node.log_store(), &query, &self.sent_start).await,
-            Backend::EntrySource(source) => entries::answer(source, &query, &self.sent_start).await,
+            Backend::Node(node) => entries::respond(node.log_store(), &query, &self.sent_start).await,
+            Backend::EntrySource(source) => entries::respond(source, &query, &self.sent_start).await,
         };
         self.counters.lock().served_entries += served.entries.len() as u64;
         respond(served)

@@ -1,5 +1,5 @@
-//! [`Stuck`]: the leader notices followers that answer its heartbeats but take no entries. For example, a network
-//! with a wrong MTU drops only large packets. It also notices followers that answer too late, as behind a congested
+//! [`Stuck`]: the leader notices followers that respond to its heartbeats but take no entries. For example, a network
+//! with a wrong MTU drops only large packets. It also notices followers that respond too late, as behind a congested
 //! link.
 
 use seedlog_runtime::clock::{self, Instant};

@@ -28,7 +28,7 @@ pub(super) struct Repair {
     pub found_nothing: u32,
 }
 
-enum Answer {
+enum Remedy {
     Entries(Vec<Entry>),
     /// The entries of this log from this index on were never committed. The peer has committed entries in their place.
     Superseded(u64),
@@ -76,14 +76,14 @@ impl Collect<'_> {
                 let query =
                     EntryQuery { entries: from..gap.to, before, then: gap.then, committed, checkpoint_position: 0 };
                 match self.ask_peers(&query, repair).await {
-                    Answer::Entries(entries) => {
+                    Remedy::Entries(entries) => {
                         repair.fetched += entries.len();
                         self.context.counters.lock().repaired_entries += entries.len() as u64;
                         bytes += entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
                         repair.plan.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry)));
                     }
-                    Answer::Trimmed(start) => repair.plan.start = Some(*start),
-                    Answer::Superseded(from) => {
+                    Remedy::Trimmed(start) => repair.plan.start = Some(*start),
+                    Remedy::Superseded(from) => {
                         tracing::warn!(
                             from,
                             "the entries of this log from this index on were never committed; removing them"
@@ -98,7 +98,7 @@ impl Collect<'_> {
     }
 
     /// Asks one peer after another, repeatedly, until a response helps.
-    async fn ask_peers(&self, query: &EntryQuery, repair: &mut Repair) -> Answer {
+    async fn ask_peers(&self, query: &EntryQuery, repair: &mut Repair) -> Remedy {
         let Range { start, end } = query.entries;
         let lacks = format!("this node is repairing its log, which lacks entries {start}..{end}");
         self.report_progress(lacks.clone());
@@ -106,9 +106,9 @@ impl Collect<'_> {
             // The known peers may have changed since the last round.
             let addresses = peer_addresses(&self.context.addresses, &self.report.membership, self.me.node_id);
             let mut round = Round::new(self.peers, &addresses, query, &mut repair.turn);
-            while let Some(response) = round.answer().await {
-                match self.check_answer(&round, response, query).await {
-                    Ok(answer) => return answer,
+            while let Some(response) = round.next_response().await {
+                match self.check_response(&round, response, query).await {
+                    Ok(remedy) => return remedy,
                     Err(why) => round.refuse(&why),
                 }
             }
@@ -120,43 +120,43 @@ impl Collect<'_> {
 
     /// # Errors
     /// Why the response does not help.
-    async fn check_answer(
+    async fn check_response(
         &self,
         round: &Round<'_>,
         response: v1::EntriesResponse,
         query: &EntryQuery,
-    ) -> Result<Answer, String> {
+    ) -> Result<Remedy, String> {
         if let Some(index) = response.superseded {
             if self.report.committed >= Some(index) {
                 return Err(format!("the peer's entry {index} differs from this node's, which is committed"));
             }
-            return Ok(Answer::Superseded(index));
+            return Ok(Remedy::Superseded(index));
         }
         if !response.checkpoint.is_empty() {
             let start = round.checkpoint(response).await?;
             return self.check_new_start(start, query).await;
         }
-        take_entries(response, query).map(Answer::Entries)
+        take_entries(response, query).map(Remedy::Entries)
     }
 
     /// Decides whether this log can start after the peer's checkpoint. Its later entries must continue from there.
     ///
     /// # Errors
     /// If the entry at the checkpoint is lost here, too.
-    async fn check_new_start(&self, start: Checkpoint, query: &EntryQuery) -> Result<Answer, String> {
+    async fn check_new_start(&self, start: Checkpoint, query: &EntryQuery) -> Result<Remedy, String> {
         let Some(last) = start.last.filter(|last| last.index >= query.entries.start) else {
             return Err("the checkpoint does not cover the requested entries".to_owned());
         };
         if last.index + 1 >= self.report.end || self.report.committed >= Some(last.index) {
-            return Ok(Answer::Trimmed(start.into()));
+            return Ok(Remedy::Trimmed(start.into()));
         }
 
         let source = self.source.clone();
         let index = last.index;
         let here = blocking(move || source.entries(index, index + 1, 0)).await.map_err(|error| error.to_string())?;
         match here.first() {
-            Some(entry) if entry.id == last => Ok(Answer::Trimmed(start.into())),
-            Some(_) => Ok(Answer::Superseded(index)),
+            Some(entry) if entry.id == last => Ok(Remedy::Trimmed(start.into())),
+            Some(_) => Ok(Remedy::Superseded(index)),
             None => Err(format!("the entries up to {index} are trimmed, and this node has lost entry {index}, too")),
         }
     }

@@ -24,7 +24,7 @@ pub struct StartContext {
 /// The state of a start-up repair.
 #[derive(Clone)]
 pub struct Repairing {
-    /// For people: which entries are missing, and what the peers answered.
+    /// For people: which entries are missing, and what the peers responded.
     pub about: String,
     pub(crate) me: Identity,
     pub(crate) source: Arc<EntrySource>,

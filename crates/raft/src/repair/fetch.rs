@@ -30,7 +30,7 @@ impl<'a> Round<'a> {
     }
 
     /// The response of the next peer that responds; `None` if every peer was asked.
-    pub async fn answer(&mut self) -> Option<v1::EntriesResponse> {
+    pub async fn next_response(&mut self) -> Option<v1::EntriesResponse> {
         while self.left > 0 {
             let (node_id, address) = self.peer();
             match self.peers.entries(node_id, address, self.query).await {
@@ -44,7 +44,7 @@ impl<'a> Round<'a> {
     /// Fetches the rest of the checkpoint whose first piece is in `response`, the last response.
     ///
     /// # Errors
-    /// If the peer stops answering, or its log begins at another checkpoint meanwhile.
+    /// If the peer stops responding, or its log begins at another checkpoint meanwhile.
     pub async fn checkpoint(&self, mut response: v1::EntriesResponse) -> Result<Checkpoint, String> {
         let (node_id, address) = self.peer();
         let mut received = ReceivedPieces::default();

@@ -66,7 +66,7 @@ struct Job {
     /// The entries of the damaged segment, once they are known. Their reports join this job.
     segment: Range<u64>,
     turn: usize,
-    /// Since when peers answer that they have trimmed the entries.
+    /// Since when peers report that they have trimmed the entries.
     trimmed_since: Option<clock::Instant>,
     /// How many attempts in a row could not open the segment's files.
     unopened: u32,
@@ -127,7 +127,7 @@ impl RepairWorker {
                 add_job(&mut jobs, request);
             }
             for mut job in std::mem::take(&mut jobs) {
-                let answer = match self.attempt(&mut job, &state).await {
+                let result = match self.attempt(&mut job, &state).await {
                     Attempt::Repaired => Ok(()),
                     Attempt::Failed(why) => Err(why),
                     Attempt::Retry(why) => {
@@ -142,7 +142,7 @@ impl RepairWorker {
 
                 for waiter in job.waiters {
                     // The receiver may be gone.
-                    let _ = waiter.send(answer.clone());
+                    let _ = waiter.send(result.clone());
                 }
             }
 
@@ -358,7 +358,7 @@ impl RepairWorker {
         job: &mut Job,
     ) -> Result<Vec<Entry>, String> {
         let mut round = Round::new(&self.parts.peers, addresses, query, &mut job.turn);
-        while let Some(response) = round.answer().await {
+        while let Some(response) = round.next_response().await {
             if !response.checkpoint.is_empty() {
                 // This node will trim the entries, too, unless it needs them to apply the trim.
                 job.trimmed_since.get_or_insert_with(clock::now);
@@ -393,14 +393,14 @@ async fn next_job(requests: &mut mpsc::UnboundedReceiver<RepairRequest>, jobs: &
     Some(())
 }
 
-fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, answer }: RepairRequest) {
+fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, reply }: RepairRequest) {
     match jobs.iter_mut().find(|job| job.index == index || job.segment.contains(&index)) {
         Some(job) => {
             // Readers give up after some seconds, and a job may last for days.
             job.waiters.retain(|waiter| !waiter.is_closed());
-            job.waiters.push(answer);
+            job.waiters.push(reply);
         }
-        None => jobs.push(Job { index, waiters: vec![answer], ..Job::default() }),
+        None => jobs.push(Job { index, waiters: vec![reply], ..Job::default() }),
     }
 }
 
@@ -414,7 +414,7 @@ mod tests {
         let (reports, mut requests) = mpsc::unbounded_channel();
         let mut jobs = vec![Job { index: 5, segment: 0..10, ..Job::default() }];
         for (index, ends_the_pause) in [(5, false), (9, false), (10, true)] {
-            reports.send(RepairRequest { index, answer: oneshot::channel().0 }).unwrap();
+            reports.send(RepairRequest { index, reply: oneshot::channel().0 }).unwrap();
             assert_eq!(next_job(&mut requests, &mut jobs).now_or_never().is_some(), ends_the_pause, "entry {index}");
         }
     }
@@ -423,7 +423,7 @@ mod tests {
     fn the_reports_of_one_segment_share_a_job_that_forgets_readers_who_have_gone() {
         let mut jobs = vec![Job { index: 5, segment: 0..10, ..Job::default() }];
         for index in [0, 5, 9, 10] {
-            add_job(&mut jobs, RepairRequest { index, answer: oneshot::channel().0 });
+            add_job(&mut jobs, RepairRequest { index, reply: oneshot::channel().0 });
         }
         assert_eq!(Vec::from_iter(jobs.iter().map(|job| (job.index, job.waiters.len()))), [(5, 1), (10, 1)]);
     }

@@ -18,7 +18,7 @@ pub struct LiveRepairs {
 pub(super) struct RepairRequest {
     pub index: u64,
     /// The error says why the segment will not be repaired.
-    pub answer: oneshot::Sender<Result<(), String>>,
+    pub reply: oneshot::Sender<Result<(), String>>,
 }
 
 /// Receives reports of damage. Cheap to clone.
@@ -43,15 +43,15 @@ impl RepairQueue {
     /// The reason, if waiting does not help.
     pub async fn repair(&self, index: u64) -> Result<(), String> {
         let gone = |_| "the node is stopping".to_owned();
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(RepairRequest { index, answer }).map_err(|_| gone(()))?;
-        answered.await.unwrap_or_else(|_| Err(gone(())))
+        let (reply, result) = oneshot::channel();
+        self.requests.send(RepairRequest { index, reply }).map_err(|_| gone(()))?;
+        result.await.unwrap_or_else(|_| Err(gone(())))
     }
 
     /// As [`RepairQueue::repair`], but does not wait.
     pub fn report(&self, index: u64) {
         // The worker has ended if the node stops.
-        let _ = self.requests.send(RepairRequest { index, answer: oneshot::channel().0 });
+        let _ = self.requests.send(RepairRequest { index, reply: oneshot::channel().0 });
     }
 
     /// A queue without a worker, for tests of the log store.

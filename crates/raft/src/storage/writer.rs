@@ -405,7 +405,7 @@ impl Writer {
         let _ = done.send(self.outcome());
     }
 
-    /// Answers a request after a failure. Returns the sender of a shutdown request, which ends the writer.
+    /// Responds to a request after a failure. Returns the sender of a shutdown request, which ends the writer.
     fn refuse(&self, request: Request) -> Option<oneshot::Sender<()>> {
         match request {
             Request::Append { flushed, .. } => flushed.io_completed(self.outcome()),

@@ -446,7 +446,7 @@ mod tests {
         let handler = async {
             account.close();
             crate::yield_now().await;
-            panic!("the handler went on");
+            panic!("the handler continued");
         };
         assert_eq!(account.while_open(Box::pin(handler)).now_or_never(), Some(None::<()>));
     }

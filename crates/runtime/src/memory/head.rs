@@ -39,12 +39,12 @@ mod tests {
     #[test]
     fn a_head_counts_until_it_is_dropped() {
         let accounts = &*Box::leak(Box::new(Accounts::new(1 << 30)));
-        let mut answer = tonic::Status::not_found("x".repeat(50_000)).into_http::<()>();
-        let before = answer.headers().clone();
-        count_head(answer.headers_mut(), &accounts.open());
-        assert_eq!(answer.headers(), &before);
+        let mut response = tonic::Status::not_found("x".repeat(50_000)).into_http::<()>();
+        let before = response.headers().clone();
+        count_head(response.headers_mut(), &accounts.open());
+        assert_eq!(response.headers(), &before);
         assert!(accounts.bytes() > HEAD_BYTES + 50_000);
-        drop(answer);
+        drop(response);
         assert_eq!(accounts.bytes(), 0);
     }
 }

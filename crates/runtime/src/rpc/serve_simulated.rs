@@ -35,8 +35,9 @@ pub struct Listener {
 }
 
 type Call = (PathAndQuery, Request<BoxMessageStream>);
-type Answer = Response<BoxMessageStream>;
-type AnyService = dyn Service<Call, Response = Answer, Error = Status, Future = BoxFuture<Answer, Status>> + Send;
+type CallResponse = Response<BoxMessageStream>;
+type AnyService =
+    dyn Service<Call, Response = CallResponse, Error = Status, Future = BoxFuture<CallResponse, Status>> + Send;
 
 /// The services that a listener serves.
 #[derive(Clone, Default)]
@@ -92,7 +93,7 @@ impl Services {
     #[allow(clippy::should_implement_trait)]
     pub fn add<S>(mut self, service: S) -> Services
     where
-        S: Service<Call, Response = Answer, Error = Status, Future = BoxFuture<Answer, Status>>
+        S: Service<Call, Response = CallResponse, Error = Status, Future = BoxFuture<CallResponse, Status>>
             + NamedService
             + Clone
             + Send
@@ -103,7 +104,7 @@ impl Services {
         self
     }
 
-    fn call(&self, path: PathAndQuery, request: Request<BoxMessageStream>) -> BoxFuture<Answer, Status> {
+    fn call(&self, path: PathAndQuery, request: Request<BoxMessageStream>) -> BoxFuture<CallResponse, Status> {
         let name = path.path().split('/').nth(1).unwrap_or_default();
         if let Some(guard) = &self.guard {
             let nobody = Caller::default();
@@ -116,15 +117,15 @@ impl Services {
             return Box::pin(async { Err(refused) });
         };
         let no_method = format!("no path: {path}");
-        let answer = service.lock().expect("a generated server does not panic").call((path, request));
+        let response = service.lock().expect("a generated server does not panic").call((path, request));
         Box::pin(async move {
-            match answer.await {
+            match response.await {
                 // The generated server of madsim-tonic responds like this to an unknown method. In production it is
                 // UNIMPLEMENTED:
                 Err(status) if status.code() == Code::InvalidArgument && status.message() == no_method => {
                     Err(Status::unimplemented(""))
                 }
-                answer => answer,
+                response => response,
             }
         })
     }
@@ -267,11 +268,11 @@ impl Connection {
             _ = cut.wait_for(|phase| *phase == Phase::Cut) => {}
             // An error means that the client went away during the response. The box keeps this large future from being
             // copied with each future around it.
-            _ = Box::pin(self.answer(*first, rx)) => {}
+            _ = Box::pin(self.handle_call(*first, rx)) => {}
         }
     }
 
-    async fn answer(&self, call: (PathAndQuery, bool, Request<BoxMessage>), rx: Receiver) -> io::Result<()> {
+    async fn handle_call(&self, call: (PathAndQuery, bool, Request<BoxMessage>), rx: Receiver) -> io::Result<()> {
         let (path, wants_stream, mut request) = call;
         request.extensions_mut().insert(sim::caller(self.peer_addr));
         let deadline = request.timeout();
@@ -308,32 +309,32 @@ impl Connection {
             stream::once(async { message }).boxed()
         });
 
-        let answer = self.services.borrow().call(path, request);
-        let answer = match deadline {
-            None => answer.await,
-            Some(deadline) => match clock::timeout(deadline, answer).await {
-                Ok(answer) => answer,
+        let response = self.services.borrow().call(path, request);
+        let response = match deadline {
+            None => response.await,
+            Some(deadline) => match clock::timeout(deadline, response).await {
+                Ok(response) => response,
                 Err(_) => Err(Status::cancelled("Timeout expired")),
             },
         };
 
-        match answer {
+        match response {
             Err(status) => self.fail(&seen, status, wants_stream).await,
-            Ok(answer) => {
-                let (metadata, mut messages, extensions) = answer.into_parts();
+            Ok(response) => {
+                let (metadata, mut messages, extensions) = response.into_parts();
                 if !wants_stream {
-                    let message = messages.next().await.expect("a unary call has one answer");
-                    let message = message.and_then(|message| seen.of_answer(message));
+                    let message = messages.next().await.expect("a unary call has one response");
+                    let message = message.and_then(|message| seen.of_response(message));
                     seen.leaves(message.as_ref().map(|message| &**message as _));
                     let message = message.map(|m| Response::from_parts(metadata, m, extensions));
-                    return self.answering(&seen, message.is_ok(), message).await;
+                    return self.send_response(&seen, message.is_ok(), message).await;
                 }
                 self.send(Ok::<_, Status>(Response::from_parts(metadata, (), extensions))).await?;
                 while let Some(message) = messages.next().await {
-                    let message = message.and_then(|message| seen.of_answer(message));
+                    let message = message.and_then(|message| seen.of_response(message));
                     let last = message.is_err();
                     seen.leaves(message.as_ref().map(|message| &**message as _));
-                    self.answering(&seen, !last, message).await?;
+                    self.send_response(&seen, !last, message).await?;
                     if last {
                         return Ok(());
                     }
@@ -353,13 +354,13 @@ impl Connection {
     }
 
     /// Sends a response. Around one that is not an error, the simulation may crash the machine.
-    async fn answering<T: Send + Sync + 'static>(&self, seen: &Seen, is_ok: bool, message: T) -> io::Result<()> {
+    async fn send_response<T: Send + Sync + 'static>(&self, seen: &Seen, is_ok: bool, message: T) -> io::Result<()> {
         if is_ok {
-            sim::answering(seen.path.path(), Moment::Before).await;
+            sim::responding(seen.path.path(), Moment::Before).await;
         }
         self.send(message).await?;
         if is_ok {
-            sim::answering(seen.path.path(), Moment::After).await;
+            sim::responding(seen.path.path(), Moment::After).await;
         }
         Ok(())
     }
@@ -386,9 +387,9 @@ impl Again {
             sim::sleep_world(late).await;
             let mut request = Request::new(stream::once(async { Ok(message) }).boxed());
             request.extensions_mut().insert(sim::caller(self.peer_addr));
-            let answer = self.services.borrow().call(self.path, request);
-            if let Ok(answer) = answer.await {
-                answer.into_inner().for_each(|_| async {}).await;
+            let response = self.services.borrow().call(self.path, request);
+            if let Ok(response) = response.await {
+                response.into_inner().for_each(|_| async {}).await;
             }
         }));
     }
@@ -411,7 +412,7 @@ impl Seen {
         sim::common(self.call(), false, message).map(sim::perhaps_flipped)
     }
 
-    fn of_answer(&self, message: BoxMessage) -> Result<BoxMessage, Status> {
+    fn of_response(&self, message: BoxMessage) -> Result<BoxMessage, Status> {
         sim::common(self.call(), true, message).map(sim::perhaps_flipped)
     }
 

@@ -182,7 +182,7 @@ mod tests {
     async fn run(crash: Option<(u64, Moment)>) -> (u32, u32) {
         let node = madsim::runtime::Handle::current().create_node().build();
         let happened = Arc::new(AtomicU32::new(0));
-        let answered = Arc::new(AtomicU32::new(0));
+        let returned = Arc::new(AtomicU32::new(0));
         let down = Arc::new(AtomicU32::new(0));
         if let Some((step, moment)) = crash {
             let down = down.clone();
@@ -191,28 +191,28 @@ mod tests {
             });
         }
         let happens = happened.clone();
-        let answers = answered.clone();
+        let returns = returned.clone();
         node.spawn(async move {
             for _ in 0..3 {
                 let happens = happens.clone();
                 blocking(move || happens.fetch_add(1, Ordering::Relaxed)).await;
-                answers.fetch_add(1, Ordering::Relaxed);
+                returns.fetch_add(1, Ordering::Relaxed);
             }
         });
         clock::sleep(SECOND).await;
         assert_eq!(down.load(Ordering::Relaxed), u32::from(crash.is_some()));
-        (happened.load(Ordering::Relaxed), answered.load(Ordering::Relaxed))
+        (happened.load(Ordering::Relaxed), returned.load(Ordering::Relaxed))
     }
 
     #[tokio::test]
-    async fn a_node_can_crash_before_or_after_a_step_without_an_answer() {
+    async fn a_node_can_crash_before_or_after_a_step_without_a_response() {
         assert_eq!(run(None).await, (3, 3));
         assert_eq!(run(Some((2, Moment::Before))).await, (1, 1));
         assert_eq!(run(Some((2, Moment::After))).await, (2, 1));
     }
 
     #[tokio::test]
-    async fn a_node_that_goes_down_inside_a_step_never_answers_until_it_is_restarted() {
+    async fn a_node_that_goes_down_inside_a_step_never_responds_until_it_is_restarted() {
         let node = plugin::node();
         let lost = clock::timeout(SECOND, blocking(move || halt(node))).await;
         assert!(lost.is_err());

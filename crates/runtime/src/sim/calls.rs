@@ -224,7 +224,7 @@ pub async fn dawdle(from: SocketAddr, to: SocketAddr) {
 }
 
 /// Called before and after each successful response.
-pub async fn answering(path: &str, moment: Moment) {
+pub async fn responding(path: &str, moment: Moment) {
     let node = plugin::node();
     go_down_if_planned(node, path, moment);
     park_if_halted(node).await;

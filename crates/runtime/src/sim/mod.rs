@@ -33,8 +33,8 @@ pub use world::{halt, keyed_rng, rng_here, set_seed, unhalt};
 pub(crate) use blocking::{blocking_step, wait_for_disk};
 pub(crate) use buggify::buggified;
 pub(crate) use calls::{
-    Open, answering, count_large, count_served_late, dawdle, is_served_late, may_serve_late, node_message_bytes_max,
-    note_oversized, perhaps_flipped, twin,
+    Open, count_large, count_served_late, dawdle, is_served_late, may_serve_late, node_message_bytes_max,
+    note_oversized, perhaps_flipped, responding, twin,
 };
 pub(crate) use messages::message;
 pub(crate) use probes::probe_observer;

@@ -24,7 +24,7 @@ pub trait Versions {
     ///
     /// # Errors
     /// If the message cannot be decoded.
-    fn common(&self, call: Call<'_>, is_answer: bool, message: AnyMessage) -> Result<AnyMessage, Status>;
+    fn common(&self, call: Call<'_>, is_response: bool, message: AnyMessage) -> Result<AnyMessage, Status>;
 }
 
 /// Sets the versions of the nodes. The methods are called for each message, and must not change the world.
@@ -41,9 +41,9 @@ pub fn have(call: Call<'_>) -> bool {
     versions().is_none_or(|versions| versions.have(call))
 }
 
-pub fn common(call: Call<'_>, is_answer: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
+pub fn common(call: Call<'_>, is_response: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
     match versions() {
-        Some(versions) => versions.common(call, is_answer, message),
+        Some(versions) => versions.common(call, is_response, message),
         None => Ok(message),
     }
 }

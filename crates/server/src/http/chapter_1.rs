@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_input_is_answered_with_the_mistake_and_its_place() {
+    fn invalid_input_is_rejected_with_the_mistake_and_its_place() {
         let produce = |body: &str| value(body.as_bytes()).unwrap_err().to_string();
         let consume = |body: &str| offset(body.as_bytes()).unwrap_err().to_string();
         let cases = [

@@ -62,7 +62,7 @@ impl HttpListener {
         self.local_addr
     }
 
-    /// Serves until `stopping` is set and every open request is answered. Dropping the future closes the connections.
+    /// Serves until `stopping` is set and every open request has completed. Dropping the future closes the connections.
     /// Each request sees the current stage, also on a connection that began in an earlier one.
     pub async fn serve(self, stage: watch::Receiver<Stage>, stopping: Stopping) {
         let mut connections = JoinSet::new();

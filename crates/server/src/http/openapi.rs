@@ -108,9 +108,9 @@ mod tests {
             .into_iter()
             .flat_map(|(_, _, operation)| operation["responses"].as_object().unwrap().keys().cloned())
             .collect();
-        let answered: BTreeSet<String> =
+        let returned: BTreeSet<String> =
             failures().iter().map(|failure| failure.status().as_str().to_owned()).chain(["200".to_owned()]).collect();
-        assert_eq!(described, answered);
+        assert_eq!(described, returned);
     }
 
     #[test]

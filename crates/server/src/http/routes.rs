@@ -24,7 +24,7 @@ use seedlog_runtime::clock;
 use std::time::Duration;
 use tracing::Instrument as _;
 
-/// A request must be answered within this time after its body has arrived. Its own `wait_ms` is added.
+/// A request must complete within this time after its body has arrived. Its own `wait_ms` is added.
 pub const RESPONSE_DEADLINE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -256,7 +256,7 @@ async fn read_body(endpoint: Endpoint, service: &Service, parts: &Parts, body: B
     Ok(body)
 }
 
-/// Answers a request while the log is not open yet.
+/// Responds to a request while the log is not open yet.
 fn starting(endpoint: Endpoint, reason: String, counters: &RepairCounters, parts: &Parts) -> Result<Response, Failure> {
     match endpoint {
         Endpoint::Live => Ok(health::live_while_starting()),

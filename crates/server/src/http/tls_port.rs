@@ -10,8 +10,8 @@ use seedlog_runtime::watch;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Answers the requests of a TLS port that are not gRPC. `names` are the names of this node, whose web pages may use
-/// it.
+/// Responds to the requests of a TLS port that are not gRPC. `names` are the names of this node, whose web pages may
+/// use it.
 pub fn on_tls_port(stage: watch::Receiver<Stage>, rpc_addr: SocketAddr, names: &[String]) -> Http {
     let hosts = Arc::new(Hosts::with_tls(rpc_addr, names));
     Arc::new(move |request| {

@@ -25,7 +25,7 @@ fn entry(payload: Bytes) -> Entry {
 /// The larger one of the two messages that can carry these entries.
 fn encoded_len(entries: Vec<Entry>) -> usize {
     let last = types::log_id(LAST);
-    let answer = v1::EntriesResponse {
+    let response = v1::EntriesResponse {
         entries: entries.iter().cloned().map(wire::entry_from_log).collect(),
         ..v1::EntriesResponse::default()
     };
@@ -36,7 +36,7 @@ fn encoded_len(entries: Vec<Entry>) -> usize {
         leader_commit: Some(last),
     });
     let request = v1::AppendRequest { route: route(), acknowledged: Some(wire::log_id(last)), ..request };
-    answer.encoded_len().max(request.encoded_len())
+    response.encoded_len().max(request.encoded_len())
 }
 
 /// A payload: most are tiny or around a limit.

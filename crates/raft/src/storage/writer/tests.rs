@@ -62,9 +62,9 @@ impl World {
     }
 
     fn vote(&self) -> Flushed {
-        let (done, answer) = oneshot::channel();
+        let (done, result) = oneshot::channel();
         self.ask(Request::Vote { vote: Vote::new(1, 1), done });
-        Box::pin(async { answer.await.expect("every request is answered") })
+        Box::pin(async { result.await.expect("every request gets a response") })
     }
 
     fn ask(&self, request: Request) {

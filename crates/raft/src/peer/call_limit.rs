@@ -15,9 +15,9 @@ const PROBE_EVERY: Duration = Duration::from_millis(50);
 
 /// By node: how many calls have begun since its last response, and when the last one began.
 #[derive(Clone, Default)]
-pub struct Unanswered(Arc<Mutex<BTreeMap<u64, (usize, Instant)>>>);
+pub struct CallLimit(Arc<Mutex<BTreeMap<u64, (usize, Instant)>>>);
 
-impl Unanswered {
+impl CallLimit {
     /// # Errors
     /// If the call must not be made.
     pub fn begin(&self, node_id: u64) -> Result<(), Status> {
@@ -45,13 +45,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_silent_node_gets_only_probes_until_it_answers() {
-        let unanswered = Unanswered::default();
+    async fn a_silent_node_gets_only_probes_until_it_responds() {
+        let call_limit = CallLimit::default();
         let start = clock::now();
-        let passed = |node_id, now| (0..2 * CALLS_MAX).filter(|_| unanswered.begin_at(node_id, now).is_ok()).count();
+        let passed = |node_id, now| (0..2 * CALLS_MAX).filter(|_| call_limit.begin_at(node_id, now).is_ok()).count();
         let later = start + PROBE_EVERY;
         assert_eq!([passed(1, start), passed(1, later), passed(2, later)], [CALLS_MAX, 1, CALLS_MAX]);
-        unanswered.note_response(1);
+        call_limit.note_response(1);
         assert_eq!([passed(1, later), passed(2, later)], [CALLS_MAX, 0]);
     }
 }
