@@ -19,7 +19,7 @@ ENV SEEDLOG_DATA_DIR=/data \
 # gRPC and Kafka's protocol, gossip, HTTP. Without TLS, the node listens on these ports only with --insecure.
 EXPOSE 8400/tcp 8401/udp 8080/tcp
 # Docker stops a container with SIGTERM. The node then finishes and syncs the records in flight.
-# The check asks whether the node answers, not whether the cluster has a leader: a restart would not help against that.
+# The check asks whether the node responds, not whether the cluster has a leader: a restart would not help against that.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["/seedlog", "node", "ping"]
 ENTRYPOINT ["/seedlog"]
 CMD ["agent"]

@@ -2,8 +2,8 @@
 #
 #   docker-compose -f deploy/compose.yaml -f deploy/observability/compose.yaml up -d
 #
-# Prometheus then shows the nodes and the alerts at http://localhost:9090. It answers everybody, so its port is
-# published on loopback only.
+# Prometheus then shows the nodes and the alerts at http://localhost:9090. It accepts requests from anyone, so its port
+# is published on loopback only.
 services:
   prometheus:
     image: prom/prometheus:v3.5.0

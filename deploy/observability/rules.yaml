@@ -6,7 +6,7 @@ groups:
   - name: seedlog
     rules:
       - alert: SeedlogUnavailable
-        # A node that does not answer has no `seedlog_ready`, and counts as not ready.
+        # A node that does not respond has no `seedlog_ready`, and counts as not ready.
         expr: max by (job) (seedlog_ready or up{job=~"seedlog.*"} * 0) == 0
         for: 1m
         labels: { severity: critical }
@@ -18,7 +18,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The node {{ $labels.instance }} does not answer
+          summary: The node {{ $labels.instance }} does not respond
           runbook_url: docs/runbook.md#seedlognodedown
       - alert: SeedlogNodeNotReady
         expr: seedlog_ready == 0
@@ -65,7 +65,7 @@ groups:
           summary: The disk of {{ $labels.instance }} does not finish a write
           runbook_url: docs/runbook.md#seedlogdiskstalled
       - alert: SeedlogDiskSlow
-        # The mean. From half of a heartbeat (75 ms) on, followers may replace a healthy leader.
+        # The mean. Above half a heartbeat (75 ms), followers may replace a healthy leader.
         expr: rate(seedlog_sync_duration_seconds_sum[10m]) / rate(seedlog_sync_duration_seconds_count[10m]) > 0.05
         for: 15m
         labels: { severity: warning }

@@ -78,7 +78,7 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogNodeNotReady", instance="a"}' }
 
-  - name: a follower answers and does not catch up; another one is down
+  - name: a follower responds and does not catch up; another one is down
     interval: 1m
     input_series:
       - { series: 'seedlog_peer_lag_entries{instance="a", peer="b"}', values: 5000x15 }

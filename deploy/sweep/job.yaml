@@ -19,7 +19,7 @@ spec:
   completions: 200
   # How many parts run at a time.
   parallelism: 20
-  # A part with a failed seed has exit code 1. It is not run again, and the other parts go on.
+  # A part with a failed seed has exit code 1. It is not run again, and the other parts continue.
   backoffLimitPerIndex: 3
   podFailurePolicy:
     rules:

@@ -73,7 +73,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
 
     let mut text = format!("{summary}\n\n{}", as_text(&members));
     if let Some(held) = held_back(&members) {
-        text += &format!("\nSpace is held back: {}.\nWhat to do: {}.\n", held.what, held.advice);
+        text += &format!("\nDisk space cannot be reclaimed: {}.\nWhat to do: {}.\n", held.what, held.advice);
     }
     text += &limit_warnings(&members);
 
@@ -291,7 +291,7 @@ impl Member {
     }
 
     fn state(&self) -> String {
-        let answered = match &self.own {
+        let reported = match &self.own {
             Ok(own) if own.not_ready.is_empty() => "ready".to_owned(),
             Ok(own) => format!("not ready: {}", own.not_ready),
             Err(_) if self.is_only_out_of_reach() => "not reachable from here".to_owned(),
@@ -299,9 +299,9 @@ impl Member {
         };
         match &self.listed.gossip {
             Some(gossip) if self.own.is_err() || gossip.liveness() != Liveness::Alive => {
-                format!("{answered} (gossip: {})", gossip_state(gossip))
+                format!("{reported} (gossip: {})", gossip_state(gossip))
             }
-            _ => answered,
+            _ => reported,
         }
     }
 }
@@ -559,7 +559,7 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     }
 
     #[test]
-    fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_answers() {
+    fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_responds() {
         let judged = |is_out_of_reach, liveness| {
             let servers = vec![with_gossip(listed("1", Role::Leader), liveness, 0), own("2", Role::Voter, 2, 9)];
             let mut members = combine(&[response(servers, vec![])], &BTreeMap::new());

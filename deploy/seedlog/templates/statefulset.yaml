@@ -148,7 +148,7 @@ spec:
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          # These paths answer without a certificate. A node that waits for others, or repairs its log, is alive.
+          # These paths respond without a certificate. A node that waits for others, or repairs its log, is alive.
           startupProbe:
             httpGet:
               path: /livez

@@ -1,4 +1,4 @@
-# `helm test` asks through the service for clients, and with the cluster's TLS, whether the cluster answers reads. The
+# `helm test` asks through the service for clients, and with the cluster's TLS, whether the cluster serves reads. The
 # command waits for a leader and changes nothing.
 {{- $certificate := include "seedlog.certificate" . }}
 apiVersion: v1
