@@ -25,7 +25,7 @@ pub const CLUSTER: &str = "seedlog-cluster";
 /// calls.
 pub const REFUSAL: &str = "seedlog-refusal-bin";
 
-pub use record::{DECOMPRESSED_BYTES_MAX, encode, fingerprint, is_field, record_bytes};
+pub use record::{DECOMPRESSED_BYTES_MAX, encode, is_field, record_bytes};
 pub use seedlog_records::{DEFAULT_TOPIC, check_group_name, check_topic_name, partition_of_key};
 pub use topic_limits::MAX_MESSAGE_BYTES;
 

@@ -100,16 +100,6 @@ pub fn record_bytes(record: &Record) -> usize {
     record.value.len() + record.key.as_ref().map_or(0, Bytes::len) + headers
 }
 
-/// Tells a record from another one at the same offset: the CRC-32C of its append time, key and value. The time alone is
-/// not enough, because append times stand still after a clock was ahead.
-pub fn fingerprint(record: &Record) -> u32 {
-    let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
-    for part in [&record.append_time_ms.to_le_bytes()[..], record.key.as_deref().unwrap_or_default(), &record.value] {
-        digest.update(part);
-    }
-    digest.finalize() as u32
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -134,11 +124,5 @@ mod tests {
         };
         assert_eq!(stored.decode_records().unwrap(), [at(11, -3, &records[1]), at(12, 50, &records[2])]);
         assert!(encode(&[Record { tombstone: true, ..records[1].clone() }], 0, Compression::None).is_err());
-    }
-
-    #[test]
-    fn records_with_the_same_append_time_have_different_fingerprints() {
-        let of = |value: &'static str| fingerprint(&Record { value: value.into(), ..Record::default() });
-        assert_ne!(of("old"), of("new"));
     }
 }
