@@ -24,7 +24,7 @@ impl Rollback {
         rng.random_bool(0.4).then(|| Rollback {
             seed: rng.random(),
             nodes: nodes.min(3),
-            stops_for_copy: rng.random_bool(0.35),
+            stops_for_copy: seed % 3 == 2,
             restarts_leader: rng.random_bool(0.3),
             lost_ms: rng.random_range(100..600),
         })

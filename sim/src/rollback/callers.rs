@@ -24,8 +24,10 @@ const AUDITED_AT_A_BORDER: usize = 3;
 pub async fn write(stage: Stage, node: u32) {
     let mut rng = rng("writer");
     loop {
-        let is_after_rollback = stage.notes().truth.at_rollback.is_some();
-        let writing = produce(node, rng.random_range(0..PARTITIONS), Vec::new());
+        // Partition 0 loses nothing. So a topic tail retries this read, while its other reads return lost records.
+        let fate = stage.notes().truth.fate_now();
+        let first_partition = u32::from(fate == Fate::Lost);
+        let writing = produce(node, rng.random_range(first_partition..PARTITIONS), Vec::new());
         let Ok(Ok(bookmark)) = clock::timeout(RESPONSE_TIMEOUT, writing).await else {
             sleep(RETRY_AFTER).await;
             continue;
@@ -36,7 +38,7 @@ pub async fn write(stage: Stage, node: u32) {
 
         // Terms and indexes repeat, so only the run id tells a new change from a lost one.
         let has_old_run = stage.notes().truth.old_bookmarks.iter().any(|old| old.run_id == bookmark.run_id);
-        if is_after_rollback && has_old_run {
+        if fate == Fate::New && has_old_run {
             stage.complain(format!("node {node} acknowledged a new record with the old run's bookmark {bookmark}"));
         }
 

@@ -97,7 +97,7 @@ impl Application {
 
     async fn produce(&self) {
         let producer = self.cluster.producer(ProducerOptions::default());
-        let partition = self.client % PARTITIONS;
+        let partition = PARTITIONS - 1;
         loop {
             sleep(PRODUCE_EVERY).await;
             let fate_before = self.stage.notes().truth.fate_now();

@@ -33,7 +33,7 @@ const PARTITIONS: u32 = 3;
 const CALLER: u32 = 100;
 
 /// The clients that work all the time.
-const ACTIVE: [Role; 4] = [Role::Tail, Role::TopicTail, Role::Producer, Role::Consumer];
+const ACTIVE: [Role; 5] = [Role::Tail, Role::Tail, Role::TopicTail, Role::Producer, Role::Consumer];
 /// The clients that are paused from the copy until the new history is longer than the old one. Some have lost nothing.
 /// Others then get responses of the old history, while they already send requests to the new one.
 const PAUSED: [Role; 6] =
