@@ -29,7 +29,7 @@ async fn a_unary_call_is_answered() {
 async fn an_error_arrives_with_its_facts() {
     let server = serve(&Puppet::new(), ANYWHERE).await;
     let status = client(server.local_addr).consume(consume(OFFSET_OUT_OF_RANGE)).await.unwrap_err();
-    let facts = ApiError::OffsetOutOfRange { asked: OFFSET_OUT_OF_RANGE, first: 0, next: 3 };
+    let facts = ApiError::OffsetOutOfRange { asked: OFFSET_OUT_OF_RANGE, first: 0, next: 3, bookmark: None };
     assert_eq!(ApiError::from_status(&status), Some(facts));
     let status = client(server.local_addr).consume_stream(consume(OFFSET_OUT_OF_RANGE)).await.unwrap_err();
     assert_eq!(ApiError::from_status(&status), Some(ApiError::NoLeader));

@@ -78,7 +78,7 @@ impl Log for Puppet {
         let _serving = self.enter();
         match request.into_inner().offset {
             OFFSET_OUT_OF_RANGE => {
-                Err(ApiError::OffsetOutOfRange { asked: OFFSET_OUT_OF_RANGE, first: 0, next: 3 }.into())
+                Err(ApiError::OffsetOutOfRange { asked: OFFSET_OUT_OF_RANGE, first: 0, next: 3, bookmark: None }.into())
             }
             OFFSET_NEVER => pending().await,
             OFFSET_SLOW => {
