@@ -85,7 +85,10 @@ async fn a_record_comes_back_whole_with_its_place() {
     };
     let request = ProduceRequest { record: Some(sent.clone()), ..ProduceRequest::default() };
     let produced = client.produce(request).await.unwrap().into_inner();
-    assert_eq!(produced, ProduceResponse { offset: 0, count: 1, ..ProduceResponse::default() });
+    assert_eq!(
+        produced,
+        ProduceResponse { offset: 0, count: 1, bookmark: produced.bookmark, ..ProduceResponse::default() }
+    );
 
     let read = client.consume(at(0)).await.unwrap().into_inner().record.unwrap();
     assert!(read.append_time_ms > 99 && (1..99).contains(&read.term), "{read:?}");

@@ -186,6 +186,8 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
     };
     let node = Node::start(Arc::new(disk.clone()), dir.path().join("raft/0"), config).await.unwrap();
     node.monitor().ready().await.unwrap();
+    // The first change of a process also waits for its run id.
+    while node.submit_command(seedlog_log::Command::Trim(vec![(0, 0)])).await.is_err() {}
     let large = || vec![vec![0; 9_000].into()];
 
     let stalled = stall(&disk.syncs).await;
