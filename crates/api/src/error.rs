@@ -17,6 +17,11 @@ errors! {
     #[error("offset {asked} is out of range: {}", valid_offsets(*first, *next))]
     OffsetOutOfRange { asked: u64, first: u64, next: u64, bookmark: Option<Bookmark> }
         = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
+    /// A read of one record. `next` is where to continue: the offset of the next record, unless the gap is very long.
+    #[error("compaction has removed the record at offset {asked}; continue at offset {next}")]
+    RecordRemoved { asked: u64, next: u64 } = "RECORD_REMOVED", NotFound, 404;
+    #[error("record {index} has no key, but the topic is compacted (cleanup.policy=compact), so each record needs one")]
+    KeyRequired { index: usize } = "KEY_REQUIRED", InvalidArgument, 400;
     #[error("record {index} has {bytes} bytes, the limit is {max}")]
     RecordTooLarge { index: usize, bytes: usize, max: usize } = "RECORD_TOO_LARGE", InvalidArgument, 413;
     #[error("the batch has {bytes} bytes, the limit is {max}")]
@@ -174,6 +179,7 @@ impl ApiError {
                 | BatchTooLarge { .. }
                 | DecompressedTooLarge { .. }
                 | InvalidTimestamp { .. }
+                | KeyRequired { .. }
                 | Malformed { .. }
         )
     }

@@ -58,7 +58,7 @@ impl StoredBatch {
     /// Converts a record of this batch. `keep` copies or shares its bytes. A null value of a header becomes empty.
     pub fn record(&self, record: seedlog_records::Record<'_>, keep: impl Fn(&[u8]) -> Bytes) -> Record {
         let mut out = Record {
-            offset: self.first_offset + u64::from(record.index),
+            offset: self.first_offset + u64::from(record.offset_delta),
             partition: self.partition,
             term: self.term,
             append_time_ms: self.append_time_ms,

@@ -24,9 +24,13 @@ const SEGMENT_COST_BYTES: usize = 16 << 10;
 /// A read may always visit this many segments.
 const SEGMENTS_MIN: usize = 16;
 
-/// A batch as its producer wrote it, with its place in the log.
+/// How often a read continues because gaps have left it with too few records.
+const ROUNDS_MAX: usize = 1000;
+
+/// A batch as its producer wrote it or as compaction left it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredBatch {
+    /// The base offset of the batch. Its record may have been removed.
     pub first_offset: u64,
     /// The term and the index of the entry that appended the batch. A relocation keeps both.
     pub term: u64,
@@ -37,11 +41,11 @@ pub struct StoredBatch {
 }
 
 impl StoredBatch {
-    fn from_frame(frame: Frame) -> StoredBatch {
+    pub(crate) fn from_frame(frame: &Frame) -> StoredBatch {
         let FrameHeader { placement, id, time_ms, .. } = frame.header;
         let Append { batch, .. } = Append::decode(&frame.payload).expect("the frame was checked when it was read");
         StoredBatch {
-            first_offset: placement.first_offset,
+            first_offset: placement.next_offset().saturating_sub(batch.span().into()),
             term: id.term,
             index: id.index,
             append_time_ms: time_ms,
@@ -51,18 +55,74 @@ impl StoredBatch {
 
     /// The offset after the last record.
     pub fn next_offset(&self) -> u64 {
-        self.first_offset + u64::from(self.batch.count())
+        self.first_offset + u64::from(self.batch.span())
     }
 
-    /// How many records come before `offset`.
+    /// How many offsets of the batch come before `offset`.
     pub fn before(&self, offset: u64) -> u32 {
         offset.min(self.next_offset()).saturating_sub(self.first_offset) as u32
     }
 }
 
+/// The result of [`Reader::read`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batches {
+    /// Each has a record. The list is empty if the read has found only a gap.
+    pub list: Vec<StoredBatch>,
+    /// Where the next read continues.
+    pub next_offset: u64,
+}
+
 impl Reader {
+    /// The whole batches with the first `records_max` records of `offsets`, but about `bytes_max` bytes at most. Steps
+    /// over gaps. The first batch is returned even if it is larger.
+    ///
+    /// # Errors
+    /// As [`Reader::batches`].
+    pub fn read(
+        &self,
+        location: &Location,
+        offsets: Range<u64>,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<Batches, ReadError> {
+        let mut found = Batches { list: Vec::new(), next_offset: offsets.start };
+        let mut records_left = records_max.max(1) as u64;
+        let mut bytes_left = bytes_max;
+        // Without gaps, the first window has exactly the wanted records.
+        let mut window = records_left;
+
+        for _ in 0..ROUNDS_MAX {
+            let end = offsets.end.min(found.next_offset.saturating_add(window));
+            let batches = self.batches(location.clone(), found.next_offset, end, bytes_left)?;
+            found.list.reserve(batches.len());
+            for stored in batches {
+                let bytes = stored.batch.bytes().len();
+                if records_left == 0 || (bytes > bytes_left && !found.list.is_empty()) {
+                    return Ok(found);
+                }
+
+                let records = u64::from(stored.batch.count()).min(stored.next_offset() - found.next_offset);
+                found.next_offset = stored.next_offset();
+                if records > 0 {
+                    records_left = records_left.saturating_sub(records);
+                    bytes_left = bytes_left.saturating_sub(bytes);
+                    found.list.push(stored);
+                }
+            }
+
+            let is_full = records_left == 0 || bytes_left == 0 || found.next_offset < end;
+            if found.next_offset >= offsets.end || (is_full && !found.list.is_empty()) {
+                break;
+            }
+            window = window.saturating_mul(8);
+        }
+        Ok(found)
+    }
+
     /// The batches with the records `from_offset..end_offset`, which the partition must have had: at least one unless
     /// the range is empty, and about `bytes_max` bytes at most. They keep at most a few times their size in memory.
+    /// A batch without records stands for the end of a gap.
     ///
     /// # Errors
     /// [`ReadError::Trimmed`] or [`ReadError::Purged`] if the segment of a record is gone. Other errors name the file
@@ -88,7 +148,7 @@ impl Reader {
             }
         }
 
-        Ok(frames.into_iter().map(StoredBatch::from_frame).collect())
+        Ok(frames.iter().map(StoredBatch::from_frame).collect())
     }
 
     /// The frames of [`Reader::batches`], from at most `segments_max` segments or extents.

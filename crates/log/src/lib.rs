@@ -14,6 +14,7 @@ mod by_time;
 mod change_owner;
 mod check;
 mod chunk;
+mod compact;
 mod compare;
 mod config;
 mod data_dir;
@@ -43,12 +44,13 @@ mod writer;
 pub use by_time::Stretch;
 pub use change_owner::change_owner;
 pub use check::Torn;
+pub use compact::{Cleanable, CompactionEntry, Pass, PassError, PassPlan};
 pub use compare::{Comparison, Difference, compare};
 pub use config::{CHECKPOINTS_PER_SEGMENT, Config};
 pub use data_dir::DataDir;
 pub use deferred::DeferredWrite;
 pub use error::{Damage, OpenError, ReadError, WriteError};
-pub use find::StoredBatch;
+pub use find::{Batches, StoredBatch};
 pub use identity::{Identity, RAFT_GROUP};
 pub use open::{Opened, Recovered, open};
 pub use probes::{AppliedUpTo, WrittenEntry};
@@ -67,6 +69,7 @@ pub use state::batch::{Append, AppendHeader, Conditions};
 pub use state::checked::CheckedBytes;
 pub use state::checkpoint::Checkpoint;
 pub use state::command::Command;
+pub use state::compaction::{Compacted, CompactionState, PassEnd, WaitingTombstones};
 pub use state::entry::{BadPayload, Entry, EntryId, Kind};
 pub use state::extents::Location;
 pub use state::generation::{Generation, GroupMember};
@@ -76,15 +79,15 @@ pub use state::groups::{
 pub use state::history::{Bookmark, History};
 pub use state::level::FeatureLevel;
 pub use state::limits::{GROUP_BYTES_MAX, Growth, StateLimits};
-pub use state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
+pub use state::partition::{BytePosition, DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 pub use state::payload::{Decoded, Unreadable};
 pub use state::pieces::{BadPiece, Pieces, ReceivedPieces};
 pub use state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES, Producers};
 pub use state::refusal::{BadGroup, BadTopic, Refusal};
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 pub use state::settings::{
-    CONFIG_BYTES_MAX, CleanupPolicy, ConfigChange, ConfigDefinition, ConfigKey, Fence, MirrorConditions, Retention,
-    Settings, Support, TopicChange, ValueType, WriteLimits,
+    CONFIG_BYTES_MAX, CleanupPolicy, CompactionSettings, ConfigChange, ConfigDefinition, ConfigKey, Fence,
+    MirrorConditions, Retention, Settings, Support, TopicChange, ValueType, WriteLimits,
 };
 pub use state::state_machine::{Outcome, State, Step};
 pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};

@@ -11,7 +11,7 @@ use crate::segment::format::{Frame, FrameHeader, padded};
 use crate::state::batch::Append;
 use crate::state::command::Command;
 use crate::state::extents::{Extents, Location, Span};
-use crate::state::partition::{PartitionId, PartitionState};
+use crate::state::partition::{BytePosition, PartitionId, PartitionState, length};
 use crate::state::relocation::Relocation;
 use crate::state::topics::Topics;
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -57,7 +57,7 @@ impl Need {
     }
 }
 
-/// For each partition, a trim point and about the length of the frames before it. [`PartitionState::kept_bytes`] would
+/// For each partition, a trim point and its approximate position. [`PartitionState::kept_bytes`] would
 /// not do: after records of different sizes it is far off, and relocation would never begin or never end.
 #[derive(Debug, Default)]
 pub struct TrimmedBytes(BTreeMap<PartitionId, TrimPoint>);
@@ -65,13 +65,20 @@ pub struct TrimmedBytes(BTreeMap<PartitionId, TrimPoint>);
 #[derive(Debug)]
 struct TrimPoint {
     first_offset: u64,
-    bytes_before: u64,
+    revision: u64,
+    bytes_before: BytePosition,
+}
+
+impl TrimPoint {
+    fn is_current(&self, partition: &PartitionState) -> bool {
+        self.first_offset == partition.first_offset && self.revision == partition.compaction.revision
+    }
 }
 
 impl TrimmedBytes {
     /// About the length of the partition's live frames, at the last call of [`Reader::space`].
     pub fn live_bytes(&self, partition: &PartitionState) -> u64 {
-        self.0.get(&partition.id).map_or(0, |point| partition.appended_bytes.saturating_sub(point.bytes_before))
+        self.0.get(&partition.id).map_or(0, |point| partition.bytes_after(point.bytes_before))
     }
 }
 
@@ -86,17 +93,17 @@ struct NeedsBuilder<'a> {
 }
 
 impl NeedsBuilder<'_> {
-    /// `end` is the partition's end after the oldest segment. `trimmed_bytes` were appended before its trim point.
-    fn add(&mut self, partition: &PartitionState, end: End, trimmed_bytes: u64) {
+    /// `end` is the partition's end after the oldest segment. `trimmed_bytes` is the position of its trim point.
+    fn add(&mut self, partition: &PartitionState, end: End, trimmed_bytes: BytePosition) {
         let extents = self.topics.extents_of(partition.id);
         let spans = || extents.into_iter().flat_map(Extents::spans);
         let in_place_offsets = self.topics.first_in_place(partition)..end.next_offset.min(partition.next_offset);
-        let in_place_bytes = extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes;
+        let in_place_bytes = extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes.cast_signed();
 
         let is_in_oldest = |span: &Span<'_>| self.oldest_end.is_none_or(|end| span.extent.index() < end);
         let merges = |span: &Span<'_>| {
             let is_last = span.offsets.end == in_place_offsets.start && !in_place_offsets.is_empty();
-            is_last && in_place_bytes.end.saturating_sub(span.bytes.start) < self.merged_bytes_max
+            is_last && length(span.bytes.start..in_place_bytes.end) < self.merged_bytes_max
         };
         let merged_span = spans().find(|span| !is_in_oldest(span) && merges(span));
         let merged = merged_span.map_or(0..0, |span| span.offsets);
@@ -108,7 +115,7 @@ impl NeedsBuilder<'_> {
                 continue;
             }
 
-            let live_bytes = bytes.end.saturating_sub(bytes.start.max(trimmed_bytes));
+            let live_bytes = length(bytes.start.max(trimmed_bytes)..bytes.end);
             let bytes = live_bytes.saturating_add(EXTENT_BYTES);
             match self.needs.last_mut() {
                 Some(last) if last.partition == partition.id && last.offsets.end == offsets.start => {
@@ -161,7 +168,7 @@ impl Reader {
             let after_oldest = after_oldest.collect::<Result<Vec<_>, _>>()?;
             Ok((end, after_oldest, self.bytes_before(index)))
         })?;
-        trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|now| now.first_offset == known.first_offset));
+        trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|now| known.is_current(now)));
 
         // When extents become scarce, a small last extent is copied again with the next records, and they are one
         // extent.
@@ -179,9 +186,10 @@ impl Reader {
                 Some(known) => known.bytes_before,
                 None => self.bytes_before_offset(&topics.location(id), first_offset, false)?,
             };
-            trimmed.0.insert(id, TrimPoint { first_offset, bytes_before: trimmed_bytes });
+            let revision = partition.compaction.revision;
+            trimmed.0.insert(id, TrimPoint { first_offset, revision, bytes_before: trimmed_bytes });
 
-            live_bytes = live_bytes.saturating_add(partition.appended_bytes.saturating_sub(trimmed_bytes));
+            live_bytes = live_bytes.saturating_add(partition.bytes_after(trimmed_bytes));
             builder.add(partition, end, trimmed_bytes);
         }
 
@@ -202,7 +210,7 @@ impl Reader {
     ) -> Result<(Relocation, Bytes), ReadError> {
         let adjacent = earlier.filter(|earlier| earlier.partition == partition && earlier.to == offsets.start);
         let bytes_before = match adjacent {
-            Some(earlier) => earlier.bytes_before.saturating_add(earlier.bytes),
+            Some(earlier) => earlier.bytes_before.saturating_add_unsigned(earlier.bytes),
             None => self.bytes_before_offset(&topics.location(partition), offsets.start, true)?,
         };
 
@@ -216,21 +224,20 @@ impl Reader {
             }
             fitting += 1;
         }
-        Ok(Relocation::of(&frames[..fitting.max(1)], bytes_before))
+
+        let (relocation, body) = Relocation::of(&frames[..fitting.max(1)], bytes_before);
+        let revision = topics.partition(partition).map_or(0, |partition| partition.compaction.revision);
+        Ok((Relocation { revision, ..relocation }, body))
     }
 
-    /// [`PartitionState::appended_bytes`] before the batch with `offset`. Unless `is_exact`, the index gives the
+    /// The position of the frame with `offset`. Unless `is_exact`, the index gives the
     /// lengths of frames, and includes the headers of write batches.
     pub(crate) fn bytes_before_offset(
         &self,
         location: &Location,
         offset: u64,
         is_exact: bool,
-    ) -> Result<u64, ReadError> {
-        if offset == 0 {
-            return Ok(0);
-        }
-
+    ) -> Result<BytePosition, ReadError> {
         let partition = location.partition;
         if let Some(extents) = &location.extents {
             if let Some((extent, _)) = extents.find(offset) {
@@ -239,6 +246,9 @@ impl Reader {
             if offset == extents.end_offset {
                 return Ok(extents.end_bytes);
             }
+        }
+        if offset == 0 {
+            return Ok(0);
         }
 
         let FoundFrame { segment, row, .. } = self.in_place(partition, offset)?;
@@ -257,13 +267,13 @@ impl Reader {
             };
             bytes = bytes.saturating_add(frame_bytes);
         }
-        Ok(bytes)
+        Ok(bytes.cast_signed())
     }
 }
 
 impl Relocation {
     /// Returns the relocation of consecutive frames of one partition, and its body. There must be a frame.
-    pub(crate) fn of(frames: &[Frame], bytes_before: u64) -> (Relocation, Bytes) {
+    pub(crate) fn of(frames: &[Frame], bytes_before: BytePosition) -> (Relocation, Bytes) {
         let first = frames[0].header.placement;
         let mut new =
             Relocation { partition: first.partition, from: first.first_offset, bytes_before, ..Default::default() };

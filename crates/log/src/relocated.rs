@@ -11,15 +11,15 @@ use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader};
 use crate::state::codec;
 use crate::state::command::Command;
 use crate::state::extents::{Extent, Extents};
-use crate::state::partition::PartitionId;
+use crate::state::partition::{BytePosition, PartitionId};
 use crate::state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 use bytes::Bytes;
 use std::ops::Range;
 
 /// Consecutive frames of an extent.
 struct ExtentFrames {
-    /// The appended bytes of the partition before the first frame.
-    bytes_before: u64,
+    /// The position of the first frame, without the shift of the extent.
+    bytes_before: BytePosition,
     frames: Vec<Frame>,
 }
 
@@ -39,7 +39,7 @@ impl Reader {
         Ok(found.frames)
     }
 
-    /// [`PartitionState::appended_bytes`](crate::PartitionState::appended_bytes) before the batch with `offset`. Unless
+    /// The position of the frame with `offset`. Unless
     /// `is_checked` and the whole entry is sound, damage can make the result wrong. Damage is not an error here,
     /// because it may be in deleted records, and must not stop the relocation of the others.
     pub(crate) fn bytes_before_relocated(
@@ -48,15 +48,16 @@ impl Reader {
         extent: Extent,
         offset: u64,
         is_checked: bool,
-    ) -> Result<u64, ReadError> {
+    ) -> Result<BytePosition, ReadError> {
         if offset == extent.first_offset {
             return Ok(extent.bytes_before);
         }
 
-        let possible = extent.bytes_before..=extent.bytes_before.saturating_add(RELOCATION_BYTES_MAX as u64);
+        let possible = extent.bytes_before..=extent.bytes_before.saturating_add(RELOCATION_BYTES_MAX as i64);
         let bytes_max = if is_checked { None } else { Some(0) };
-        match self.read_extent(partition, extent, offset..offset + 1, bytes_max) {
-            Ok(found) if is_checked || possible.contains(&found.bytes_before) => Ok(found.bytes_before),
+        let found = self.read_extent(partition, extent, offset..offset + 1, bytes_max);
+        match found.map(|found| found.bytes_before.saturating_add(extent.shift)) {
+            Ok(position) if is_checked || possible.contains(&position) => Ok(position),
             Err(error) if error.index_at().is_none() => Err(error),
             Err(_) if is_checked => self.bytes_before_relocated(partition, extent, offset, false),
             _ => Ok(extent.bytes_before),
@@ -98,13 +99,13 @@ fn head(payload: &[u8]) -> Option<(Relocation, usize)> {
     }
 }
 
-/// The frames between two rows of the entry `index`, and the appended bytes before them.
+/// The frames between two rows of the entry `index`, and their position.
 fn read_part(
     segment: &Segment,
     index: u64,
     offsets: &Range<u64>,
     bytes_max: usize,
-) -> Result<Option<(u64, Bytes)>, ReadError> {
+) -> Result<Option<(BytePosition, Bytes)>, ReadError> {
     let row = (index - segment.first_index) as u32;
     let Some(header) = Chunk::header(segment, row)? else { return Ok(None) };
     let payload_at = segment.index.get(row).position + FRAME_HEADER_BYTES as u64;
@@ -121,14 +122,14 @@ fn read_part(
 
     let part_at = payload_at + (head_bytes + start.min(end)) as u64;
     let part = Chunk::unchecked(segment, part_at, end.saturating_sub(start))?;
-    Ok(Some((bytes_before.saturating_add(start as u64), part)))
+    Ok(Some((bytes_before.saturating_add(start as i64), part)))
 }
 
-/// The frames of `bytes` that have the first of `offsets`, and the appended bytes before them. They end before a
+/// The frames of `bytes` that have the first of `offsets`, and their position. They end before a
 /// damaged frame. `None` if no sound frame has the first offset.
 fn frames_of(
     mut bytes: Bytes,
-    mut bytes_before: u64,
+    mut bytes_before: BytePosition,
     partition: PartitionId,
     offsets: &Range<u64>,
 ) -> Option<ExtentFrames> {
@@ -140,7 +141,7 @@ fn frames_of(
         };
         let whole = bytes.split_to(header.frame_length());
         if frames.is_empty() && header.placement.next_offset() <= offset {
-            bytes_before = bytes_before.saturating_add(whole.len() as u64);
+            bytes_before = bytes_before.saturating_add(whole.len() as i64);
             continue;
         }
 

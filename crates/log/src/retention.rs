@@ -5,13 +5,33 @@
 //! because a truncation may remove them.
 
 use crate::error::ReadError;
+use crate::offset_table::row::End;
 use crate::reader::Reader;
 use crate::segments::first_without;
 use crate::state::checkpoint::Checkpoint;
 use crate::state::extents::Location;
-use crate::state::partition::PartitionState;
+use crate::state::partition::{BytePosition, PartitionState};
 use crate::state::topics::Topics;
 use std::ops::Range;
+
+/// A place where a size limit can cut a partition.
+#[derive(Clone, Copy)]
+struct Cut {
+    offset: u64,
+    position: BytePosition,
+}
+
+impl Cut {
+    /// The cut at the partition's `end` before a segment. An offset table still counts the bytes that compaction has
+    /// removed, so among compacted records the end of the extents takes its place.
+    fn of(end: End, partition: &PartitionState, location: &Location) -> Cut {
+        let may_be_compacted = partition.compaction.revision > 0;
+        match location.relocated(end.next_offset) {
+            Some(extents) if may_be_compacted => Cut { offset: extents.end_offset, position: extents.end_bytes },
+            _ => Cut { offset: end.next_offset, position: end.appended_bytes.cast_signed() },
+        }
+    }
+}
 
 impl Reader {
     /// The offset up to which a size limit trims the partition. It is the start of a segment or an extent: the oldest
@@ -27,25 +47,26 @@ impl Reader {
         index: u64,
         bytes_max: u64,
     ) -> Result<u64, ReadError> {
-        let after = |bytes: u64| partition.appended_bytes.saturating_sub(bytes);
+        let after = |position| partition.bytes_after(position);
         let is_evicted =
-            |bytes: &Range<u64>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
+            |bytes: &Range<BytePosition>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
         let spans = location.extents.iter().flat_map(|extents| extents.spans());
         let last_evicted = spans.take_while(|span| is_evicted(&span.bytes)).last();
         let by_extents = last_evicted.map_or(0..0, |span| span.offsets);
 
         let by_segments = self.segments.with_table(|table| {
             let begun = table.begun_by(index);
-            let end_before = |at| self.segments.end_before(table, at, partition.id);
-            let too_large = first_without(0..begun, 0, |at| Ok(after(end_before(at)?.appended_bytes) > bytes_max))?;
+            let end_before =
+                |at| self.segments.end_before(table, at, partition.id).map(|end| Cut::of(end, partition, location));
+            let too_large = first_without(0..begun, 0, |at| Ok(after(end_before(at)?.position) > bytes_max))?;
             if too_large == 0 {
                 return Ok(0..0);
             }
 
             let next = end_before(too_large.min(begun - 1))?;
             let before = end_before(too_large - 1)?;
-            let kept = if after(next.appended_bytes) < bytes_max.div_ceil(2) { before } else { next };
-            Ok(before.next_offset..kept.next_offset)
+            let kept = if after(next.position) < bytes_max.div_ceil(2) { before } else { next };
+            Ok(before.offset..kept.offset)
         })?;
 
         // The records from `too_large_from` on exceed the limit, but a trim may have deleted some of them.

@@ -1,5 +1,4 @@
-//! Writes and reads plain values, for tests and for the checks of the simulation. A node does not use this module: its
-//! log never looks behind the header of a batch.
+//! Writes and reads plain values, for tests and for the checks of the simulation. A node does not use this module.
 
 use crate::{Append, Conditions, DEFAULT_PARTITION, Location, PartitionState, ReadError, Reader, State, StoredBatch};
 use bytes::Bytes;
@@ -16,7 +15,12 @@ pub struct Value {
 /// Records with these values for the topic `default`, without conditions.
 impl From<Vec<Bytes>> for Append {
     fn from(values: Vec<Bytes>) -> Append {
-        Append { partition: DEFAULT_PARTITION, conditions: Conditions::default(), batch: values.iter().collect() }
+        Append {
+            partition: DEFAULT_PARTITION,
+            conditions: Conditions::default(),
+            gap: 0,
+            batch: values.iter().collect(),
+        }
     }
 }
 
@@ -27,7 +31,7 @@ pub fn values(batches: &[StoredBatch], from: u64) -> Vec<Value> {
         let Ok(records) = stored.batch.records(crate::segment::format::PAYLOAD_BYTES_MAX) else { continue };
         for record in records.from(stored.before(from)).flatten() {
             let bytes = records.bytes().slice_ref(record.value.unwrap_or_default());
-            values.push(Value { offset: first_offset + u64::from(record.index), term, append_time_ms, bytes });
+            values.push(Value { offset: first_offset + u64::from(record.offset_delta), term, append_time_ms, bytes });
         }
     }
     values

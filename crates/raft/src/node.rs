@@ -1,6 +1,7 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
 use crate::backlog::Backlog;
+use crate::compaction::CompactionStatus;
 use crate::held_back::HeldBack;
 use crate::journal::Journal;
 use crate::late_clock::LateClock;
@@ -57,6 +58,7 @@ pub(crate) struct RaftGroup {
     /// The node has freed what the commands before this index allow.
     pub freed: watch::Sender<u64>,
     pub held_back: watch::Sender<Option<HeldBack>>,
+    pub compaction: watch::Sender<CompactionStatus>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
     /// The uncommitted entries that this node has proposed or forwarded.

@@ -39,6 +39,7 @@ pub(crate) const FREEING_BYTES_MAX: usize = 1 << 20;
 /// The position of records that are committed: a majority of the voters has synced them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Produced {
+    /// With a gap, these two include its offsets.
     pub first_offset: u64,
     pub count: u32,
     pub term: u64,
@@ -121,7 +122,7 @@ impl Partition {
     }
 
     fn encode(&self, batch: Append) -> Result<Draft, ProduceError> {
-        if batch.batch.count() == 0 {
+        if batch.batch.count() == 0 && batch.gap == 0 {
             return Err(ProduceError::Empty);
         }
         let max = self.node.config().produce_bytes_max;
@@ -131,13 +132,13 @@ impl Partition {
             return Err(ProduceError::TooLarge { bytes, max });
         }
 
-        let Append { conditions, batch, .. } = batch;
+        let Append { conditions, gap, batch, .. } = batch;
         // The batch of an idempotent producer may be a retry, which is not refused.
         let will_be_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
         // The state machine still decides, because this node's state may be stale. It needs no records for that.
         let batch = if will_be_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
 
-        let payload = Append { partition: self.id, conditions, batch }.encode();
+        let payload = Append { partition: self.id, conditions, gap, batch }.encode();
         Ok(Draft::decode(Kind::Records, payload.into())?)
     }
 

@@ -1,4 +1,4 @@
-//! Reads records. A committed record never changes, so each node serves the records that it has applied. Only a read at
+//! Reads records. A committed record can only be deleted, so each node serves the records that it has applied. Only a read at
 //! or after the end of the applied log asks the leader first.
 
 use crate::error::ReadError;
@@ -24,19 +24,25 @@ struct Located {
     last: Option<EntryId>,
 }
 
+/// The result of [`Partition::read`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Read {
+    /// Each has a record. Empty if the read has found only a gap.
+    pub batches: Vec<StoredBatch>,
+    /// Where the next read continues. It is greater than the offset of this one.
+    pub next_offset: u64,
+    /// The partition in the state that was read.
+    pub partition: PartitionState,
+}
+
 impl Partition {
     /// Returns the whole batches that have the next `records_max` records from `from_offset` on, but about `bytes_max`
     /// bytes at most. The first batch is returned even if it is larger.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record.
-    pub async fn read(
-        &self,
-        from_offset: u64,
-        records_max: usize,
-        bytes_max: usize,
-    ) -> Result<Vec<StoredBatch>, ReadError> {
-        if from_offset >= self.state()?.next_offset {
+    pub async fn read(&self, from_offset: u64, records_max: usize, bytes_max: usize) -> Result<Read, ReadError> {
+        if from_offset >= self.state()?.next_offset || self.may_have_deleted_values() {
             self.node.linearize().await?;
         }
         let plan = |partition: &PartitionState, location: Location| {
@@ -46,11 +52,20 @@ impl Partition {
                 return Err(ReadError::OutOfRange { asked: from_offset, first, next });
             }
 
-            let end_offset = next.min(from_offset.saturating_add(records_max.max(1) as u64));
-            let read = move |reader: &Reader| reader.batches(location.clone(), from_offset, end_offset, bytes_max);
-            Ok(read)
+            let partition = *partition;
+            Ok(move |reader: &Reader| {
+                let found = reader.read(&location, from_offset..next, records_max, bytes_max)?;
+                Ok(Read { batches: found.list, next_offset: found.next_offset, partition })
+            })
         };
         self.read_located(plan).await
+    }
+
+    /// A node that has been away may hold a value whose tombstone the others have already removed. A consumer that read
+    /// this value would never learn of its deletion.
+    fn may_have_deleted_values(&self) -> bool {
+        let is_compacted = self.write_limits().requires_key;
+        is_compacted && !self.node.monitor().is_ready()
     }
 
     /// Makes the read that `plan` returns for the applied state.

@@ -1,24 +1,23 @@
 //! Relocation: the leader appends the live records of its oldest segment again, so that the ordinary purge can remove
 //! this segment on all nodes. So an old record does not keep the dead bytes of all later segments on the disk.
 //!
-//! The state machine takes the newest copy of a record, so two leaders may relocate the same records.
+//! The state machine takes the newest copy of a record, so two leaders may relocate the same records. It refuses a copy
+//! that was read before a compaction.
 
 use crate::admission::Draft;
+use crate::cleaner::{Disks, entry_bytes, step_bytes_max, wait_for_repair};
 use crate::error::ProduceError;
 use crate::held_back::{HeldBack, Obstacle};
-use crate::leader::Leading;
 use crate::monitor::Monitor;
 use crate::node::Node;
-use crate::peer::budget::payload_bytes_max;
 use crate::produce::Pending;
-use crate::storage::reserve::Purpose;
 use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{
-    Command, EntryId, Kind, MERGED_BYTES_MAX, Need, Outcome, PartitionId, RELOCATION_BYTES_MAX,
-    RELOCATION_HEAD_BYTES_MAX, ReadError, Reader, Relocation, Space, State, TrimmedBytes,
+    Command, EntryId, Kind, MERGED_BYTES_MAX, Need, Outcome, PartitionId, ReadError, Reader, Relocation, Space, State,
+    TrimmedBytes,
 };
-use seedlog_runtime::{blocking, buggify, clock, select};
+use seedlog_runtime::{blocking, buggify};
 use std::collections::BTreeMap;
 use std::error::Error;
 use tokio::sync::mpsc;
@@ -27,8 +26,6 @@ use tokio::sync::mpsc;
 const DEAD_SEGMENTS_MIN: u64 = 16;
 /// When the dead bytes exceed the free space, the leader rewrites up to this many live bytes to free one dead byte.
 const LIVE_PER_DEAD_MAX: u64 = 64;
-/// Small entries delay the producers less. They grow with the live bytes, so that the extents suffice.
-const ENTRY_BYTES_MIN: u64 = 256 << 10;
 /// The most entries that are in progress at a time.
 const ENTRIES_MAX: usize = 256;
 /// [`HeldBack`] names this many topics.
@@ -47,12 +44,12 @@ impl Monitor {
     }
 }
 
-enum Step {
+pub(crate) enum Step {
     Relocated,
     Idle(Option<HeldBack>),
 }
 
-struct Relocator {
+pub(crate) struct Relocator {
     node: Node,
     trimmed: TrimmedBytes,
     /// Whether all nodes have closed their newest segment since the space became short.
@@ -65,66 +62,6 @@ struct Relocator {
 struct Measured {
     live_bytes: u64,
     deleted_end: u64,
-}
-
-/// The caller drops this future when the node stops.
-pub async fn run(node: Node) {
-    let mut freed = node.group.freed.subscribe();
-    let mut relocator = Relocator {
-        node: node.clone(),
-        trimmed: TrimmedBytes::default(),
-        has_closed: false,
-        measured: Measured::default(),
-    };
-
-    loop {
-        drop(freed.borrow_and_update());
-        let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
-        let step = if leads { relocator.step().await } else { Ok(Step::Idle(None)) };
-        let held_back = match step {
-            Ok(Step::Relocated) => {
-                node.group.held_back.send(None);
-                continue;
-            }
-            Ok(Step::Idle(held_back)) => held_back,
-            Err(error) => {
-                tracing::debug!(%error, "cannot relocate records now; trying again");
-                None
-            }
-        };
-
-        node.group.held_back.send(held_back);
-        node.progress().wait_for(|applied| applied.kept_records > 0).await;
-        select! {
-            _ = freed.changed() => {}
-            () = clock::sleep(node.config().retention_check) => {}
-        }
-    }
-}
-
-/// The free space of the leader, and of the followers that it needs.
-struct Disks {
-    /// The room outside the reserve.
-    room_bytes: u64,
-    /// The room for entries that free space, which may use a part of the reserve.
-    freeing_room_bytes: u64,
-    is_full: bool,
-}
-
-impl Disks {
-    fn of(node: &Node) -> Disks {
-        let monitor = node.monitor();
-        let reserve_bytes = node.disk_space().reserve_bytes();
-        let free_bytes = monitor.disk_free_bytes().unwrap_or(u64::MAX);
-        let freeing_room_bytes = Purpose::Freeing.room_bytes(free_bytes, reserve_bytes);
-
-        let Some(follower) = monitor.blocked_by_full_disks() else {
-            let room_bytes = free_bytes.saturating_sub(reserve_bytes);
-            return Disks { room_bytes, freeing_room_bytes, is_full: monitor.is_disk_full() };
-        };
-        let follower_room_bytes = Purpose::Freeing.room_bytes(follower.free_bytes, follower.reserve_bytes);
-        Disks { room_bytes: 0, freeing_room_bytes: freeing_room_bytes.min(follower_room_bytes), is_full: true }
-    }
 }
 
 /// What one step decides from.
@@ -177,7 +114,16 @@ impl Facts {
 type StepError = Box<dyn Error + Send + Sync>;
 
 impl Relocator {
-    async fn step(&mut self) -> Result<Step, StepError> {
+    pub fn new(node: Node) -> Relocator {
+        Relocator { node, trimmed: TrimmedBytes::default(), has_closed: false, measured: Measured::default() }
+    }
+
+    /// Compaction may have lowered the live bytes.
+    pub fn forget_live_bytes(&mut self) {
+        self.measured = Measured::default();
+    }
+
+    pub async fn step(&mut self) -> Result<Step, StepError> {
         let facts = Facts::of(&self.node);
         let is_forced = buggify!("early_relocation");
         if !is_forced && !self.may_be_due(&facts) {
@@ -275,9 +221,8 @@ impl Relocator {
 
     /// After damage, waits for its repair.
     async fn repaired<T>(&self, read: Result<T, ReadError>) -> Result<T, ReadError> {
-        if let Some(error) = read.as_ref().err().filter(|error| error.index_at().is_some()) {
-            // The repair logs why it fails.
-            let _ = self.node.log_store().wait_for_repair(error, &mut 0).await;
+        if let Err(error) = &read {
+            wait_for_repair(&self.node, error).await;
         }
         read
     }
@@ -306,15 +251,10 @@ impl Relocator {
     /// `spare_bytes` is the room for records that need no relocation yet.
     fn limits(&self, state: &State, live_bytes: u64, needs: usize, is_late: bool, spare_bytes: u64) -> Limits {
         let config = self.node.config();
-        // A follower that has not said that it is full has room for this much.
-        let step_max = (config.reserve_bytes / 8).max(4 << 10).min(config.in_flight_bytes_max as u64 / 2);
-        let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
-
+        let step_max = step_bytes_max(config);
+        let entry = entry_bytes(config, state.topics.extents(), live_bytes);
         let extents = config.limits.extents;
         let is_crowded = state.topics.extents() > extents / 2;
-        let wanted =
-            if is_crowded { entry_max } else { (live_bytes / (extents as u64).div_ceil(4)).max(ENTRY_BYTES_MIN) };
-        let entry = if buggify!("small_relocation") { 1 } else { wanted.min(entry_max).min(step_max) };
 
         let share = entry.min(spare_bytes / needs as u64);
         let ahead = if is_crowded && share < 2 * MERGED_BYTES_MAX {
@@ -343,7 +283,9 @@ async fn propose_all(node: &Node, payloads: Vec<Bytes>) -> Result<(), ProduceErr
 
     let applying = async {
         while let Some(pending) = proposed.recv().await {
-            pending.applied().await?;
+            if let Outcome::Refused(refusal) = pending.applied().await?.outcome {
+                return Err(refusal.into());
+            }
         }
         Ok(())
     };

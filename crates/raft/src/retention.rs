@@ -2,6 +2,7 @@
 //! forgets idle producers if their space is needed. The limits of topics are part of the log's state, and so is the age
 //! of the records: the leader counts the time.
 
+use crate::compaction::shortest_awaited_age_ms;
 use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
 use crate::status::Role;
@@ -75,9 +76,10 @@ pub async fn run(node: Node) {
 }
 
 /// Commits a time count if it is time for one. The leader also counts without an age limit, because a topic can get one
-/// later. A full disk takes only the counts that can lead to a trim.
+/// later. A full disk takes only the counts that can lead to a trim or a compaction.
 async fn count(node: &Node, uncounted: &mut Uncounted) {
-    let shortest = shortest_age_limit_ms(node);
+    let shortest =
+        shortest_age_limit_ms(node).into_iter().chain(shortest_awaited_age_ms(&node.monitor().state())).min();
     let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(idle_ms_min(node)));
     let ran = uncounted.since.elapsed();
     if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {

@@ -1,6 +1,7 @@
 //! Starts a node: opens its log and repairs it if it is damaged, starts Raft over the log, and starts the node's tasks.
 
 use crate::backlog::Backlog;
+use crate::cleaner;
 use crate::coordinator;
 use crate::copies;
 use crate::error::StartError;
@@ -15,7 +16,6 @@ use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
 use crate::readiness::Readiness;
 use crate::ready;
-use crate::relocation;
 use crate::repair::context::StartContext;
 use crate::repair::live;
 use crate::repair::startup::{LogOpener, Ready};
@@ -190,6 +190,7 @@ fn new_raft_group(
         state: storage.state,
         freed: storage.freed,
         held_back: watch::channel(None).0,
+        compaction: watch::channel(Default::default()).0,
         disk_full_refusals: watch::channel(0).0,
         backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
         pending_growth: PendingGrowth::new(),
@@ -212,7 +213,7 @@ fn new_raft_group(
 fn spawn_tasks(node: &Node) {
     spawn_until_stopped(&node.group.process.stop, crate::run::begin(node.clone()));
     drop(spawn(retention::run(node.clone())));
-    spawn_until_stopped(&node.group.process.stop, relocation::run(node.clone()));
+    spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));
     drop(spawn(transfer::on_damage(node.clone())));
     drop(spawn(transfer::on_stall_or_firewall(node.clone())));

@@ -44,6 +44,7 @@ impl Partition {
     }
 
     /// Gives the next record of a mirrored partition this offset. If that moves the end, all its records are deleted.
+    /// A partition without records stores `source_clean_end`.
     ///
     /// # Errors
     /// [`Refusal::ExpectedOffset`] if the partition ends later, and those of [`Partition::produce`].
@@ -53,8 +54,16 @@ impl Partition {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
         mirror_claim: u32,
+        source_clean_end: Option<u64>,
     ) -> Result<(), ProduceError> {
-        let command = Command::ContinueAt { partition: self.id, offset, expected_offset, fencing_token, mirror_claim };
+        let command = Command::ContinueAt {
+            partition: self.id,
+            offset,
+            expected_offset,
+            fencing_token,
+            mirror_claim,
+            source_clean_end,
+        };
         self.node.submit_command(command).await.map(drop)
     }
 }

@@ -7,8 +7,10 @@
 //! 16  magic: 2          i8      35  max timestamp      i64     57  record count    i32
 //! 17  CRC-32C from 21   u32                                    61  the records, compressed together
 //! ```
+//! A producer's records have consecutive offsets. Compaction removes records, so a stored batch can span more offsets
+//! than it has records. Its last offset always belongs to a record.
 
-use crate::{BadBatch, Compression, ProducerSequence, Record, Records};
+use crate::{BadBatch, Builder, Compression, ProducerSequence, Record, Records};
 use bytes::Bytes;
 
 pub const HEADER_BYTES: usize = 61;
@@ -35,17 +37,17 @@ impl Batch {
     /// Checks only the header.
     ///
     /// # Errors
-    /// As [`Batch::count_of`].
+    /// As [`Batch::span_of`].
     pub fn parse(bytes: Bytes) -> Result<Batch, BadBatch> {
-        Batch::count_of(&bytes)?;
+        Batch::span_of(&bytes)?;
         Ok(Batch(bytes))
     }
 
-    /// The number of records according to the header.
+    /// The number of offsets according to the header.
     ///
     /// # Errors
     /// If the version is not 2, or if the length or the two counts do not fit.
-    pub fn count_of(bytes: &[u8]) -> Result<u32, BadBatch> {
+    pub fn span_of(bytes: &[u8]) -> Result<u32, BadBatch> {
         if bytes.len() < HEADER_BYTES {
             return Err(BadBatch::Short { bytes: bytes.len() });
         }
@@ -54,14 +56,34 @@ impl Batch {
         expect("magic byte", bytes[MAGIC].into(), 2)?;
         expect("length", number(LENGTH).into(), (bytes.len() - LEADER_EPOCH) as i64)?;
         let count = u32::try_from(number(COUNT)).map_err(|_| BadBatch::Count { found: number(COUNT) })?;
-        expect("last offset delta", number(LAST_OFFSET_DELTA).into(), i64::from(count) - 1)?;
-        Ok(count)
+        let last_delta = i64::from(number(LAST_OFFSET_DELTA));
+        let has_gaps = count > 0 && last_delta >= i64::from(count);
+        if !has_gaps {
+            expect("last offset delta", last_delta, i64::from(count) - 1)?;
+        }
+        Ok((last_delta + 1) as u32)
+    }
+
+    /// A batch without records and offsets. Kafka clients cannot read it.
+    pub fn empty() -> Batch {
+        Builder::with_capacity(0).finish(Compression::None)
     }
 
     pub fn bytes(&self) -> &Bytes {
         &self.0
     }
 
+    /// The number of offsets from the base offset through the last record.
+    pub fn span(&self) -> u32 {
+        u32::from_be_bytes(get(&self.0, LAST_OFFSET_DELTA)).wrapping_add(1)
+    }
+
+    /// The checksum in the header.
+    pub fn checksum(&self) -> u32 {
+        u32::from_be_bytes(get(&self.0, CRC))
+    }
+
+    /// The number of records.
     pub fn count(&self) -> u32 {
         u32::from_be_bytes(get(&self.0, COUNT))
     }
@@ -133,9 +155,22 @@ impl Batch {
     pub fn check<E: From<BadBatch>>(
         self,
         bytes_max: usize,
+        visit: impl FnMut(&Record<'_>) -> Result<(), E>,
+    ) -> Result<Batch, E> {
+        expect("last offset delta", i64::from(self.span()) - 1, i64::from(self.count()) - 1)?;
+        self.check_with_gaps(bytes_max, visit)
+    }
+
+    /// As [`Batch::check`], but the offsets of the records need not be consecutive.
+    ///
+    /// # Errors
+    /// As [`Batch::check`].
+    pub fn check_with_gaps<E: From<BadBatch>>(
+        self,
+        bytes_max: usize,
         mut visit: impl FnMut(&Record<'_>) -> Result<(), E>,
     ) -> Result<Batch, E> {
-        let found = u32::from_be_bytes(get(&self.0, CRC));
+        let found = self.checksum();
         let computed = checksum(&self.0);
         if found != computed {
             return Err(BadBatch::Checksum { found, computed }.into());
@@ -145,15 +180,20 @@ impl Batch {
         }
 
         let mut count = 0;
+        let mut span = 0;
         let mut newest = None;
         for record in self.records(bytes_max)?.from(0) {
             let record = record?;
             count += 1;
+            span = record.offset_delta + 1;
             newest = newest.max(Some(record.timestamp_ms));
             visit(&record)?;
         }
         expect("record count", self.count().into(), count)?;
         let newest = newest.ok_or(BadBatch::Count { found: 0 })?.to_be_bytes();
+        if span != self.span() {
+            return Err(BadBatch::Record { index: self.count() - 1, field: "offset delta" }.into());
+        }
 
         let stored = [(0, &[0; 8][..]), (LEADER_EPOCH, &[0; 4]), (MAX_TIMESTAMP, &newest)];
         if stored.iter().all(|(at, field)| self.0[*at..].starts_with(field)) {
@@ -165,6 +205,41 @@ impl Batch {
             set(&mut bytes, *at, field);
         }
         Ok(Batch(sealed(bytes)))
+    }
+
+    /// The batch with only the records for which `keep` is true. They keep their offset deltas, and the batch ends with
+    /// the last of them. It keeps its codec unless that makes it larger.
+    ///
+    /// # Errors
+    /// If the records do not decode. `bytes_max` is that of [`Batch::records`].
+    pub fn filter(&self, bytes_max: usize, mut keep: impl FnMut(&Record<'_>) -> bool) -> Result<Batch, BadBatch> {
+        let records = self.records(bytes_max)?;
+        let mut kept = self.0[..HEADER_BYTES].to_vec();
+        let mut count: u32 = 0;
+        let mut last_delta = 0;
+        let mut newest = i64::MIN;
+        let mut position = 0;
+        for record in records.from(0) {
+            let record = record?;
+            if keep(&record) {
+                kept.extend_from_slice(&records.bytes[position..position + record.bytes]);
+                count += 1;
+                last_delta = record.offset_delta;
+                newest = newest.max(record.timestamp_ms);
+            }
+            position += record.bytes;
+        }
+
+        if count == self.count() {
+            return Ok(self.clone());
+        }
+        if count == 0 {
+            return Ok(Batch::empty());
+        }
+        set(&mut kept, COUNT, &count.to_be_bytes());
+        set(&mut kept, LAST_OFFSET_DELTA, &last_delta.to_be_bytes());
+        set(&mut kept, MAX_TIMESTAMP, &newest.to_be_bytes());
+        Ok(Batch(sealed(compressed(kept, self.compression()?))))
     }
 }
 
@@ -182,6 +257,18 @@ pub(crate) fn set(batch: &mut [u8], at: usize, field: &[u8]) {
 
 fn checksum(batch: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(&batch[ATTRIBUTES..])
+}
+
+/// Compresses the records of `batch` if that makes it smaller, and sets its attributes.
+pub(crate) fn compressed(mut batch: Vec<u8>, mut codec: Compression) -> Vec<u8> {
+    match codec.compress(&batch[HEADER_BYTES..]) {
+        Some(records) if HEADER_BYTES + records.len() < batch.len() => {
+            batch = [&batch[..HEADER_BYTES], &records].concat()
+        }
+        _ => codec = Compression::None,
+    }
+    set(&mut batch, ATTRIBUTES, &(codec as u16).to_be_bytes());
+    batch
 }
 
 /// Fills in the length and the checksum.

@@ -1,6 +1,6 @@
 //! Encodes records as a batch.
 
-use crate::batch::{self, HEADER_BYTES, sealed, set};
+use crate::batch::{self, HEADER_BYTES, compressed, sealed, set};
 use crate::varint::{bytes_len, len, put, put_bytes};
 use crate::{Batch, Compression, Header};
 
@@ -9,6 +9,8 @@ use crate::{Batch, Compression, Header};
 pub struct Builder {
     bytes: Vec<u8>,
     count: i32,
+    /// The offset delta of the next record.
+    next_delta: i32,
     /// The first and the largest timestamp.
     timestamps: Option<(i64, i64)>,
 }
@@ -18,7 +20,12 @@ impl Builder {
     pub fn with_capacity(bytes: usize) -> Builder {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + bytes);
         bytes.resize(HEADER_BYTES, 0);
-        Builder { bytes, count: 0, timestamps: None }
+        Builder { bytes, count: 0, next_delta: 0, timestamps: None }
+    }
+
+    /// Leaves out this many offsets. A record must follow, and the batch must span fewer than 2^31 offsets.
+    pub fn skip(&mut self, offsets: u32) {
+        self.next_delta = self.next_delta.wrapping_add_unsigned(offsets);
     }
 
     /// Adds a record. The fields are those of [`Record`](crate::Record).
@@ -32,17 +39,17 @@ impl Builder {
         let (first, largest) = self.timestamps.get_or_insert((timestamp_ms, timestamp_ms));
         *largest = timestamp_ms.max(*largest);
         let delta = timestamp_ms.wrapping_sub(*first);
-        let index = self.count.into();
+        let offset_delta = self.next_delta.into();
         let count = headers.clone().count() as i64;
         let header_bytes: usize =
             headers.clone().map(|(name, value)| bytes_len(Some(name.as_bytes())) + bytes_len(value)).sum();
-        let length = 1 + len(delta) + len(index) + bytes_len(key) + bytes_len(value) + len(count) + header_bytes;
+        let length = 1 + len(delta) + len(offset_delta) + bytes_len(key) + bytes_len(value) + len(count) + header_bytes;
 
         let out = &mut self.bytes;
         put(out, length as i64);
         out.push(0);
         put(out, delta);
-        put(out, index);
+        put(out, offset_delta);
         put_bytes(out, key);
         put_bytes(out, value);
         put(out, count);
@@ -51,22 +58,17 @@ impl Builder {
             put_bytes(out, value);
         }
         self.count += 1;
+        self.skip(1);
     }
 
     /// Uses the codec only if it makes the batch smaller.
     pub fn finish(self, codec: Compression) -> Batch {
-        let Builder { mut bytes, count, timestamps } = self;
-
-        if let Some(compressed) = codec.compress(&bytes[HEADER_BYTES..])
-            && HEADER_BYTES + compressed.len() < bytes.len()
-        {
-            bytes = [&bytes[..HEADER_BYTES], &compressed].concat();
-            set(&mut bytes, batch::ATTRIBUTES, &(codec as u16).to_be_bytes());
-        }
+        let Builder { bytes, count, next_delta, timestamps } = self;
+        let mut bytes = compressed(bytes, codec);
 
         let (first, largest) = timestamps.unwrap_or((-1, -1));
         bytes[batch::MAGIC] = 2;
-        set(&mut bytes, batch::LAST_OFFSET_DELTA, &(count - 1).to_be_bytes());
+        set(&mut bytes, batch::LAST_OFFSET_DELTA, &next_delta.wrapping_sub(1).to_be_bytes());
         set(&mut bytes, batch::BASE_TIMESTAMP, &first.to_be_bytes());
         set(&mut bytes, batch::MAX_TIMESTAMP, &largest.to_be_bytes());
         // Producer id, epoch and sequence are -1.

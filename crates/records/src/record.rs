@@ -22,8 +22,8 @@ pub struct Records {
 /// A record inside [`Records::bytes`]. `None` is null, which differs from empty.
 #[derive(Debug, Clone)]
 pub struct Record<'a> {
-    /// The position in the batch, from 0.
-    pub index: u32,
+    /// The record's offset minus the base offset of the batch. Without gaps, this is its position in the batch.
+    pub offset_delta: u32,
     /// The encoded length.
     pub bytes: usize,
     /// The producer's time in milliseconds since 1970.
@@ -56,39 +56,56 @@ impl Records {
         &self.bytes
     }
 
-    /// The records from the position `first` on. An error is the last item.
-    pub fn from(&self, first: u32) -> impl Iterator<Item = Result<Record<'_>, BadBatch>> {
-        let mut rest = &self.bytes[..];
-        let mut index = 0;
+    /// The records with an offset delta of at least `first_delta`. An error is the last item.
+    pub fn from(&self, first_delta: u32) -> impl Iterator<Item = Result<Record<'_>, BadBatch>> {
+        let mut cursor =
+            Cursor { rest: &self.bytes, base_timestamp_ms: self.base_timestamp_ms, index: 0, delta_min: 0 };
         std::iter::from_fn(move || {
-            while !rest.is_empty() {
-                let this = index;
-                let before = rest.len();
-                index += 1;
-                let record = match take_bytes(&mut rest).flatten() {
-                    Some(_) if this < first => continue,
-                    Some(fields) => self.decode(this, before - rest.len(), fields),
-                    None => Err(BadBatch::Record { index: this, field: "length" }),
-                };
-                if record.is_err() {
-                    rest = &[];
+            while !cursor.rest.is_empty() {
+                match cursor.decode(first_delta) {
+                    Ok(None) => {}
+                    Ok(Some(record)) => return Some(Ok(record)),
+                    Err(bad) => {
+                        cursor.rest = &[];
+                        return Some(Err(bad));
+                    }
                 }
-                return Some(record);
             }
             None
         })
     }
+}
 
-    fn decode<'a>(&self, index: u32, bytes: usize, mut fields: &'a [u8]) -> Result<Record<'a>, BadBatch> {
+struct Cursor<'a> {
+    rest: &'a [u8],
+    base_timestamp_ms: i64,
+    /// The position of the next record in the batch.
+    index: u32,
+    /// Offset deltas increase.
+    delta_min: u32,
+}
+
+impl<'a> Cursor<'a> {
+    /// Moves past the next record. Returns it unless it comes before `first_delta`.
+    #[inline]
+    fn decode(&mut self, first_delta: u32) -> Result<Option<Record<'a>>, BadBatch> {
+        let index = self.index;
         let bad = |field| BadBatch::Record { index, field };
+        let length_before = self.rest.len();
+        let mut fields = take_bytes(&mut self.rest).flatten().ok_or_else(|| bad("length"))?;
+        let bytes = length_before - self.rest.len();
+        self.index += 1;
+
         if fields.split_off_first() != Some(&0) {
             return Err(bad("attribute byte"));
         }
         let timestamp_delta = take::<64>(&mut fields).ok_or_else(|| bad("timestamp"))?;
         let timestamp_ms = self.base_timestamp_ms.wrapping_add(timestamp_delta);
-        let offset_delta = take::<32>(&mut fields);
-        if offset_delta != Some(i64::from(index)) {
-            return Err(bad("offset delta"));
+        let offset_delta = take::<32>(&mut fields).filter(|delta| *delta >= i64::from(self.delta_min));
+        let offset_delta = offset_delta.ok_or_else(|| bad("offset delta"))? as u32;
+        self.delta_min = offset_delta + 1;
+        if offset_delta < first_delta {
+            return Ok(None);
         }
 
         let key = take_bytes(&mut fields).ok_or_else(|| bad("key"))?;
@@ -106,6 +123,6 @@ impl Records {
             return Err(bad("length"));
         }
 
-        Ok(Record { index, bytes, timestamp_ms, key, value, headers: Headers(fields) })
+        Ok(Some(Record { offset_delta, bytes, timestamp_ms, key, value, headers: Headers(fields) }))
     }
 }

@@ -34,6 +34,32 @@ fn the_samples_hold_the_same_records_and_without_a_codec_the_same_bytes_as_ours(
 }
 
 #[test]
+fn a_filtered_batch_keeps_offsets_and_timestamps_and_ends_with_its_last_record() {
+    let checked = |batch: &Batch| {
+        let mut records = Vec::new();
+        let visit = |record: &crate::Record<'_>| {
+            records.push((record.offset_delta, record.timestamp_ms, record.value.map(<[u8]>::to_vec)));
+            Ok::<_, crate::BadBatch>(())
+        };
+        assert_eq!(batch.clone().check_with_gaps(1 << 20, visit).as_ref(), Ok(batch));
+        records
+    };
+
+    for codec in Compression::ALL {
+        let whole = ours(codec);
+        assert_eq!(whole.filter(1 << 20, |_| false), Ok(Batch::empty()));
+        for kept in [&[0][..], &[1], &[2], &[0, 2], &[0, 1, 2]] {
+            let filtered = whole.filter(1 << 20, |record| kept.contains(&record.offset_delta)).unwrap();
+            let mut expected = checked(&whole);
+            expected.retain(|(delta, ..)| kept.contains(delta));
+            assert_eq!(checked(&filtered), expected);
+            // Only the first record is worth compressing.
+            assert_eq!(filtered.compression(), Ok(if kept[0] == 0 { codec } else { Compression::None }));
+        }
+    }
+}
+
+#[test]
 fn the_kept_inputs_still_pass() {
     let corpus = include_str!("../../fuzz/corpus/records.base64");
     for line in corpus.lines() {
@@ -70,7 +96,8 @@ fn each_error_names_the_value_and_what_was_expected() {
         (changed(&[(batch::ATTRIBUTES + 1, 5)]), "0x0005"),
         (changed(&[(63, 0x80)]), "invalid attribute byte"),
         (crowded.finish(Compression::Zstd).bytes().to_vec(), "5000 headers"),
-        (changed(&[(65, 2)]), "record 0 of the batch has an invalid offset delta"),
+        (changed(&[(65, 2)]), "record 1 of the batch has an invalid offset delta"),
+        (changed(&[(batch::LAST_OFFSET_DELTA + 3, 9)]), "last offset delta of the batch is 9, expected 2"),
     ];
     let with = |codec, records: &[u8]| sealed([&ours(codec).bytes()[..crate::HEADER_BYTES], records].concat()).to_vec();
     cases.push((with(Compression::Snappy, b"\x82SNAPPY\0\0\0\0\x02\0\0\0\x02"), "unsupported header versions"));

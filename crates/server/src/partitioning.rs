@@ -14,12 +14,12 @@ pub fn of_keys(batch: &Batch, partitions: u32, bytes_max: usize) -> Result<Optio
     for record in batch.records(bytes_max)?.from(0) {
         let record = record?;
         let Some(partition) = record.key.map(|key| partition_of_key(key, partitions)) else { continue };
-        let (index, chosen) = *first.get_or_insert((record.index, partition));
+        let (index, chosen) = *first.get_or_insert((record.offset_delta, partition));
         if partition != chosen {
             let what = format!(
                 "the key of record {index} belongs to partition {chosen}, and the key of record {} to partition \
                  {partition}; a request writes to one partition: send a request for each key, or name the partition",
-                record.index
+                record.offset_delta
             );
             return Err(ApiError::Malformed { what });
         }

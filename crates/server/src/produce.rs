@@ -174,6 +174,7 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     Ok(Append {
         partition: 0,
         conditions: Conditions { expected_offset, fencing_token, mirror_claim, any_start: false },
+        gap: 0,
         batch,
     })
 }

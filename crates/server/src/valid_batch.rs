@@ -36,7 +36,7 @@ impl ValidBatch {
             let size = RecordSize::checked(record)?;
             extremes.add(record, size.bytes);
             all_headers += size.headers;
-            if count.max(record.index as usize) + all_headers / 4 > ELEMENTS_MAX {
+            if count.max(record.offset_delta as usize) + all_headers / 4 > ELEMENTS_MAX {
                 let found = format!("the batch has {count} records and at least {all_headers} headers");
                 let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
                 return Err(E::from(malformed(format!("{found}; {limit}"))));
@@ -107,7 +107,7 @@ impl ValidBatch {
 impl Extremes {
     fn add(&mut self, record: &Record<'_>, bytes: usize) {
         if bytes > self.largest_bytes {
-            self.largest_index = record.index as usize;
+            self.largest_index = record.offset_delta as usize;
             self.largest_bytes = bytes;
         }
         let timestamp_ms = record.timestamp_ms;
@@ -143,7 +143,7 @@ impl RecordSize {
             }
         }
 
-        let index = record.index;
+        let index = record.offset_delta;
         if headers > HEADERS_MAX {
             return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
         }

@@ -35,7 +35,7 @@ pub fn payloads(payload: &[u8]) {
     let payload = Bytes::copy_from_slice(payload);
     match (Append::decode(&payload), Append::inspect(&payload)) {
         (Ok(batch), Ok(header)) => {
-            assert_eq!((batch.conditions, batch.batch.count()), (header.conditions, header.count));
+            assert_eq!((batch.conditions, batch.gap + batch.batch.span()), (header.conditions, header.count));
             assert_eq!((batch.partition, batch.batch.producer()), (header.partition, header.producer));
             assert_eq!(batch.encode(), payload);
         }
@@ -99,7 +99,7 @@ pub fn checkpoint(input: &[u8]) {
 
 fn largest_number(checkpoint: &Checkpoint) -> u64 {
     let state = &checkpoint.state;
-    let of_partitions = state.topics.partitions().map(|it| it.next_offset.max(it.appended_bytes));
+    let of_partitions = state.topics.partitions().map(|it| it.next_offset.max(it.appended_bytes).max(it.kept_bytes));
     of_partitions.chain([state.appended_records, state.topics.kept_records()]).fold(checkpoint.next_index(), u64::max)
 }
 

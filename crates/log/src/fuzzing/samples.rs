@@ -18,7 +18,14 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let commands = [
         Command::CreateTopic { name: "t".into(), settings: TopicChange { partitions: Some(2), ..Default::default() } },
         Command::SetTopic { topic: 1, change: TopicChange { mirror_of: Some("m".into()), ..Default::default() } },
-        Command::ContinueAt { partition: 2, offset: 1, expected_offset: None, fencing_token: None, mirror_claim: 1 },
+        Command::ContinueAt {
+            partition: 2,
+            offset: 1,
+            expected_offset: None,
+            fencing_token: None,
+            mirror_claim: 1,
+            source_clean_end: Some(1),
+        },
         Command::Trim(vec![(0, 3)]),
         Command::DeleteTopic { topic: 7 },
         Command::RegisterProducer { id: 1 },
@@ -41,7 +48,7 @@ fn batches() -> [Append; 3] {
         Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror_claim: Some(1), any_start: true };
     [
         Append::from(vec![Bytes::from_static(b"one")]),
-        Append { partition: 2, conditions, batch },
+        Append { partition: 2, conditions, gap: 0, batch },
         Append::from(Vec::new()),
     ]
 }

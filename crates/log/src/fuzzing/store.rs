@@ -233,7 +233,7 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
                 Bytes::copy_from_slice(input.take(length))
             };
             let batch = (0..count).map(record).collect::<Batch>().with_producer(producer);
-            Append { partition: id, conditions, batch }.encode()
+            Append { partition: id, conditions, gap: 0, batch }.encode()
         }
     }
 }

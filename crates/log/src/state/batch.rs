@@ -11,20 +11,22 @@ use seedlog_records::{Batch, ProducerSequence};
 ///
 /// ```text
 /// | flags u8 | partition id u32 | flag 1: expected offset u64 | flag 2: fencing token u64 |
-/// | flag 4: mirror claim u32 | record batch |
+/// | flag 4: mirror claim u32 | flag 16: gap u32 | record batch |
 /// ```
-/// The numbers are little endian. Flag 8 is [`Conditions::any_start`]. This crate reads only the header of the batch.
+/// The numbers are little endian. Flag 8 is [`Conditions::any_start`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Append {
     pub partition: PartitionId,
     pub conditions: Conditions,
+    /// The number of offsets that the partition skips before the batch. Only a mirror leaves a gap.
+    pub gap: u32,
     pub batch: Batch,
 }
 
 /// The state machine appends a batch only if all its conditions hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Conditions {
-    /// The offset that the first record must get.
+    /// The offset at which the partition must end before the append.
     pub expected_offset: Option<u64>,
     /// The state machine refuses the batch if the topic's fencing token is newer.
     pub fencing_token: Option<u64>,
@@ -42,7 +44,7 @@ pub struct AppendHeader {
     pub partition: PartitionId,
     pub conditions: Conditions,
     pub producer: Option<ProducerSequence>,
-    /// The number of records.
+    /// The number of offsets: the gap and the span of the batch.
     pub count: u32,
     /// The length of the batch with its header.
     pub batch_bytes: usize,
@@ -54,12 +56,13 @@ const EXPECTED_OFFSET: u8 = 1;
 const FENCING_TOKEN: u8 = 2;
 const MIRROR_CLAIM: u8 = 4;
 const ANY_START: u8 = 8;
+const GAP: u8 = 16;
 /// All flags that this version knows.
-const KNOWN: u8 = 15;
+const KNOWN: u8 = 31;
 
 impl Append {
     /// The most bytes that a payload has before its batch.
-    pub const PREFIX_BYTES_MAX: usize = 25;
+    pub const PREFIX_BYTES_MAX: usize = 29;
 
     pub fn encode(&self) -> Bytes {
         let Conditions { expected_offset, fencing_token, mirror_claim, any_start } = self.conditions;
@@ -67,7 +70,8 @@ impl Append {
         let flags = flag(expected_offset.is_some(), EXPECTED_OFFSET)
             | flag(fencing_token.is_some(), FENCING_TOKEN)
             | flag(mirror_claim.is_some(), MIRROR_CLAIM)
-            | flag(any_start, ANY_START);
+            | flag(any_start, ANY_START)
+            | flag(self.gap > 0, GAP);
 
         let mut out = BytesMut::with_capacity(Append::PREFIX_BYTES_MAX + self.batch.bytes().len());
         out.put_u8(flags);
@@ -78,6 +82,9 @@ impl Append {
         if let Some(claim) = mirror_claim {
             out.put_u32_le(claim);
         }
+        if self.gap > 0 {
+            out.put_u32_le(self.gap);
+        }
         out.put_slice(self.batch.bytes());
         out.freeze()
     }
@@ -86,16 +93,18 @@ impl Append {
     /// If the bytes are not a valid batch. Unknown flags are an error, because the meaning of the entry depends on
     /// them.
     pub fn decode(payload: &Bytes) -> Result<Append, BadPayload> {
-        let Parts { partition, conditions, batch } = split(payload).ok_or(bad(payload))?;
+        let Parts { partition, conditions, gap, batch } = split(payload).ok_or(bad(payload))?;
         let batch = Batch::parse(payload.slice_ref(batch)).map_err(|_| bad(payload))?;
-        Ok(Append { partition, conditions, batch })
+        gap.checked_add(batch.span()).ok_or(bad(payload))?;
+        Ok(Append { partition, conditions, gap, batch })
     }
 
     /// # Errors
     /// As [`Append::decode`].
     pub fn inspect(payload: &[u8]) -> Result<AppendHeader, BadPayload> {
-        let Parts { partition, conditions, batch } = split(payload).ok_or(bad(payload))?;
-        let count = Batch::count_of(batch).map_err(|_| bad(payload))?;
+        let Parts { partition, conditions, gap, batch } = split(payload).ok_or(bad(payload))?;
+        let span = Batch::span_of(batch).map_err(|_| bad(payload))?;
+        let count = gap.checked_add(span).ok_or(bad(payload))?;
         let timestamp_ms_max = Batch::timestamp_ms_max_of(batch).try_into().unwrap_or(0);
         Ok(AppendHeader {
             partition,
@@ -129,6 +138,7 @@ fn bad(payload: &[u8]) -> BadPayload {
 struct Parts<'a> {
     partition: PartitionId,
     conditions: Conditions,
+    gap: u32,
     batch: &'a [u8],
 }
 
@@ -143,8 +153,9 @@ fn split(mut payload: &[u8]) -> Option<Parts<'_>> {
     let expected_offset = if has(EXPECTED_OFFSET) { Some(payload.try_get_u64_le().ok()?) } else { None };
     let fencing_token = if has(FENCING_TOKEN) { Some(payload.try_get_u64_le().ok()?) } else { None };
     let mirror_claim = if has(MIRROR_CLAIM) { Some(payload.try_get_u32_le().ok()?) } else { None };
+    let gap = if has(GAP) { payload.try_get_u32_le().ok().filter(|gap| *gap > 0)? } else { 0 };
     let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start: has(ANY_START) };
-    Some(Parts { partition, conditions, batch: payload })
+    Some(Parts { partition, conditions, gap, batch: payload })
 }
 
 #[cfg(test)]
@@ -159,13 +170,14 @@ mod tests {
             let conditions =
                 Conditions { expected_offset, fencing_token, mirror_claim, any_start: mirror_claim.is_none() };
             let producer = fencing_token.map(|id| ProducerSequence { id, epoch: 2, sequence: 3 });
+            let gap = mirror_claim.unwrap_or(0);
             let append =
-                Append { partition: 9, conditions, batch: Batch::from_iter(["a", ""]).with_producer(producer) };
+                Append { partition: 9, conditions, gap, batch: Batch::from_iter(["a", ""]).with_producer(producer) };
             let batch_bytes = append.batch.bytes().len();
             let bytes = append.encode();
             assert_eq!(Append::decode(&bytes), Ok(append));
             let header =
-                AppendHeader { partition: 9, conditions, producer, count: 2, batch_bytes, timestamp_ms_max: 0 };
+                AppendHeader { partition: 9, conditions, producer, count: gap + 2, batch_bytes, timestamp_ms_max: 0 };
             assert_eq!(Append::inspect(&bytes), Ok(header));
             assert!((0..bytes.len()).all(|end| Append::decode(&bytes.slice(..end)).is_err()));
         }

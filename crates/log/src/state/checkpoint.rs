@@ -193,7 +193,7 @@ mod tests {
             (Kind::Command, Command::DeleteTopic { topic: 1 }.encode()),
             (Kind::Command, Command::CreateTopic { name: "t".into(), settings }.encode()),
             (Kind::Command, Command::RegisterProducer { id: 9 }.encode()),
-            (Kind::Records, Append { partition: 2, conditions: Default::default(), batch }.encode()),
+            (Kind::Records, Append { partition: 2, conditions: Default::default(), gap: 0, batch }.encode()),
             (Kind::Command, Relocation { partition: 2, to: 2, ..Relocation::default() }.payload(&[])),
             (Kind::Command, Command::Trim(vec![(0, 1), (2, 1)]).encode()),
             (Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode()),

@@ -27,7 +27,7 @@ pub enum Command {
     },
     /// Deletes the records of each partition before its offset.
     Trim(Vec<(PartitionId, u64)>),
-    /// Moves the end of a mirrored partition forward. This deletes its records, because offsets have no gaps.
+    /// Moves the end of a mirrored partition forward, and deletes its records.
     ContinueAt {
         partition: PartitionId,
         offset: u64,
@@ -35,6 +35,8 @@ pub enum Command {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
         mirror_claim: u32,
+        /// Replaces [`CompactionState::source_clean_end`](crate::CompactionState::source_clean_end).
+        source_clean_end: Option<u64>,
     },
     RegisterProducer {
         id: u64,
@@ -180,8 +182,9 @@ mod tests {
                     expected_offset: None,
                     fencing_token: Some(7),
                     mirror_claim: 6,
+                    source_clean_end: Some(5),
                 },
-                &[4, 9, 8, 0, 1, 7, 6],
+                &[4, 9, 8, 0, 1, 7, 6, 1, 5],
             ),
             (Command::RegisterProducer { id: 9 }, &[5, 9]),
             (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),
@@ -192,7 +195,7 @@ mod tests {
             (Command::NewRun { run_id: 7 }, &[13, 7]),
             (
                 Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
-                &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4],
+                &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4, 0, 0],
             ),
             (Command::ApplyRetention(vec![(9, 8, Retention { bytes_max: 7, age_ms_max: 6 })]), &[11, 1, 9, 8, 7, 6]),
         ] {

@@ -1,6 +1,6 @@
 //! Where the relocated records of a partition are.
 
-use crate::state::partition::{PartitionId, PartitionState};
+use crate::state::partition::{BytePosition, PartitionId, PartitionState};
 use crate::state::relocation::Relocation;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -9,10 +9,12 @@ use std::sync::Arc;
 /// Consecutive records in one relocation entry. They end where the next extent begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extent {
-    /// A batch begins here.
+    /// A frame begins here.
     pub first_offset: u64,
-    /// [`PartitionState::appended_bytes`] before this batch.
-    pub bytes_before: u64,
+    /// The position of this frame.
+    pub bytes_before: BytePosition,
+    /// What compaction has added to the positions that the entry itself gives.
+    pub shift: i64,
     /// No record has a larger timestamp.
     pub timestamp_ms_max: u64,
     pub place: Place,
@@ -30,14 +32,22 @@ impl Extent {
         let Place::Entry { index } = self.place;
         index
     }
+
+    fn shifted(self, bytes: i64) -> Extent {
+        Extent {
+            bytes_before: self.bytes_before.saturating_add(bytes),
+            shift: self.shift.saturating_add(bytes),
+            ..self
+        }
+    }
 }
 
 /// An extent with the range that it covers.
 pub(crate) struct Span<'a> {
     pub extent: &'a Extent,
     pub offsets: Range<u64>,
-    /// [`PartitionState::appended_bytes`] before and after these offsets.
-    pub bytes: Range<u64>,
+    /// The positions of these offsets.
+    pub bytes: Range<BytePosition>,
 }
 
 /// The extents of a partition. They cover it without a gap, from its trim point to `end_offset`.
@@ -46,7 +56,7 @@ pub(crate) struct Extents {
     pub list: Vec<Extent>,
     /// From here on, the records are in the entries that appended them.
     pub end_offset: u64,
-    pub end_bytes: u64,
+    pub end_bytes: BytePosition,
 }
 
 /// Where the records of a partition are, according to one version of the state. A later relocation and a purge can make
@@ -81,8 +91,8 @@ impl Extents {
         })
     }
 
-    /// The offset and the appended bytes at the start of each extent, and at the end of the last one.
-    pub fn starts(&self) -> impl Iterator<Item = (u64, u64)> {
+    /// The offset and the position at the start of each extent, and at the end of the last one.
+    pub fn starts(&self) -> impl Iterator<Item = (u64, BytePosition)> {
         self.list.iter().map(|it| (it.first_offset, it.bytes_before)).chain([(self.end_offset, self.end_bytes)])
     }
 
@@ -103,9 +113,15 @@ impl Extents {
             return None;
         }
 
-        let bytes_after = bytes_before.saturating_add(bytes);
+        // Positions count from the end of the partition, so removed bytes move this extent and all earlier ones.
+        let removed_bytes = relocation.compacted.map_or(0, |compacted| compacted.removed_bytes);
         let earlier = self.list.iter().copied().take_while(|extent| extent.first_offset < from);
-        let new = Extent { first_offset: from, bytes_before, timestamp_ms_max, place: Place::Entry { index } };
+        let earlier = earlier.map(|extent| extent.shifted(removed_bytes));
+        let new =
+            Extent { first_offset: from, bytes_before, shift: 0, timestamp_ms_max, place: Place::Entry { index } };
+        let new = new.shifted(removed_bytes);
+
+        let bytes_after = new.bytes_before.saturating_add_unsigned(bytes);
         let rest = self.find(to).map(|(old, _)| Extent { first_offset: to, bytes_before: bytes_after, ..old });
         let later = self.list.iter().copied().skip_while(|extent| extent.first_offset <= to);
         let list = earlier.chain([new]).chain(rest).chain(later).collect();

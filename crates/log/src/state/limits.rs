@@ -30,6 +30,8 @@ pub struct StateLimits {
     /// For [`Groups::bytes`].
     pub group_bytes: usize,
     pub extents: usize,
+    /// How many distinct dirty keys one compaction pass covers.
+    pub compaction_keys: usize,
 }
 
 /// What entries add to the state.
@@ -59,6 +61,7 @@ impl StateLimits {
             groups: budget.per_gib(2000),
             group_bytes: budget.for_state() / 128,
             extents: budget.per_gib(25_000),
+            compaction_keys: crate::compact::key_map::capacity(budget.for_state() / 16),
         }
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod checked;
 pub(crate) mod checkpoint;
 pub(crate) mod codec;
 pub(crate) mod command;
+pub(crate) mod compaction;
 pub(crate) mod entry;
 pub(crate) mod extents;
 pub mod generation;

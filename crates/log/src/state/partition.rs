@@ -1,6 +1,8 @@
 //! What the state machine knows about one partition.
 
+use crate::state::compaction::CompactionState;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// No index, offset or batch number of a real log comes near this. A larger number is damage, and could overflow later.
 pub const NUMBER_MAX: u64 = 1 << 62;
@@ -12,6 +14,15 @@ pub type TopicId = u32;
 
 /// The only partition of the topic `default`, and the id of this topic.
 pub const DEFAULT_PARTITION: PartitionId = 0;
+
+/// A place in a partition, counted in bytes: [`PartitionState::appended_bytes`] minus the length of the frames from
+/// there on. It changes only when a later frame is compacted, and can become negative if that frame grows.
+pub type BytePosition = i64;
+
+/// The length of the frames between two positions.
+pub(crate) fn length(positions: Range<BytePosition>) -> u64 {
+    positions.end.saturating_sub(positions.start).clamp(0, NUMBER_MAX.cast_signed()).cast_unsigned()
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PartitionState {
@@ -31,24 +42,52 @@ pub struct PartitionState {
     pub last_time_ms: u64,
     /// The largest timestamp that a producer gave to a record, also to a trimmed one. At least 0.
     pub timestamp_ms_max: u64,
+    pub compaction: CompactionState,
 }
 
 impl PartitionState {
+    /// The number of offsets from the trim point on. It includes those whose records compaction has removed.
     pub fn kept_records(&self) -> u64 {
         self.next_offset - self.first_offset
     }
 
-    /// The trim point never decreases, and never exceeds the end. Returns the number of deleted records.
+    /// The offsets that no compaction pass has covered.
+    pub fn dirty_offsets(&self) -> Range<u64> {
+        self.compaction.clean_end.max(self.first_offset)..self.next_offset
+    }
+
+    /// About the length of the frames with the dirty offsets.
+    pub fn dirty_bytes(&self) -> u64 {
+        if self.dirty_offsets().is_empty() { 0 } else { self.kept_bytes.saturating_sub(self.compaction.clean_bytes) }
+    }
+
+    /// The length of the frames from `position` on.
+    pub(crate) fn bytes_after(&self, position: BytePosition) -> u64 {
+        length(position..self.appended_bytes.cast_signed())
+    }
+
+    /// The trim point never decreases, and never exceeds the end. Returns the number of deleted offsets.
     pub(crate) fn trim(&mut self, first_offset: u64) -> u64 {
-        let before = self.kept_records();
-        self.first_offset = first_offset.clamp(self.first_offset, self.next_offset);
-        let kept = u128::from(self.kept_bytes) * u128::from(self.kept_records());
-        self.kept_bytes = (kept / u128::from(before.max(1))) as u64;
-        before - self.kept_records()
+        let first_offset = first_offset.clamp(self.first_offset, self.next_offset);
+        let remaining = |bytes: u64, offsets: Range<u64>| {
+            let before = offsets.end - offsets.start;
+            let after = offsets.end.saturating_sub(first_offset).min(before);
+            (u128::from(bytes) * u128::from(after) / u128::from(before.max(1))) as u64
+        };
+
+        // Clean offsets have far fewer records than dirty ones.
+        let dirty = self.dirty_offsets();
+        let clean_bytes = remaining(self.kept_bytes - self.dirty_bytes(), self.first_offset..dirty.start);
+        self.kept_bytes = clean_bytes + remaining(self.dirty_bytes(), dirty);
+        self.compaction.clean_bytes = clean_bytes;
+
+        let deleted = first_offset - self.first_offset;
+        self.first_offset = first_offset;
+        deleted
     }
 }
 
-/// The offsets that an entry takes.
+/// The offsets that a frame covers: those of its batch, and a gap before the batch. So frames leave no offset out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placement {
     pub partition: PartitionId,

@@ -41,6 +41,8 @@ pub enum Refusal {
     StaleClaim { expected: u32, current: u32 },
     #[error("expected end offsets that add up to {expected}, they add up to {current}")]
     EndsMoved { expected: u64, current: u64 },
+    #[error("the partition was trimmed or compacted after its records were read")]
+    StaleRelocation,
 }
 
 /// Why a consumer group cannot be changed.
@@ -101,4 +103,6 @@ pub enum BadTopic {
     CompactionLag { min_ms: u64, max_ms: u64 },
     #[error("the name is reserved for one of Kafka's internal topics")]
     Reserved,
+    #[error("the topic `default` cannot be compacted: its clients expect consecutive offsets")]
+    DefaultCompacted,
 }

@@ -6,7 +6,8 @@
 //! The frames are those of the original entries, with their ids, offsets and append times. Each has the bytes that it
 //! would have at the start of a file with salt 0. So a reader can check one frame without the rest of the entry.
 
-use crate::state::partition::PartitionId;
+use crate::state::compaction::Compacted;
+use crate::state::partition::{BytePosition, PartitionId};
 use serde::{Deserialize, Serialize};
 
 /// The most bytes of frames in a relocation, unless it has only one frame.
@@ -22,12 +23,16 @@ pub struct Relocation {
     pub partition: PartitionId,
     pub from: u64,
     pub to: u64,
-    /// [`PartitionState::appended_bytes`](crate::PartitionState::appended_bytes) before the first frame was appended.
-    pub bytes_before: u64,
+    /// The position of `from` before this entry.
+    pub bytes_before: BytePosition,
     /// The length of the frames.
     pub bytes: u64,
     /// The largest timestamp of the records, in milliseconds since 1970.
     pub timestamp_ms_max: u64,
     /// The first offset and the position of some frames, in order, beginning with the first frame.
     pub rows: Vec<(u64, u64)>,
+    /// The [revision](crate::CompactionState::revision) at which the records were read.
+    pub revision: u64,
+    /// Set if this entry is a part of a compaction pass.
+    pub compacted: Option<Compacted>,
 }

@@ -72,6 +72,8 @@ pub enum Outcome {
     Relocated {
         partition: PartitionId,
         offsets: Range<u64>,
+        /// The [revision](crate::CompactionState::revision) of the partition after the entry.
+        revision: u64,
     },
 }
 
@@ -201,7 +203,7 @@ impl State {
                 Outcome::Topic(created.into())
             }
             Command::SetTopic { topic, change } => {
-                let changed = self.topics_mut().set(topic, change)?;
+                let changed = self.topics_mut().set(topic, change, entry.index)?;
                 Outcome::Topic(changed.into())
             }
             Command::DeleteTopic { topic } => {
@@ -226,8 +228,22 @@ impl State {
                 let trims = current.map(|(id, offset, _)| (id, offset)).collect();
                 self.run(Command::Trim(trims), entry)?
             }
-            Command::ContinueAt { partition, offset, expected_offset, fencing_token, mirror_claim } => {
-                self.topics_mut().continue_at(partition, offset, expected_offset, fencing_token, mirror_claim)?;
+            Command::ContinueAt {
+                partition,
+                offset,
+                expected_offset,
+                fencing_token,
+                mirror_claim,
+                source_clean_end,
+            } => {
+                self.topics_mut().continue_at(
+                    partition,
+                    offset,
+                    expected_offset,
+                    fencing_token,
+                    mirror_claim,
+                    source_clean_end,
+                )?;
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Nothing
             }
@@ -245,7 +261,7 @@ impl State {
             }
             Command::CountTime { term, .. } if term != entry.term => Outcome::Nothing,
             Command::CountTime { ms, .. } => {
-                self.ages.count(ms, self.appended_end);
+                self.ages.count(ms, self.aging_end());
                 Outcome::TimeCounted { ms }
             }
             Command::RaiseLevel { term, .. } if term != entry.term => Outcome::Nothing,
@@ -263,16 +279,23 @@ impl State {
                 Outcome::Nothing
             }
             Command::Relocate(relocation) => {
-                if !self.topics_mut().relocate(&relocation, entry.index) {
-                    return Ok(Outcome::Nothing);
-                }
+                let revision = self.topics_mut().relocate(&relocation, entry.index)?;
                 self.relocated_end = entry.index.saturating_add(1);
                 self.relocated_bytes = self.relocated_bytes.saturating_add(relocation.bytes);
-                Outcome::Relocated { partition: relocation.partition, offsets: relocation.from..relocation.to }
+                Outcome::Relocated {
+                    partition: relocation.partition,
+                    offsets: relocation.from..relocation.to,
+                    revision,
+                }
             }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,
         })
+    }
+
+    /// The index after the last entry whose age can matter: an append, or the end of a compaction pass.
+    pub fn aging_end(&self) -> u64 {
+        self.appended_end.max(self.relocated_end)
     }
 
     /// The typical size of a `.state` file with this state, in bytes. The counted sizes are upper bounds.

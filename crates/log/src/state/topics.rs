@@ -2,8 +2,8 @@
 
 use crate::state::codec;
 use crate::state::extents::{Extent, Extents, Location};
-use crate::state::partition::NUMBER_MAX;
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
+use crate::state::partition::{NUMBER_MAX, length};
 use crate::state::refusal::{BadTopic, Refusal};
 use crate::state::relocation::Relocation;
 use crate::state::settings::{MirrorConditions, Settings, TopicChange};
@@ -156,16 +156,27 @@ impl Topics {
         self.extents_of(partition.id).map_or(partition.first_offset, |extents| extents.end_offset)
     }
 
-    /// Returns whether the records are in the entry `index` now.
-    pub(crate) fn relocate(&mut self, relocation: &Relocation, index: u64) -> bool {
+    /// Moves the records to the entry `index`, and returns the partition's revision after it.
+    pub(crate) fn relocate(&mut self, relocation: &Relocation, index: u64) -> Result<u64, Refusal> {
         let id = relocation.partition;
         let old = self.extents.get(&id).cloned().unwrap_or_default();
-        let Some(partition) = self.partitions.get_mut(&id) else { return false };
-        let Some(new) = old.with(partition, relocation, index) else { return false };
+        let partition = self.partitions.get_mut(&id).ok_or(Refusal::UnknownTopic)?;
+        if relocation.revision != partition.compaction.revision {
+            return Err(Refusal::StaleRelocation);
+        }
+        let new = old.with(partition, relocation, index).ok_or(Refusal::StaleRelocation)?;
 
         partition.relocated_bytes = partition.relocated_bytes.saturating_add(relocation.bytes);
+        if let Some(compacted) = relocation.compacted {
+            let start = new.list[0].bytes_before;
+            let end = new.find(relocation.to).map_or(new.end_bytes, |(next, _)| next.bytes_before);
+            partition.kept_bytes = partition.bytes_after(start);
+            partition.compaction.apply(compacted, index, relocation.to, length(start..end));
+        }
+
+        let revision = partition.compaction.revision;
         self.set_extents(id, new);
-        true
+        Ok(revision)
     }
 
     fn set_extents(&mut self, id: PartitionId, new: Extents) {
@@ -186,13 +197,24 @@ impl Topics {
         self.store(self.next_id, Topic { name: name.into(), ..Topic::default() }, change)
     }
 
-    pub(crate) fn set(&mut self, id: TopicId, change: TopicChange) -> Result<TopicInfo, Refusal> {
+    /// `index` is that of the entry with the change.
+    pub(crate) fn set(&mut self, id: TopicId, change: TopicChange, index: u64) -> Result<TopicInfo, Refusal> {
         if id == DEFAULT_PARTITION && change.partitions.is_some_and(|wanted| wanted != 1) {
             return Err(BadTopic::Default.into());
         }
 
         let topic = self.get(id).ok_or(Refusal::UnknownTopic)?.clone();
-        self.store(id, topic, change)
+        let old_compaction = topic.settings.compaction();
+        let mut changed = self.store(id, topic, change)?;
+
+        // A pass that began with the old settings must remove no further record.
+        if changed.settings.compaction() != old_compaction {
+            for partition in &mut changed.partitions {
+                partition.compaction.revision = index;
+                self.partitions.insert(partition.id, *partition);
+            }
+        }
+        Ok(changed)
     }
 
     /// Stores `topic` with the change, and creates its new partitions. All checks come before the first effect.
@@ -212,6 +234,9 @@ impl Topics {
         }
         let next_id = self.next_id.checked_add(wanted - existing).ok_or(BadTopic::NoIds)?;
         topic.settings = topic.settings.changed(change)?;
+        if id == DEFAULT_PARTITION && topic.settings.cleanup().compacts {
+            return Err(BadTopic::DefaultCompacted.into());
+        }
 
         let new_ids = self.next_id..next_id;
         topic.partitions = topic.partitions.iter().copied().chain(new_ids.clone()).collect();
@@ -289,6 +314,7 @@ impl Topics {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
         mirror_claim: u32,
+        source_clean_end: Option<u64>,
     ) -> Result<(), Refusal> {
         let (partition, settings) = self.with_settings(id).ok_or(Refusal::UnknownTopic)?;
         let next = partition.next_offset;
@@ -313,6 +339,13 @@ impl Topics {
             partition.first_offset = offset;
             partition.next_offset = offset;
         }
+        // Records that are already here were copied with the earlier value.
+        let partition = &mut self.partitions[&id];
+        if let Some(clean_end) = source_clean_end
+            && partition.kept_records() == 0
+        {
+            partition.compaction.source_clean_end = clean_end;
+        }
         Ok(())
     }
 
@@ -328,8 +361,9 @@ impl Topics {
     /// Whether the state machine can have computed these decoded topics.
     pub(crate) fn is_consistent(&self) -> bool {
         let is_possible = |it: &PartitionState| {
-            let is_small = it.next_offset.max(it.appended_bytes) <= NUMBER_MAX && it.id < self.next_id;
-            is_small && it.first_offset <= it.next_offset && it.kept_bytes <= it.appended_bytes
+            let is_small =
+                it.next_offset.max(it.appended_bytes).max(it.kept_bytes / 2) <= NUMBER_MAX && it.id < self.next_id;
+            is_small && it.first_offset <= it.next_offset && it.compaction.clean_end <= it.next_offset
         };
         let is_whole = |(id, topic): (&TopicId, &Topic)| {
             let is_own = |own: &PartitionId| self.partition(*own).is_some_and(|it| it.topic == *id);

@@ -21,7 +21,7 @@ fn write_record(log: &mut Opened, partition: u32, timestamp_ms: i64) {
     write(
         log,
         Kind::Records,
-        Append { partition, conditions: Default::default(), batch: batch(timestamp_ms) }.encode(),
+        Append { partition, conditions: Default::default(), gap: 0, batch: batch(timestamp_ms) }.encode(),
     );
 }
 

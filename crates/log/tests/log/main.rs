@@ -1,6 +1,7 @@
 //! Tests of the log on a simulated disk that fails, crashes and loses data.
 
 mod common;
+mod compaction;
 mod large_state;
 mod live_repair;
 mod model;

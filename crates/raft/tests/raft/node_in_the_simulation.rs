@@ -199,7 +199,7 @@ async fn a_clock_that_jumps_back_an_hour_stops_the_append_times_and_nothing_else
     let jump = |wall_offset_ms| set_skew(madsim::plugin::node(), Skew { rate: 1.0, wall_offset_ms });
     jump(3_600_000);
     node.default_partition().produce(vec![record(0)]).await.unwrap();
-    let before_ms = values(&node.default_partition().read(0, 1, 1).await.unwrap(), 0)[0].append_time_ms;
+    let before_ms = values(&node.default_partition().read(0, 1, 1).await.unwrap().batches, 0)[0].append_time_ms;
 
     jump(0);
     assert!(clock::wall_ms() < before_ms - 3_000_000);

@@ -38,7 +38,7 @@ async fn produce(node: &Node, numbers: std::ops::Range<u64>) {
 async fn assert_holds(node: &Node, offsets: std::ops::Range<u64>) {
     let mut at = offsets.start;
     while at < offsets.end {
-        for read in seedlog_log::values(&node.default_partition().read(at, 7, 1 << 20).await.unwrap(), at) {
+        for read in seedlog_log::values(&node.default_partition().read(at, 7, 1 << 20).await.unwrap().batches, at) {
             assert_eq!((read.offset, read.bytes), (at, record(at)));
             at += 1;
         }
@@ -141,7 +141,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
         let produced = produced.unwrap();
         assert_eq!(produced.count, 2);
         let read = seedlog_log::values(
-            &node.default_partition().read(produced.first_offset, 2, usize::MAX).await.unwrap(),
+            &node.default_partition().read(produced.first_offset, 2, usize::MAX).await.unwrap().batches, 
             produced.first_offset,
         );
         assert_eq!(read.iter().map(|r| r.bytes.clone()).collect::<Vec<_>>(), [record(number), record(number + 1)]);

@@ -131,7 +131,7 @@ async fn hundreds_of_slow_reads_do_not_delay_a_write() {
         .map(|_| {
             let node = node.clone();
             tokio::spawn(async move {
-                seedlog_log::values(&node.default_partition().read(0, 1, 1).await.unwrap(), 0)[0].bytes.clone()
+                seedlog_log::values(&node.default_partition().read(0, 1, 1).await.unwrap().batches, 0)[0].bytes.clone()
             })
         })
         .collect();

@@ -170,7 +170,7 @@ async fn newest_in(service: &Service, Scanned { stored, skipped }: Scanned) -> R
         for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
             let record = record?;
             if record.timestamp_ms > newest.timestamp {
-                newest = listed(first_offset + u64::from(record.index), record.timestamp_ms);
+                newest = listed(first_offset + u64::from(record.offset_delta), record.timestamp_ms);
             }
         }
         Ok(newest)
@@ -228,7 +228,7 @@ fn first_since(batch: &Batch, skipped: u32, time_ms: i64) -> Result<Option<(u32,
     for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
         let record = record?;
         if record.timestamp_ms >= time_ms {
-            return Ok(Some((record.index, record.timestamp_ms)));
+            return Ok(Some((record.offset_delta, record.timestamp_ms)));
         }
     }
     Ok(None)

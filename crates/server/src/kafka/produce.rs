@@ -181,7 +181,7 @@ impl Writes {
         }
 
         let conditions = Conditions { any_start, ..Conditions::default() };
-        let append = Append { partition: partition.id(), conditions, batch };
+        let append = Append { partition: partition.id(), conditions, gap: 0, batch };
         let write = Write::new(service, topic, append).propose(&partition, service.trace()).await?;
 
         let outcome = wait_for_commit(service.clone(), topic.to_owned(), partition.clone(), write, record_count);

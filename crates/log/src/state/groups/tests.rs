@@ -112,7 +112,7 @@ fn mirror(claim: u32, fencing_token: Option<u64>) -> Committer {
 fn a_mirror_that_has_lost_the_topic_or_is_fenced_commits_no_offset() {
     let mut log = Log::new();
     let change = TopicChange { mirror_of: Some("other".into()), fencing_token: Some(5), ..TopicChange::default() };
-    log.1.set(1, change).unwrap();
+    log.1.set(1, change, 0).unwrap();
 
     assert_eq!(log.commit("g", mirror(1, Some(5)), 1, 7), Err(Refusal::StaleClaim { expected: 1, current: 2 }));
     assert_eq!(log.commit("g", mirror(2, Some(4)), 1, 7), Err(Refusal::Fenced { given: Some(4), current: 5 }));

@@ -4,6 +4,7 @@ use crate::{ProducerSequence, TopicChange};
 use bytes::Bytes;
 
 const LIMITS: StateLimits = StateLimits {
+    compaction_keys: 9,
     topics: 3,
     partitions: 100,
     producer_bytes: 1280,

@@ -37,10 +37,23 @@ pub struct Settings {
 /// Kafka's `cleanup.policy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanupPolicy {
-    /// The log does not compact yet: it keeps the older values of a key.
+    /// Whether the [`CompactionSettings`] apply.
     pub compacts: bool,
     /// Whether the [`Retention`] applies.
     pub deletes: bool,
+}
+
+/// When the leader compacts a topic. The times are ages as [`crate::Ages`] counts them, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CompactionSettings {
+    /// `delete.retention.ms`: how long a tombstone stays after the older values of its key are gone.
+    pub tombstone_retention_ms: u64,
+    /// `min.compaction.lag.ms`: a younger record is not removed, and replaces no other one.
+    pub lag_ms_min: u64,
+    /// `max.compaction.lag.ms`: an older dirty record starts a pass.
+    pub lag_ms_max: u64,
+    /// `min.cleanable.dirty.ratio`: this share of dirty bytes starts a pass.
+    pub dirty_ratio_min: f64,
 }
 
 /// What a topic demands of a new batch. `None` means that the topic sets no limit.
@@ -51,6 +64,8 @@ pub struct WriteLimits {
     /// How far the timestamp of a record may be before or after the node's clock.
     pub timestamp_before_ms_max: Option<i64>,
     pub timestamp_after_ms_max: Option<i64>,
+    /// A compacted topic takes records without a key only from a mirror.
+    pub requires_key: bool,
 }
 
 /// The fencing token of a topic. The state machine refuses batches with an older token.
@@ -103,6 +118,19 @@ impl Settings {
         CleanupPolicy { compacts: has("compact"), deletes: has("delete") }
     }
 
+    /// `None` if the topic is not compacted.
+    pub fn compaction(&self) -> Option<CompactionSettings> {
+        if !self.cleanup().compacts {
+            return None;
+        }
+        Some(CompactionSettings {
+            tombstone_retention_ms: self.value(ConfigKey::DeleteRetentionMs).parse().ok()?,
+            lag_ms_min: self.value(ConfigKey::MinCompactionLagMs).parse().ok()?,
+            lag_ms_max: self.value(ConfigKey::MaxCompactionLagMs).parse().ok()?,
+            dirty_ratio_min: self.value(ConfigKey::MinCleanableDirtyRatio).parse().ok()?,
+        })
+    }
+
     /// The configured limits, whether or not the cleanup policy applies them.
     pub fn retention(&self) -> Retention {
         // A negative value means no limit. Kafka's limit of 0 becomes the smallest one that `Retention` can express.
@@ -126,6 +154,7 @@ impl Settings {
             message_bytes_max: self.number(ConfigKey::MaxMessageBytes),
             timestamp_before_ms_max: timestamp_limit(ConfigKey::TimestampBeforeMaxMs),
             timestamp_after_ms_max: timestamp_limit(ConfigKey::TimestampAfterMaxMs),
+            requires_key: self.configs.contains_key(&ConfigKey::CleanupPolicy) && self.cleanup().compacts,
         }
     }
 

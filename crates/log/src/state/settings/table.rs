@@ -78,7 +78,6 @@ pub(super) const APPEND_TIME: &str = "LogAppendTime";
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 const UNLIMITED: &str = "9223372036854775807";
 
-const COMPACTION: &str = "seedlog does not compact topics yet";
 const COMPRESSION: &str = "a batch is stored as its producer compressed it";
 const DECOMPRESSION: &str = "the node's batch-bytes-max limits the decompressed size";
 const ELECTIONS: &str = "only a node with all acknowledged records can become the leader";
@@ -127,13 +126,13 @@ table! {
     ZstdLevel = "compression.zstd.level" / "compression.zstd.level":
         Stored(COMPRESSION), Int(-131_072, 22), "3";
     DeleteRetentionMs = "delete.retention.ms" / "log.cleaner.delete.retention.ms":
-        Stored(COMPACTION), Long(0), "86400000";
+        Enforced, Long(0), "86400000";
     MinCompactionLagMs = "min.compaction.lag.ms" / "log.cleaner.min.compaction.lag.ms":
-        Stored(COMPACTION), Long(0), "0";
+        Enforced, Long(0), "0";
     MaxCompactionLagMs = "max.compaction.lag.ms" / "log.cleaner.max.compaction.lag.ms":
-        Stored(COMPACTION), Long(1), UNLIMITED;
+        Enforced, Long(1), UNLIMITED;
     MinCleanableDirtyRatio = "min.cleanable.dirty.ratio" / "log.cleaner.min.cleanable.ratio":
-        Stored(COMPACTION), Ratio, "0.5";
+        Enforced, Ratio, "0.5";
     SegmentBytes = "segment.bytes" / "log.segment.bytes":
         Stored(FILES), Int(1 << 20, i32::MAX), "1073741824";
     SegmentMs = "segment.ms" / "log.roll.ms":

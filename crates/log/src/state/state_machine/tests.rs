@@ -53,6 +53,7 @@ fn command(word: &str, id: u32) -> Option<Command> {
         "mirror" => set(TopicChange { mirror_of: Some(rest.to_owned()), mirror_conditions, ..same }),
         "trim" => Command::Trim(vec![(id, number)]),
         "skip" => Command::ContinueAt {
+            source_clean_end: None,
             partition: id,
             offset: number,
             expected_offset,
@@ -76,7 +77,7 @@ fn append(word: &str, partition: u32) -> Append {
     let producer = sequence.map(|it| ProducerSequence::new(word.as_bytes()[0].into(), epoch.unwrap_or(0), it).unwrap());
     let batch: Batch = (0..count.unwrap_or_else(|| word.parse().unwrap())).map(|_| "").collect();
     let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start };
-    Append { partition, conditions, batch: batch.with_producer(producer) }
+    Append { partition, conditions, gap: 0, batch: batch.with_producer(producer) }
 }
 
 /// The producers `p` and `q` are registered.

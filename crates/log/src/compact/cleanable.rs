@@ -1,0 +1,45 @@
+//! The dirty records that are old enough for compaction.
+
+use crate::error::ReadError;
+use crate::reader::Reader;
+use crate::state::extents::Location;
+use crate::state::partition::PartitionState;
+
+/// The dirty records of a partition before `end`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Cleanable {
+    pub end: u64,
+    /// About the length of their frames.
+    pub bytes: u64,
+}
+
+impl Cleanable {
+    pub fn all(partition: &PartitionState) -> Cleanable {
+        Cleanable { end: partition.next_offset, bytes: partition.dirty_bytes() }
+    }
+}
+
+impl Reader {
+    /// The dirty records that entries before `aged_index` have appended.
+    ///
+    /// # Errors
+    /// As [`Reader::age_point`].
+    pub fn cleanable(
+        &self,
+        partition: &PartitionState,
+        location: &Location,
+        aged_index: u64,
+    ) -> Result<Cleanable, ReadError> {
+        let dirty = partition.dirty_offsets();
+        let end = self.age_point(partition, location, aged_index)?;
+        if end <= dirty.start {
+            return Ok(Cleanable { end: dirty.start, bytes: 0 });
+        }
+        if end >= dirty.end {
+            return Ok(Cleanable::all(partition));
+        }
+
+        let young_bytes = partition.bytes_after(self.bytes_before_offset(location, end, false)?);
+        Ok(Cleanable { end, bytes: partition.dirty_bytes().saturating_sub(young_bytes) })
+    }
+}

@@ -1,0 +1,156 @@
+//! Collects the frames of one compacting entry.
+//!
+//! Records have gaps, but frames have none: a frame also covers the removed offsets before its batch. An empty frame
+//! covers those that no record follows in the entry.
+
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader, crc32c};
+use crate::state::batch::{Append, Conditions};
+use crate::state::compaction::{Compacted, PassEnd};
+use crate::state::extents::Location;
+use crate::state::partition::{BytePosition, Placement};
+use crate::state::relocation::Relocation;
+use bytes::Bytes;
+use seedlog_records::{Batch, HEADER_BYTES};
+
+/// The most bytes that a frame has besides its batch.
+const FRAME_OVERHEAD_BYTES: usize = FRAME_HEADER_BYTES + 12;
+const EMPTY_FRAME_BYTES: usize = FRAME_OVERHEAD_BYTES + HEADER_BYTES;
+/// Unchanged records in more extents than this are written again, which merges the extents.
+const SKIPPED_EXTENTS_MAX: usize = 3;
+
+/// An entry of a pass. See [`Relocation::payload`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CompactionEntry {
+    pub relocation: Relocation,
+    pub body: Bytes,
+    /// The length of the replaced frames that are in the log's oldest segment.
+    pub oldest_bytes: u64,
+}
+
+/// What remains of a frame.
+pub(super) struct Filtered {
+    pub header: FrameHeader,
+    pub base_offset: u64,
+    pub batch: Batch,
+    pub has_changed: bool,
+    /// See [`Compacted::tombstones_end`].
+    pub tombstones_end: u64,
+    pub is_in_oldest_segment: bool,
+}
+
+pub(super) struct Output {
+    from: u64,
+    bytes_before: BytePosition,
+    /// The last replaced frame.
+    last: FrameHeader,
+    replaced_bytes: u64,
+    oldest_bytes: u64,
+    has_changed: bool,
+    tombstones_end: u64,
+
+    frames: Vec<Frame>,
+    frame_bytes: usize,
+}
+
+impl Output {
+    /// `first` is the first frame to replace, and `bytes_before` is its position.
+    pub fn new(first: FrameHeader, bytes_before: BytePosition) -> Output {
+        Output {
+            from: first.placement.first_offset,
+            bytes_before,
+            last: first,
+            replaced_bytes: 0,
+            oldest_bytes: 0,
+            has_changed: false,
+            tombstones_end: 0,
+            frames: Vec::new(),
+            frame_bytes: 0,
+        }
+    }
+
+    /// Only the bytes that stay fill an entry, because each entry becomes an extent.
+    pub fn has_room_for(&self, next: &Filtered, bytes_max: usize) -> bool {
+        let adds_frame = next.batch.count() > 0 || self.is_too_far(next);
+        let added_bytes = FRAME_OVERHEAD_BYTES + next.batch.bytes().len() + 2 * EMPTY_FRAME_BYTES;
+        self.frames.is_empty() || !adds_frame || self.frame_bytes + added_bytes <= bytes_max
+    }
+
+    pub fn add(&mut self, next: Filtered) {
+        if self.is_too_far(&next) {
+            self.close_gap();
+        }
+
+        let old_bytes = next.header.frame_length() as u64;
+        self.last = next.header;
+        self.replaced_bytes += old_bytes;
+        self.oldest_bytes += if next.is_in_oldest_segment { old_bytes } else { 0 };
+        self.has_changed |= next.has_changed;
+        self.tombstones_end = self.tombstones_end.max(next.tombstones_end);
+
+        if next.batch.count() > 0 {
+            let end = next.base_offset + u64::from(next.batch.span());
+            self.push(next.header, next.batch, end);
+        }
+    }
+
+    /// The position after the replaced frames. The entry does not change it.
+    pub fn bytes_after(&self) -> BytePosition {
+        self.bytes_before.saturating_add_unsigned(self.replaced_bytes)
+    }
+
+    /// Whether the partition already has exactly these records in a few extents.
+    pub fn is_redundant(&self, location: &Location) -> bool {
+        let to = self.last.placement.next_offset();
+        let Some(extents) = location.relocated(to - 1) else { return false };
+        let overlapping = extents.spans().filter(|span| span.offsets.start < to && self.from < span.offsets.end);
+        !self.has_changed && overlapping.count() <= SKIPPED_EXTENTS_MAX
+    }
+
+    pub fn finish(mut self, revision: u64, pass_end: Option<PassEnd>) -> CompactionEntry {
+        self.close_gap();
+        let (mut relocation, body) = Relocation::of(&self.frames, self.bytes_before);
+        let replaced = self.from..self.last.placement.next_offset();
+        assert_eq!(relocation.from..relocation.to, replaced, "an entry must replace whole frames");
+
+        let removed_bytes = self.replaced_bytes.cast_signed() - relocation.bytes.cast_signed();
+        relocation.revision = revision;
+        relocation.compacted = Some(Compacted { removed_bytes, tombstones_end: self.tombstones_end, pass_end });
+        CompactionEntry { relocation, body, oldest_bytes: self.oldest_bytes }
+    }
+
+    /// The offset after the new frames.
+    fn covered_end(&self) -> u64 {
+        self.frames.last().map_or(self.from, |frame| frame.header.placement.next_offset())
+    }
+
+    /// A frame covers fewer than 2^32 offsets.
+    fn is_too_far(&self, next: &Filtered) -> bool {
+        next.header.placement.next_offset() - self.covered_end() > u32::MAX.into()
+    }
+
+    /// Covers the rest of the replaced offsets with an empty frame. It gets the index and the time of the last replaced
+    /// frame, because retention searches by them.
+    fn close_gap(&mut self) {
+        let end = self.last.placement.next_offset();
+        if self.covered_end() < end {
+            self.push(self.last, Batch::empty(), end);
+        }
+    }
+
+    /// Adds a frame for the offsets up to `end`.
+    fn push(&mut self, old: FrameHeader, batch: Batch, end: u64) {
+        let partition = old.placement.partition;
+        let first_offset = self.covered_end();
+        let count = u32::try_from(end - first_offset).expect("`add` closes a longer gap");
+        let payload = Append { partition, conditions: Conditions::default(), gap: 0, batch }.encode();
+        let header = FrameHeader {
+            placement: Placement { partition, first_offset, count },
+            payload_length: payload.len() as u32,
+            payload_crc: crc32c(&payload),
+            ..old
+        };
+
+        self.frame_bytes += header.frame_length();
+        self.frames.push(Frame { header, payload });
+    }
+}

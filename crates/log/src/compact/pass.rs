@@ -1,0 +1,232 @@
+//! One compaction pass over a partition, in small steps.
+//!
+//! The pass first reads the dirty records into a map from key to newest offset. It then rewrites the partition from its
+//! first offset, strictly in order: if it skipped a part, removing a tombstone could revive an older value.
+
+use super::key_map::KeyMap;
+use super::output::{CompactionEntry, Filtered, Output};
+use crate::error::ReadError;
+use crate::find::StoredBatch;
+use crate::reader::Reader;
+use crate::segment::format::{Frame, PAYLOAD_BYTES_MAX};
+use crate::state::compaction::PassEnd;
+use crate::state::extents::Location;
+use crate::state::partition::{BytePosition, PartitionId, PartitionState};
+use crate::state::topics::Topics;
+use seedlog_records::{BadBatch, Record};
+
+/// The least and the most bytes that one step reads.
+const STEP_BYTES_MIN: usize = 4 << 10;
+const STEP_BYTES_MAX: usize = 1 << 20;
+/// The most segments or extents that one step visits.
+const STEP_SEGMENTS_MAX: usize = 64;
+
+/// What a pass may remove, and its limits.
+#[derive(Debug, Clone, Copy)]
+pub struct PassPlan {
+    /// The pass ends at this offset, or earlier if its key map is full.
+    pub cleanable_end: u64,
+    /// Tombstones before this offset are removed. See [`CompactionState::expired_end`](crate::CompactionState::expired_end).
+    pub expired_end: u64,
+    /// The map takes at least one batch, and further ones up to this many keys.
+    pub keys_max: usize,
+    /// An entry takes at least one batch, and further ones up to this many bytes.
+    pub entry_bytes_max: usize,
+    /// Random bytes that no client can guess.
+    pub secret: [u8; 16],
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum PassError {
+    /// The step can be repeated.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("the batch at offset {offset} is invalid: {error}")]
+    Batch { offset: u64, error: BadBatch },
+    #[error("the partition was deleted, trimmed or compacted, or its settings have changed")]
+    Outdated,
+}
+
+pub struct Pass {
+    partition: PartitionId,
+    revision: u64,
+    plan: PassPlan,
+    newest: KeyMap,
+    /// The map has the dirty records before this offset.
+    end: u64,
+    is_map_complete: bool,
+
+    /// The next offset to rewrite.
+    next_offset: u64,
+    /// Its position, if an output has ended there.
+    next_position: Option<BytePosition>,
+    output: Option<Output>,
+    has_kept_tombstones: bool,
+}
+
+/// What happens to a record.
+#[derive(PartialEq, Eq)]
+enum Verdict {
+    Kept,
+    KeptTombstone,
+    Obsolete,
+    ExpiredTombstone,
+}
+
+impl Pass {
+    /// `plan` must follow from the state that has `partition`.
+    pub fn new(partition: &PartitionState, plan: PassPlan) -> Pass {
+        let dirty_start = partition.dirty_offsets().start;
+        let capacity = plan.cleanable_end.saturating_sub(dirty_start).min(plan.keys_max as u64);
+        Pass {
+            partition: partition.id,
+            revision: partition.compaction.revision,
+            plan,
+            newest: KeyMap::new(plan.secret, capacity as usize),
+            end: dirty_start,
+            is_map_complete: false,
+            next_offset: partition.first_offset,
+            next_position: None,
+            output: None,
+            has_kept_tombstones: false,
+        }
+    }
+
+    /// Reads the next frames. `topics` is the state after a committed and durable entry. If this returns an entry, the
+    /// pass may continue only after [`Pass::applied`]. The last entry has a [`PassEnd`].
+    ///
+    /// # Errors
+    /// All errors except [`PassError::Read`] end the pass.
+    pub fn step(&mut self, reader: &Reader, topics: &Topics) -> Result<Option<CompactionEntry>, PassError> {
+        let partition = topics.partition(self.partition).ok_or(PassError::Outdated)?;
+        if partition.compaction.revision != self.revision {
+            return Err(PassError::Outdated);
+        }
+
+        let location = topics.location(self.partition);
+        if !self.is_map_complete {
+            self.end = self.end.max(partition.first_offset);
+            self.is_map_complete = self.map_keys(reader, &location)?;
+            return Ok(None);
+        }
+
+        if partition.first_offset >= self.end {
+            return Err(PassError::Outdated);
+        }
+        if partition.first_offset >= self.next_offset {
+            // A trim has deleted all that the output has.
+            self.next_offset = partition.first_offset;
+            self.next_position = None;
+            self.output = None;
+        }
+        self.rewrite(reader, partition, &location)
+    }
+
+    /// The state machine has accepted the last entry, and has given the partition this `revision`.
+    pub fn applied(&mut self, revision: u64) {
+        self.revision = revision;
+    }
+
+    fn step_bytes(&self) -> usize {
+        self.plan.entry_bytes_max.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
+    }
+
+    /// Adds the next dirty batches to the map, and returns whether it is complete.
+    fn map_keys(&mut self, reader: &Reader, location: &Location) -> Result<bool, PassError> {
+        let offsets = self.end..self.plan.cleanable_end;
+        for frame in reader.record_frames(location, offsets, self.step_bytes(), STEP_SEGMENTS_MAX)? {
+            let stored = StoredBatch::from_frame(&frame);
+            let keys = self.newest.len();
+            let may_overflow = keys > 0 && keys + stored.batch.count() as usize > self.plan.keys_max;
+            if may_overflow || stored.next_offset() > self.plan.cleanable_end {
+                return Ok(true);
+            }
+
+            let invalid = |error| PassError::Batch { offset: stored.first_offset, error };
+            let records = stored.batch.records(PAYLOAD_BYTES_MAX).map_err(invalid)?;
+            for record in records.from(0) {
+                let record = record.map_err(invalid)?;
+                if let Some(key) = record.key {
+                    self.newest.insert(key, stored.first_offset + u64::from(record.offset_delta));
+                }
+            }
+            self.end = stored.next_offset();
+        }
+        Ok(self.end >= self.plan.cleanable_end)
+    }
+
+    fn rewrite(
+        &mut self,
+        reader: &Reader,
+        partition: &PartitionState,
+        location: &Location,
+    ) -> Result<Option<CompactionEntry>, PassError> {
+        let frames =
+            reader.record_frames(location, self.next_offset..self.end, self.step_bytes(), STEP_SEGMENTS_MAX)?;
+        let mut output = match (self.output.take(), self.next_position) {
+            (Some(output), _) => output,
+            (None, Some(position)) => Output::new(frames[0].header, position),
+            (None, None) => {
+                Output::new(frames[0].header, reader.bytes_before_offset(location, self.next_offset, true)?)
+            }
+        };
+
+        let oldest_end = reader.segments.table().segments.get(1).map_or(u64::MAX, |second| second.first_index);
+        for frame in &frames {
+            let extent = location.extents.as_ref().and_then(|extents| extents.find(self.next_offset));
+            let stored_in = extent.map_or(frame.header.id.index, |(extent, _)| extent.index());
+            let filtered = self.filter(frame, partition.first_offset, stored_in < oldest_end)?;
+
+            if !output.has_room_for(&filtered, self.plan.entry_bytes_max) {
+                self.next_position = Some(output.bytes_after());
+                let is_needed = !output.is_redundant(location);
+                return Ok(is_needed.then(|| output.finish(self.revision, None)));
+            }
+            output.add(filtered);
+            self.next_offset = frame.header.placement.next_offset();
+        }
+
+        if self.next_offset < self.end {
+            self.output = Some(output);
+            return Ok(None);
+        }
+        let pass_end = PassEnd {
+            clean_end: self.end,
+            has_expired_tombstones: self.plan.expired_end > 0,
+            has_kept_tombstones: self.has_kept_tombstones,
+        };
+        Ok(Some(output.finish(self.revision, Some(pass_end))))
+    }
+
+    fn filter(&mut self, frame: &Frame, first_offset: u64, is_in_oldest_segment: bool) -> Result<Filtered, PassError> {
+        let StoredBatch { first_offset: base_offset, batch: old, .. } = StoredBatch::from_frame(frame);
+        let mut tombstones_end = 0;
+        let keep = |record: &Record<'_>| {
+            let offset = base_offset + u64::from(record.offset_delta);
+            let verdict = if offset < first_offset { Verdict::Obsolete } else { self.verdict(record, offset) };
+            self.has_kept_tombstones |= verdict == Verdict::KeptTombstone;
+            if verdict == Verdict::ExpiredTombstone {
+                tombstones_end = offset + 1;
+            }
+            matches!(verdict, Verdict::Kept | Verdict::KeptTombstone)
+        };
+
+        let batch =
+            old.filter(PAYLOAD_BYTES_MAX, keep).map_err(|error| PassError::Batch { offset: base_offset, error })?;
+        let has_changed = batch.count() != old.count();
+        Ok(Filtered { header: frame.header, base_offset, batch, has_changed, tombstones_end, is_in_oldest_segment })
+    }
+
+    fn verdict(&self, record: &Record<'_>, offset: u64) -> Verdict {
+        let Some(key) = record.key else { return Verdict::Kept };
+        if self.newest.has_newer(key, offset) {
+            return Verdict::Obsolete;
+        }
+
+        // The last record stays even if it is a tombstone, so that Kafka consumers reach the end of the partition.
+        if record.value.is_some() || offset + 1 >= self.end {
+            return Verdict::Kept;
+        }
+        if offset < self.plan.expired_end { Verdict::ExpiredTombstone } else { Verdict::KeptTombstone }
+    }
+}

@@ -1,0 +1,318 @@
+//! Compaction passes among appends, trims, relocations and purges.
+
+use crate::common::{entry, reopen};
+use crate::partitions::config;
+use bytes::Bytes;
+use proptest::prelude::*;
+use seedlog_log::{
+    Append, Command, ConfigKey, Kind, Location, Need, Opened, Outcome, PartitionState, Pass, PassError, PassPlan,
+    Refusal, TopicChange,
+};
+use seedlog_records::{Builder, Compression};
+use seedlog_runtime::disk::SimDisk;
+use std::collections::BTreeMap;
+
+const ID: u32 = 1;
+const RETENTION_MS: u64 = 2;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Update {
+    key: u8,
+    is_tombstone: bool,
+}
+
+fn put(key: u8) -> Update {
+    Update { key, is_tombstone: false }
+}
+
+fn delete(key: u8) -> Update {
+    Update { key, is_tombstone: true }
+}
+
+/// By offset.
+type Updates = BTreeMap<u64, Update>;
+
+/// The offset of each key's value.
+fn table(updates: &Updates) -> BTreeMap<u8, u64> {
+    let mut last: BTreeMap<u8, u64> = updates.iter().map(|(offset, update)| (update.key, *offset)).collect();
+    last.retain(|_, offset| !updates[offset].is_tombstone);
+    last
+}
+
+struct Compacted {
+    log: Opened,
+    written: Updates,
+}
+
+impl Compacted {
+    fn new(disk: &SimDisk) -> Compacted {
+        let mut topic = Compacted { log: reopen(disk, &config()).unwrap(), written: Updates::new() };
+        let settings = TopicChange::default().with(ConfigKey::CleanupPolicy, "compact");
+        topic.command(Command::CreateTopic { name: "table".into(), settings });
+        topic
+    }
+
+    fn write(&mut self, kind: Kind, payload: Bytes) -> Outcome {
+        let entry = entry(1, self.log.reader.next_index(), kind, payload.clone());
+        let outcome = self.log.writer.state().clone().apply(&entry).unwrap();
+        crate::partitions::write(&mut self.log, kind, payload);
+        outcome
+    }
+
+    fn command(&mut self, command: Command) {
+        self.write(Kind::Command, command.encode());
+    }
+
+    fn partition(&self) -> PartitionState {
+        *self.log.writer.state().topics.partition(ID).unwrap()
+    }
+
+    fn location(&self) -> Location {
+        self.log.writer.state().topics.location(ID)
+    }
+
+    fn append(&mut self, gap: u32, updates: &[Update]) {
+        let first_offset = self.partition().next_offset + u64::from(gap);
+        let mut builder = Builder::with_capacity(0);
+        for (offset, update) in (first_offset..).zip(updates) {
+            let value = (!update.is_tombstone).then_some(&[update.key; 40][..]);
+            builder.push(0, Some(&[update.key]), value, std::iter::empty());
+            self.written.insert(offset, *update);
+        }
+        let batch =
+            builder.finish(if first_offset.is_multiple_of(3) { Compression::Snappy } else { Compression::None });
+        self.write(Kind::Records, Append { partition: ID, conditions: Default::default(), gap, batch }.encode());
+    }
+
+    fn count_time(&mut self) {
+        self.command(Command::CountTime { term: 1, ms: 1 });
+    }
+
+    fn begin(&self, keys_max: usize, entry_bytes_max: usize) -> Pass {
+        let partition = self.partition();
+        let expired_end = partition.compaction.expired_end(&self.log.writer.state().ages, RETENTION_MS);
+        let cleanable_end = partition.next_offset;
+        Pass::new(&partition, PassPlan { cleanable_end, expired_end, keys_max, entry_bytes_max, secret: [7; 16] })
+    }
+
+    /// Returns whether the pass continues.
+    fn step(&mut self, pass: &mut Pass) -> bool {
+        let built = pass.step(&self.log.reader, &self.log.writer.state().topics);
+        if matches!(built, Err(PassError::Outdated)) {
+            return false;
+        }
+        let Some(entry) = built.unwrap() else { return true };
+
+        let is_last = entry.relocation.compacted.unwrap().pass_end.is_some();
+        let outcome = self.write(Kind::Command, entry.relocation.payload(&entry.body));
+        let Outcome::Relocated { revision, .. } = outcome else { panic!("{outcome:?}") };
+        pass.applied(revision);
+        assert!(self.partition().kept_bytes >= self.frame_bytes());
+        !is_last
+    }
+
+    fn compact(&mut self, entry_bytes_max: usize) {
+        let mut pass = self.begin(1000, entry_bytes_max);
+        while self.step(&mut pass) {}
+    }
+
+    /// An ordinary relocation of the first frames: its payload, and the length of these frames.
+    fn copy(&self, bytes_max: usize) -> (Bytes, u64) {
+        let PartitionState { first_offset, next_offset, .. } = self.partition();
+        let need = Need { partition: ID, offsets: first_offset..next_offset, bytes: 0, merged: 0..0 };
+        let (relocation, body) =
+            self.log.reader.relocation(&self.log.writer.state().topics, need, None, bytes_max).unwrap();
+        if relocation.to == next_offset {
+            let end = relocation.bytes_before + relocation.bytes.cast_signed();
+            assert_eq!(end, self.partition().appended_bytes.cast_signed(), "positions count from the end");
+        }
+        (relocation.payload(&body), body.len() as u64)
+    }
+
+    fn frame_bytes(&self) -> u64 {
+        if self.partition().kept_records() == 0 { 0 } else { self.copy(1 << 30).1 }
+    }
+
+    fn purge(&mut self) {
+        let index = self.log.reader.next_index() - 1;
+        if let Some(start) = self.log.reader.checkpoint_for_trim(&self.log.writer.state().topics, index).unwrap() {
+            self.log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
+        }
+    }
+
+    fn read(&self) -> Updates {
+        let PartitionState { first_offset: mut from, next_offset, .. } = self.partition();
+        let mut updates = Updates::new();
+        while from < next_offset {
+            let found = self.log.reader.read(&self.location(), from..next_offset, 5, 2000).unwrap();
+            assert!(!found.list.is_empty(), "a record follows each gap");
+            for stored in &found.list {
+                for record in stored.batch.records(1 << 20).unwrap().from(stored.before(from)).map(Result::unwrap) {
+                    let update = Update { key: record.key.unwrap()[0], is_tombstone: record.value.is_none() };
+                    updates.insert(stored.first_offset + u64::from(record.offset_delta), update);
+                }
+            }
+            from = found.next_offset;
+        }
+        updates
+    }
+
+    fn offsets(&self) -> Vec<u64> {
+        self.read().into_keys().collect()
+    }
+
+    fn check(&mut self) {
+        self.written = self.written.split_off(&self.partition().first_offset);
+        let read = self.read();
+        assert!(read.iter().all(|(offset, update)| self.written[offset] == *update));
+        assert_eq!(table(&read), table(&self.written));
+        assert_eq!(read.last_key_value(), self.written.last_key_value());
+        self.frame_bytes();
+    }
+}
+
+#[test]
+fn a_tombstone_stays_for_its_retention_after_the_pass_that_removed_the_older_values() {
+    let mut topic = Compacted::new(&SimDisk::new(1));
+    topic.append(0, &[put(1), put(2), delete(1), put(2), delete(3)]);
+    for _ in 0..10 {
+        topic.count_time();
+    }
+
+    // The first time count may have begun before the pass.
+    for _ in 0..=RETENTION_MS {
+        topic.compact(1000);
+        assert_eq!(topic.offsets(), [2, 3, 4]);
+        topic.count_time();
+    }
+    topic.compact(1000);
+    assert_eq!(topic.offsets(), [3, 4]);
+    let compaction = topic.partition().compaction;
+    assert_eq!((compaction.tombstones_end, compaction.waiting_tombstones), (3, None));
+}
+
+#[test]
+fn an_entry_is_refused_after_a_compaction_or_a_change_of_the_settings() {
+    let mut topic = Compacted::new(&SimDisk::new(1));
+    topic.append(0, &[put(1), put(1)]);
+    let (late, _) = topic.copy(1000);
+    topic.compact(1000);
+    assert_eq!(topic.write(Kind::Command, late), Outcome::Refused(Refusal::StaleRelocation));
+
+    topic.append(0, &[put(1)]);
+    let mut pass = topic.begin(9, 1000);
+    topic.command(Command::SetTopic {
+        topic: ID,
+        change: TopicChange::default().with(ConfigKey::CleanupPolicy, "delete"),
+    });
+    while topic.step(&mut pass) {}
+    assert_eq!(topic.offsets(), [1, 2]);
+}
+
+#[test]
+fn removed_records_do_not_count_for_a_size_limit() {
+    let mut topic = Compacted::new(&SimDisk::new(1));
+    topic.append(0, &[put(1)]);
+    for _ in 0..60 {
+        topic.append(0, &[put(2)]);
+    }
+    topic.compact(1);
+
+    let partition = topic.partition();
+    assert_eq!((partition.kept_bytes, partition.dirty_bytes()), (topic.frame_bytes(), 0));
+    let index = topic.log.reader.next_index() - 1;
+    let point = |bytes_max| topic.log.reader.size_point(&partition, &topic.location(), index, bytes_max).unwrap();
+    assert_eq!([point(partition.kept_bytes), point(200)], [0, 60]);
+}
+
+#[test]
+fn a_pass_does_not_write_unchanged_extents_again() {
+    let mut topic = Compacted::new(&SimDisk::new(1));
+    for key in 0..200 {
+        topic.append(0, &[put(key)]);
+        if key % 20 == 19 {
+            topic.compact(1000);
+        }
+    }
+    let PartitionState { relocated_bytes, appended_bytes, .. } = topic.partition();
+    assert!(relocated_bytes < 2 * appended_bytes, "{relocated_bytes} for {appended_bytes}");
+}
+
+#[derive(Debug, Clone)]
+enum Action {
+    Append {
+        gap: u32,
+        updates: Vec<Update>,
+    },
+    /// One of two leaders makes these steps.
+    Steps {
+        leader: usize,
+        count: usize,
+        entry_bytes_max: usize,
+    },
+    ReadCopy {
+        bytes_max: usize,
+    },
+    WriteCopy,
+    CountTime,
+    Trim {
+        records: usize,
+    },
+    Purge,
+}
+
+fn action() -> impl Strategy<Value = Action> {
+    let update = (0..8u8, prop::bool::weighted(0.3)).prop_map(|(key, is_tombstone)| Update { key, is_tombstone });
+    let gap = prop_oneof![6 => Just(0), 1 => Just(3), 1 => Just(3 << 30)];
+    prop_oneof![
+        6 => (gap, prop::collection::vec(update, 1..4)).prop_map(|(gap, updates)| Action::Append { gap, updates }),
+        8 => (0..2usize, 1..6usize, 1..1200usize)
+            .prop_map(|(leader, count, entry_bytes_max)| Action::Steps { leader, count, entry_bytes_max }),
+        2 => (1..900usize).prop_map(|bytes_max| Action::ReadCopy { bytes_max }),
+        2 => Just(Action::WriteCopy),
+        4 => Just(Action::CountTime),
+        1 => (0..6usize).prop_map(|records| Action::Trim { records }),
+        1 => Just(Action::Purge),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+
+    #[test]
+    fn no_order_of_entries_changes_the_table(actions in prop::collection::vec(action(), 0..100)) {
+        let disk = SimDisk::new(1);
+        let mut topic = Compacted::new(&disk);
+        let mut passes = [None, None];
+        let mut copies = Vec::new();
+        topic.append(0, &[put(0)]);
+
+        for action in actions {
+            match action {
+                Action::Append { gap, updates } => topic.append(gap, &updates),
+                Action::Steps { leader, count, entry_bytes_max } => {
+                    let mut pass = passes[leader].take().unwrap_or_else(|| topic.begin(5, entry_bytes_max));
+                    let continues = (0..count).all(|_| topic.step(&mut pass));
+                    passes[leader] = continues.then_some(pass);
+                }
+                Action::ReadCopy { bytes_max } => copies.push(topic.copy(bytes_max).0),
+                Action::WriteCopy => drop(copies.pop().map(|copy| topic.write(Kind::Command, copy))),
+                Action::CountTime => topic.count_time(),
+                Action::Trim { records } => {
+                    let offset = topic.written.keys().nth(records).copied().unwrap_or(0);
+                    topic.command(Command::Trim(vec![(ID, offset)]));
+                }
+                Action::Purge => topic.purge(),
+            }
+            topic.check();
+        }
+
+        topic.log = reopen(&disk, &config()).unwrap();
+        for _ in 0..3 * (RETENTION_MS + 1) {
+            topic.compact(700);
+            topic.count_time();
+        }
+        topic.check();
+        prop_assert!(topic.read().len() <= table(&topic.written).len() + 1);
+    }
+}

@@ -1,0 +1,113 @@
+//! The leader's task that rewrites records: `relocation.rs` frees old segments, and `compaction/` removes overwritten
+//! records. They take turns, because a compaction makes the state machine refuse the relocations that are in progress.
+
+use crate::compaction::Compactor;
+use crate::leader::Leading;
+use crate::node::Node;
+use crate::peer::budget::payload_bytes_max;
+use crate::relocation::{Relocator, Step};
+use crate::settings::NodeConfig;
+use crate::storage::reserve::Purpose;
+use seedlog_log::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError};
+use seedlog_runtime::{buggify, clock, select};
+
+/// Small entries delay the producers less. They grow with the live bytes, so that the extents suffice.
+const ENTRY_BYTES_MIN: u64 = 256 << 10;
+
+/// The caller drops this future when the node stops.
+pub async fn run(node: Node) {
+    let mut freed = node.group.freed.subscribe();
+    let mut relocator = Relocator::new(node.clone());
+    let mut compactor = Compactor::new(node.clone());
+
+    loop {
+        drop(freed.borrow_and_update());
+        let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
+        if !leads {
+            node.group.held_back.send(None);
+            relocator.forget_live_bytes();
+            compactor.reset();
+        } else if take_turns(&node, &mut relocator, &mut compactor).await {
+            continue;
+        }
+
+        if node.progress().now().kept_records == 0 {
+            compactor.reset();
+            node.progress().wait_for(|applied| applied.kept_records > 0).await;
+        }
+        select! {
+            _ = freed.changed() => {}
+            () = clock::sleep(node.config().retention_check) => {}
+        }
+    }
+}
+
+/// Returns whether there was work.
+async fn take_turns(node: &Node, relocator: &mut Relocator, compactor: &mut Compactor) -> bool {
+    let began = clock::now();
+    let step = relocator.step().await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "cannot relocate records now; trying again");
+        Step::Idle(None)
+    });
+    let has_relocated = matches!(step, Step::Relocated);
+    node.group.held_back.send(if let Step::Idle(held_back) = step { held_back } else { None });
+
+    // While both have work, each gets about half of the time.
+    let turn = if has_relocated { began.elapsed() } else { node.config().retention_check };
+    let has_compacted = compactor.work_for(turn).await;
+    if has_compacted {
+        relocator.forget_live_bytes();
+    }
+    has_relocated || has_compacted
+}
+
+/// If `error` is damage, waits for its repair for up to `leader_wait_max`. The repair logs why it fails.
+pub(crate) async fn wait_for_repair(node: &Node, error: &ReadError) {
+    if error.index_at().is_some() {
+        let _ = clock::timeout(node.config().leader_wait_max, node.log_store().wait_for_repair(error, &mut 0)).await;
+    }
+}
+
+/// A follower that has not said that it is full has room for this many bytes.
+pub(crate) fn step_bytes_max(config: &NodeConfig) -> u64 {
+    (config.reserve_bytes / 8).max(4 << 10).min(config.in_flight_bytes_max as u64 / 2)
+}
+
+/// The bytes of frames for one entry, if the log has this many `extents` and `live_bytes`.
+pub(crate) fn entry_bytes(config: &NodeConfig, extents: usize, live_bytes: u64) -> u64 {
+    if buggify!("small_relocation") {
+        return 1;
+    }
+
+    let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
+    let extents_max = config.limits.extents;
+    let is_crowded = extents > extents_max / 2;
+    let wanted =
+        if is_crowded { entry_max } else { (live_bytes / (extents_max as u64).div_ceil(4)).max(ENTRY_BYTES_MIN) };
+    wanted.min(entry_max).min(step_bytes_max(config))
+}
+
+/// The free space of the leader, and of the followers that it needs.
+pub(crate) struct Disks {
+    /// The room outside the reserve.
+    pub room_bytes: u64,
+    /// The room for entries that free space, which may use a part of the reserve.
+    pub freeing_room_bytes: u64,
+    pub is_full: bool,
+}
+
+impl Disks {
+    pub fn of(node: &Node) -> Disks {
+        let monitor = node.monitor();
+        let reserve_bytes = node.disk_space().reserve_bytes();
+        let free_bytes = monitor.disk_free_bytes().unwrap_or(u64::MAX);
+        let freeing_room_bytes = Purpose::Freeing.room_bytes(free_bytes, reserve_bytes);
+
+        let Some(follower) = monitor.blocked_by_full_disks() else {
+            let room_bytes = free_bytes.saturating_sub(reserve_bytes);
+            return Disks { room_bytes, freeing_room_bytes, is_full: monitor.is_disk_full() };
+        };
+        let follower_room_bytes = Purpose::Freeing.room_bytes(follower.free_bytes, follower.reserve_bytes);
+        Disks { room_bytes: 0, freeing_room_bytes: freeing_room_bytes.min(follower_room_bytes), is_full: true }
+    }
+}

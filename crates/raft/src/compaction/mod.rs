@@ -1,0 +1,269 @@
+//! Runs the leader's compaction passes, one at a time. [`seedlog_log::Pass`] builds their entries.
+//!
+//! Each entry is applied before the next one is built. Any failure ends the pass, and a later pass or leader begins
+//! again. That loses nothing, because every prefix of a pass leaves the last value of each key.
+
+mod schedule;
+mod status;
+
+pub(crate) use schedule::shortest_awaited_age_ms;
+pub use status::{CompactionProblem, CompactionStatus};
+
+use crate::admission::Draft;
+use crate::cleaner::{Disks, entry_bytes, wait_for_repair};
+use crate::error::{ProduceError, ReadError};
+use crate::node::Node;
+use rand::RngExt as _;
+use schedule::{Due, Schedule, Survey, compacted_partitions};
+use seedlog_log::{self as log, Command, CompactionEntry, Kind, Outcome, Pass, PassError, PassPlan, State};
+use seedlog_runtime::blocking;
+use seedlog_runtime::clock::{self, Instant};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// A partition with few dirty bytes waits for this many retention checks: 30 s.
+const PATIENCE_CHECKS: u32 = 30;
+/// Passes that are not urgent, and passes that keep failing, take one part of the time in this many.
+const TIME_PARTS: u32 = 10;
+
+pub(crate) struct Compactor {
+    node: Node,
+    schedule: Schedule,
+    round: VecDeque<Due>,
+    next_round_at: Instant,
+    /// The live bytes of the log when the round began.
+    live_bytes: u64,
+    running: Option<Running>,
+    /// When the passes that were not urgent will have taken no more than their part of the time.
+    rested_at: Instant,
+}
+
+struct Running {
+    due: Due,
+    pass: Box<Pass>,
+    worked: Duration,
+}
+
+enum Progress {
+    Continues(Box<Pass>),
+    Completed { clean_end: u64 },
+}
+
+/// Why a pass ends early.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Problem(#[from] CompactionProblem),
+    #[error(transparent)]
+    Pass(#[from] PassError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Produce(#[from] ProduceError),
+}
+
+impl Failure {
+    /// `None` if the next pass will probably succeed.
+    fn problem(&self) -> Option<CompactionProblem> {
+        match self {
+            Failure::Problem(problem) => Some(*problem),
+            Failure::Produce(ProduceError::DiskFull { .. }) => Some(CompactionProblem::NoRoom),
+            Failure::Pass(PassError::Read(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => None,
+            Failure::Pass(PassError::Read(_) | PassError::Batch { .. }) => Some(CompactionProblem::Damage),
+            Failure::Pass(PassError::Outdated) | Failure::Read(_) | Failure::Produce(_) => None,
+        }
+    }
+}
+
+impl Compactor {
+    pub fn new(node: Node) -> Compactor {
+        let now = clock::now();
+        Compactor {
+            node,
+            schedule: Schedule::default(),
+            round: VecDeque::new(),
+            next_round_at: now,
+            live_bytes: 0,
+            running: None,
+            rested_at: now,
+        }
+    }
+
+    /// Gives up the pass and the schedule, because this node does not lead or has no records.
+    pub fn reset(&mut self) {
+        *self = Compactor::new(self.node.clone());
+        self.publish();
+    }
+
+    /// Makes one step, and further ones until `turn` has passed. Returns whether there was work.
+    pub async fn work_for(&mut self, turn: Duration) -> bool {
+        if self.running.is_none() && self.round.is_empty() && self.next_round_at <= clock::now() {
+            self.plan_round().await;
+            self.publish();
+        }
+
+        let deadline = clock::now() + turn;
+        let mut has_worked = false;
+        while let Some(running) = self.running.take().or_else(|| self.begin_pass()) {
+            self.advance(running).await;
+            has_worked = true;
+            if clock::now() >= deadline {
+                break;
+            }
+        }
+
+        if has_worked {
+            self.publish();
+        }
+        has_worked
+    }
+
+    async fn plan_round(&mut self) {
+        let check = self.node.config().retention_check;
+        self.next_round_at = clock::now() + check;
+        if compacted_partitions(&self.node.monitor().state()).next().is_none() {
+            self.schedule = Schedule::default();
+            return;
+        }
+        let Ok(state) = self.durable_state().await else { return };
+
+        let reader = self.node.log_store().reader().clone();
+        let survey = Survey { reader, state, now: clock::now(), patience: PATIENCE_CHECKS * check };
+        let mut schedule = std::mem::take(&mut self.schedule);
+        (self.round, self.schedule) = blocking(move || (schedule.round(&survey), schedule)).await;
+        self.live_bytes = self.node.monitor().live_bytes();
+    }
+
+    fn begin_pass(&mut self) -> Option<Running> {
+        let config = self.node.config();
+        let due = self.round.pop_front()?;
+        // The allowance lets many small passes run in one round.
+        let must_rest = self.rested_at > clock::now() + TIME_PARTS * config.retention_check;
+        if must_rest && !due.is_urgent {
+            self.round.clear();
+            return None;
+        }
+
+        let extents = self.node.applied().state.topics.extents();
+        let plan = PassPlan {
+            cleanable_end: due.cleanable_end,
+            expired_end: due.expired_end,
+            keys_max: config.limits.compaction_keys,
+            entry_bytes_max: entry_bytes(config, extents, self.live_bytes) as usize,
+            secret: seedlog_runtime::rng("compaction secret").random(),
+        };
+        Some(Running { pass: Pass::new(&due.partition, plan).into(), due, worked: Duration::ZERO })
+    }
+
+    async fn advance(&mut self, Running { due, pass, worked }: Running) {
+        let check = self.node.config().retention_check;
+        let began = clock::now();
+        let progress = self.step(pass).await;
+        // A longer step has waited for a disk or a follower, which is no work.
+        let took = began.elapsed().min(check);
+        let worked = worked + took;
+        if !due.is_urgent {
+            self.rested_at = self.rested_at.max(began) + TIME_PARTS * took;
+        }
+
+        let partition_id = due.partition.id;
+        match progress {
+            Ok(Progress::Continues(pass)) => self.running = Some(Running { due, pass, worked }),
+            Ok(Progress::Completed { clean_end }) => {
+                tracing::debug!(partition_id, clean_end, "compacted a partition");
+                self.schedule.note_completed(&due, clean_end);
+                self.node.group.compaction.send_modify(|status| status.passes += 1);
+                if clean_end < due.cleanable_end {
+                    self.next_round_at = clock::now();
+                }
+            }
+            Err(failure) => self.note_failure(&due, &failure, worked),
+        }
+
+        // Producers and consumers get the disk and the processor for as long as the step took.
+        clock::sleep(took).await;
+    }
+
+    fn note_failure(&mut self, due: &Due, failure: &Failure, worked: Duration) {
+        let check = self.node.config().retention_check;
+        let problem = failure.problem();
+        let pause = if problem.is_some() { check + TIME_PARTS * worked } else { check };
+        let is_new = self.schedule.note_failed(due.partition.id, problem, clock::now() + pause);
+
+        let topics = self.node.monitor().state().topics;
+        let topic = topics.get(due.partition.topic).map(|topic| &*topic.name);
+        if is_new && problem.is_some() {
+            tracing::warn!(topic, %failure, "cannot compact a partition; trying again later");
+        } else {
+            tracing::debug!(topic, %failure, "a compaction pass has ended early");
+        }
+    }
+
+    async fn step(&self, mut pass: Box<Pass>) -> Result<Progress, Failure> {
+        let topics = self.durable_state().await?.topics;
+        let reader = self.node.log_store().reader().clone();
+        let (built, mut pass) = blocking(move || (pass.step(&reader, &topics), pass)).await;
+        if let Err(PassError::Read(error)) = &built {
+            wait_for_repair(&self.node, error).await;
+        }
+        let Some(entry) = built? else { return Ok(Progress::Continues(pass)) };
+
+        let compacted = entry.relocation.compacted.unwrap_or_default();
+        self.check_limits(&entry)?;
+        let revision = self.commit(entry).await?;
+        pass.applied(revision);
+
+        let removed_bytes = u64::try_from(compacted.removed_bytes).unwrap_or(0);
+        self.node.group.compaction.send_modify(|status| status.removed_bytes += removed_bytes);
+        Ok(match compacted.pass_end {
+            Some(end) => Progress::Completed { clean_end: end.clean_end },
+            None => Progress::Continues(pass),
+        })
+    }
+
+    /// Leaves relocation the disk space and the extents that it needs to free the disk.
+    fn check_limits(&self, entry: &CompactionEntry) -> Result<(), CompactionProblem> {
+        let disks = Disks::of(&self.node);
+        let bytes = entry.relocation.bytes;
+        // Space comes back only when the oldest segment goes, so only an entry that drains it may use the reserve.
+        let room_bytes = if entry.oldest_bytes >= bytes { disks.freeing_room_bytes } else { disks.room_bytes };
+        if bytes > room_bytes {
+            return Err(CompactionProblem::NoRoom);
+        }
+
+        let mut state = self.node.monitor().state();
+        let extents_max = (self.node.config().limits.extents * 3 / 4).max(state.topics.extents());
+        let is_accepted = state.dry_run(Command::Relocate(entry.relocation.clone())).is_ok();
+        if is_accepted && state.topics.extents() > extents_max {
+            return Err(CompactionProblem::Extents);
+        }
+        Ok(())
+    }
+
+    /// Returns the partition's new revision.
+    async fn commit(&self, entry: CompactionEntry) -> Result<u64, ProduceError> {
+        let draft = Draft::decode(Kind::Command, entry.relocation.payload(&entry.body).into())?;
+        let pending = self.node.propose_here(None, &draft).await?;
+        match pending.applied().await?.outcome {
+            Outcome::Relocated { revision, .. } => Ok(revision),
+            Outcome::Refused(refusal) => Err(refusal.into()),
+            other => Err(ProduceError::unexpected(&other)),
+        }
+    }
+
+    /// The applied state, once this node's disk has its entries.
+    async fn durable_state(&self) -> Result<State, ReadError> {
+        let applied = self.node.applied().clone();
+        self.node.durable(applied.last).await?;
+        Ok(applied.state)
+    }
+
+    fn publish(&self) {
+        let problems = self.schedule.problems(&self.node.monitor().state());
+        let due_since = self.schedule.due_since();
+        self.node.group.compaction.send_modify(|status| {
+            status.problems = problems;
+            status.due_since = due_since;
+        });
+    }
+}
