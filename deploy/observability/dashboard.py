@@ -222,6 +222,26 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
             {"{{limit}}": "max by (limit) (seedlog_limit_used{NODES} / seedlog_limit_max{NODES})"},
         ),
     ],
+    "Compaction": [
+        (
+            "Bytes awaiting compaction",
+            "bytes",
+            "The ten largest amounts. By default, a pass begins when half of a partition awaits compaction.",
+            {"{{topic}}": "topk(10, max by (topic) (seedlog_topic_dirty_bytes{NODES}))"},
+        ),
+        (
+            "Bytes removed by compaction",
+            "Bps",
+            "Older values and expired tombstones. They stay on the disk as dead bytes until their segment is removed.",
+            {"removed": "sum(rate(seedlog_compaction_removed_bytes_total{NODES}[$__rate_interval]))"},
+        ),
+        (
+            "Compaction delay",
+            "s",
+            "How long a partition has needed compaction without catching up. If it grows, run `seedlog doctor`.",
+            {"delay": "max(seedlog_compaction_delay_seconds{NODES})"},
+        ),
+    ],
     "Consumer groups": [
         (
             "Lag by group",

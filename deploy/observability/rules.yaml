@@ -121,6 +121,16 @@ groups:
         annotations:
           summary: The cluster uses {{ $value | humanizePercentage }} of its limit for {{ $labels.limit }}
           runbook_url: docs/runbook.md#seedloglimitnear
+      - alert: SeedlogCompactionBehind
+        # Only the leader reports these values.
+        expr: >-
+          max without (instance, pod) (seedlog_compaction_delay_seconds) > 3600
+          or max without (instance, pod) (seedlog_compaction_blocked_topics) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Compaction in the cluster {{ $labels.job }} is blocked or cannot keep up
+          runbook_url: docs/runbook.md#seedlogcompactionbehind
       - alert: SeedlogGroupLagGrows
         # A busy group always has some lag. The lag of a group that keeps up returns to its earlier minimum.
         expr: >-

@@ -215,3 +215,22 @@ tests:
         eval_time: 10m
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogLimitNear"}' }
+
+  - name: compaction is blocked, recovers, and then falls more than an hour behind
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_compaction_blocked_topics{instance="a"}', values: 1x20 0x60 }
+      - { series: 'seedlog_compaction_delay_seconds{instance="a"}', values: 0+60x80 }
+      - { series: 'seedlog_compaction_delay_seconds{instance="b"}', values: 0x80 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogCompactionBehind"}' }
+      - expr: *firing
+        eval_time: 70m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 80m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogCompactionBehind"}' }

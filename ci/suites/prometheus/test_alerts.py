@@ -25,6 +25,7 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     degrade(cluster, prometheus, second)
     lose_entries(cluster, prometheus, third)
     fill_disk(cluster, prometheus, leader, third)
+    block_compaction(cluster, prometheus, [second, leader])
     lose_quorum(prometheus, leader, second, third)
     damage_log(cluster, prometheus, leader)
 
@@ -93,6 +94,20 @@ def fill_disk(cluster, prometheus, leader: Node, node: Node) -> None:
     cluster.seedlog("bench", f"--addr={leader.address}", "--count=2000", "--size=10", "--warm-up=0")
     prometheus.wait_for_alert("SeedlogDiskFull", node)
     prometheus.wait_for_alert("SeedlogFollowerBehind", node)
+
+
+def block_compaction(cluster, prometheus, nodes: list[Node]) -> None:
+    """The disks of the remaining nodes have only their reserve left."""
+    cluster.seedlog("produce", "--topic=table", "--key=key", "--message=value")
+    ballast = [node.directory / "ballast" for node in nodes]
+    for path in ballast:
+        with path.open("wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(path).free - (48 << 20))
+
+    cluster.seedlog("topic", "set", "table", "--cleanup-policy=compact", "--yes")
+    prometheus.wait_for_alert("SeedlogCompactionBehind", "seedlog")
+    for path in ballast:
+        path.unlink()
 
 
 def lose_quorum(prometheus, leader: Node, second: Node, third: Node) -> None:

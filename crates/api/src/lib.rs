@@ -8,6 +8,7 @@ mod declare;
 mod details;
 mod error;
 mod record;
+mod topic;
 mod topic_limits;
 
 pub use bookmark::{BOOKMARK, BOOKMARKS_MAX};

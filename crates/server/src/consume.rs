@@ -1,7 +1,7 @@
 //! `log.v1.Consume`: reads records once, and waits for them if the request says so. `consume_stream.rs` is the tail.
 
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
-use crate::read::{ReadLimits, Reader};
+use crate::read::{ReadLimits, Reader, records_from};
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
@@ -19,17 +19,16 @@ impl Service {
     ///
     /// # Errors
     /// [`ApiError::OffsetOutOfRange`] with the valid range if there is still no record.
+    /// [`ApiError::RecordRemoved`] if the request asks for the single record at an offset in a gap.
     pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
         let reader = Reader::open(self, &request).await?;
         reader.consume(request).await
     }
 }
 
-/// The result of a read, with at least one record.
+/// The result of a read. It has no record if the read has found only a gap.
 pub(crate) struct Fetched {
     pub response: ConsumeResponse,
-    /// The offset after the last record.
-    pub next: u64,
     /// Counts the memory of the response.
     pub charge: Charge,
 }
@@ -48,8 +47,7 @@ impl Reader {
         let may_wait = request.wait_ms > 0;
 
         // A long poll at an offset needs the leader only if no record arrives.
-        let is_by_offset = request.start == i32::from(Start::Offset);
-        if may_wait && is_by_offset && request.offset >= self.end() {
+        if may_wait && shape.is_by_offset && request.offset >= self.end() {
             return self.wait_and_read(request.offset, &request, shape).await;
         }
 
@@ -111,9 +109,22 @@ impl Reader {
         self.read_at(offsets.start, shape).await
     }
 
-    async fn read_at(&self, offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
-        let fetched = self.fetch(offset, shape).await?;
-        Ok(fetched.response)
+    async fn read_at(&self, mut offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
+        loop {
+            let Fetched { response, .. } = self.fetch(offset, shape).await?;
+            if shape.field != Field::Record {
+                return Ok(response);
+            }
+
+            let next = response.record.as_ref().map_or(response.next_offset, |record| record.offset);
+            if shape.is_by_offset && next > offset {
+                return Err(ApiError::RecordRemoved { asked: offset, next });
+            }
+            if response.record.is_some() {
+                return Ok(response);
+            }
+            offset = next;
+        }
     }
 
     /// The read is a task, because the transport stops polling when a client does not read its responses. The read
@@ -137,16 +148,21 @@ impl Reader {
         // A read past the end asks the leader, and must not delay the other reads of the connection.
         let _permit = if from < self.end() { account.begin_read().await } else { None };
         let mut charge = account.charge(0);
-        let stored = self.batches(from, limits, &mut charge, |length| length - HEADER_BYTES).await?;
-        let batches: Vec<StoredBatch> = stored.iter().map(|batch| to_message(batch, self.number, from)).collect();
+        let read = self.batches(from, limits, &mut charge, |length| length - HEADER_BYTES).await?;
+        let batches: Vec<StoredBatch> = read.batches.iter().map(|batch| to_message(batch, self.number, from)).collect();
 
         let bookmark = self.service.bookmark();
-        let mut response = ConsumeResponse { topic_id: self.topic_id, bookmark, ..ConsumeResponse::default() };
+        let mut response = ConsumeResponse {
+            topic_id: self.topic_id,
+            bookmark,
+            next_offset: read.next_offset,
+            ..ConsumeResponse::default()
+        };
         let bytes: usize;
-        let next: u64;
+        let record_count: u64;
         if shape.field == Field::Batches {
             bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
-            next = stored.last().map_or(from, seedlog_log::StoredBatch::next_offset);
+            record_count = read.batches.iter().map(|stored| records_from(stored, from)).sum();
             response.batches = batches;
         } else {
             // Decoded records can take far more memory than their batches, and are charged only afterwards.
@@ -156,18 +172,29 @@ impl Reader {
             let undecodable =
                 |bad| ApiError::Internal { what: format!("a batch at or after offset {from} is invalid: {bad}") };
             (response.records, bytes) = decoded.map_err(undecodable)?;
-            next = from + response.records.len() as u64;
+            record_count = response.records.len() as u64;
+
+            // A limit may have ended the response before the last record that was read.
+            if let Some((record, stored)) = response.records.last().zip(read.batches.last())
+                && record.offset + 1 < stored.next_offset()
+            {
+                response.next_offset = record.offset + 1;
+            }
         }
 
-        self.service.traffic().consumed.add(next - from, bytes as u64);
+        self.service.traffic().consumed.add(record_count, bytes as u64);
         let headers: usize = response.records.iter().map(|record| record.headers.len()).sum();
         let elements = response.batches.len() + response.records.len() + headers;
         charge.set(bytes + elements * size_of::<Record>());
 
         if shape.field == Field::Record {
             response.record = response.records.pop();
+        } else {
+            response.end_offset = read.partition.next_offset;
+            response.clean_end = read.partition.compaction.clean_end;
+            response.tombstones_end = read.partition.compaction.tombstones_end;
         }
-        Ok(Fetched { response, next, charge })
+        Ok(Fetched { response, charge })
     }
 
     /// The offset at which the request starts.
@@ -213,6 +240,8 @@ pub(crate) struct Shape {
     pub field: Field,
     pub records_max: usize,
     pub bytes_max: usize,
+    /// Whether the client has named an offset. A read of one record must then return no other one.
+    pub is_by_offset: bool,
 }
 
 /// A field of `ConsumeResponse`.
@@ -229,11 +258,14 @@ impl Shape {
     pub fn of(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
         let bytes_max = if request.max_bytes == 0 { bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
         let field = if request.batches { Field::Batches } else { Field::Records };
+        let is_by_offset = request.start == i32::from(Start::Offset);
         match request.max_records as usize {
-            0 if request.batches => Ok(Shape { field, records_max: READ_RECORDS_MAX, bytes_max }),
-            0 if request.max_bytes == 0 => Ok(Shape { field: Field::Record, records_max: 1, bytes_max: 1 }),
+            0 if request.batches => Ok(Shape { field, records_max: READ_RECORDS_MAX, bytes_max, is_by_offset }),
+            0 if request.max_bytes == 0 => {
+                Ok(Shape { field: Field::Record, records_max: 1, bytes_max: 1, is_by_offset })
+            }
             0 => Err(ApiError::Malformed { what: "max_bytes is set without max_records".into() }),
-            records => Ok(Shape { field, records_max: records.min(READ_RECORDS_MAX), bytes_max }),
+            records => Ok(Shape { field, records_max: records.min(READ_RECORDS_MAX), bytes_max, is_by_offset }),
         }
     }
 }

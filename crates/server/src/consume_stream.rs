@@ -75,29 +75,38 @@ impl Tail {
             self.ahead = VecDeque::new();
             self.charge = Charge::default();
         }
-        if let Some(next) = self.next {
-            self.open.is_at(next - self.ahead.len() as u64);
+        if let Some(next) = self.position() {
+            self.open.is_at(next);
         }
         Some(response)
+    }
+
+    /// Where the client continues after the messages that were sent.
+    fn position(&self) -> Option<u64> {
+        self.ahead.front().map(|record| record.offset).or(self.next)
     }
 
     async fn response(&mut self) -> Result<ConsumeResponse, ApiError> {
         if self.shape.field != Field::Record {
             return self.read(self.shape).await;
         }
-        if self.ahead.is_empty() {
-            let shape = Shape { field: Field::Records, records_max: AHEAD_RECORDS, bytes_max: AHEAD_BYTES };
+        while self.ahead.is_empty() {
+            let shape =
+                Shape { field: Field::Records, records_max: AHEAD_RECORDS, bytes_max: AHEAD_BYTES, ..self.shape };
             self.ahead = self.read(shape).await?.records.into();
         }
+
+        let record = self.ahead.pop_front();
         Ok(ConsumeResponse {
-            record: self.ahead.pop_front(),
+            record,
+            next_offset: self.position().unwrap_or_default(),
             topic_id: self.reader.topic_id,
             bookmark: self.reader.service.bookmark(),
             ..ConsumeResponse::default()
         })
     }
 
-    /// Returns at least one record, and waits for it if necessary.
+    /// Advances by at least one offset, and waits for it if necessary.
     async fn read(&mut self, shape: Shape) -> Result<ConsumeResponse, ApiError> {
         let stopping = self.reader.service.stopping().clone();
         seedlog_runtime::select! {
@@ -117,9 +126,9 @@ impl Tail {
                 self.reader.wait(from).await?;
             }
             match self.reader.fetch(from, shape).await {
-                Ok(Fetched { response, next, charge }) => {
+                Ok(Fetched { response, charge }) => {
                     self.charge = charge;
-                    self.next = Some(next);
+                    self.next = Some(response.next_offset);
                     self.may_move = false;
                     return Ok(response);
                 }

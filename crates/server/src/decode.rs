@@ -42,12 +42,21 @@ impl Service {
 /// Keeps the last decompressed batches, so that a client that reads record by record does not decompress each time.
 #[derive(Default)]
 pub(crate) struct Decoder {
-    /// By partition id and first offset, the newest first. A committed batch never changes, and no id is used twice.
-    cache: Mutex<VecDeque<((PartitionId, u64), Records)>>,
+    /// The newest first.
+    cache: Mutex<VecDeque<(CacheKey, Records)>>,
+}
+
+/// No partition id is used twice. Compaction can replace a batch by one with the same base offset and fewer records.
+#[derive(PartialEq, Eq)]
+struct CacheKey {
+    partition: PartitionId,
+    first_offset: u64,
+    record_count: u32,
+    checksum: u32,
 }
 
 impl Decoder {
-    /// Returns at least one record, at most `records_max`, and about `bytes_max` bytes at most.
+    /// Returns at least one record if there is a batch, at most `records_max`, and about `bytes_max` bytes at most.
     /// The second value is the encoded length of these records.
     pub fn records(
         &self,
@@ -87,7 +96,12 @@ impl Decoder {
         if batch.compression()? == Compression::None {
             return batch.records(DECOMPRESSED_BYTES_MAX);
         }
-        let key = (partition, stored.first_offset);
+        let key = CacheKey {
+            partition,
+            first_offset: stored.first_offset,
+            record_count: batch.count(),
+            checksum: batch.checksum(),
+        };
         let cache = || self.cache.lock().expect("no holder panics");
         if let Some((_, records)) = cache().iter().find(|(cached, _)| *cached == key) {
             return Ok(records.clone());
@@ -108,6 +122,20 @@ impl Decoder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cache_does_not_return_records_that_compaction_has_removed() {
+        let records = vec![Record { value: vec![b'x'; 1000].into(), ..Record::default() }; 2];
+        let whole = seedlog_api::encode(&records, 0, Compression::Lz4).unwrap();
+        let compacted = whole.filter(DECOMPRESSED_BYTES_MAX, |record| record.offset_delta == 1).unwrap();
+
+        let decoder = Decoder::default();
+        for (batch, first_offset) in [(whole, 0), (compacted, 1)] {
+            let stored = [StoredBatch { batch: batch.bytes().clone(), ..StoredBatch::default() }];
+            let (read, _) = decoder.records(1, &stored, 1, usize::MAX).unwrap();
+            assert_eq!(read[0].offset, first_offset);
+        }
+    }
 
     #[test]
     fn a_record_keeps_its_batch_in_memory_only_if_the_batch_is_small_or_mostly_this_record() {

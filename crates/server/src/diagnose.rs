@@ -32,6 +32,8 @@ impl Service {
         self.open_cluster()?;
         let mut response = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         response.findings.extend(self.held_back().map(held_back));
+        let compaction = self.monitor().compaction();
+        response.findings.extend(crate::compaction::findings(&compaction, |topic| self.may_see(topic)));
         response.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
         {
             let _turn = self.turn_for_all_offsets().await;

@@ -125,6 +125,8 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
         Refusal::ProducerExists => ApiError::NotReady { what: "the random producer id is taken".to_owned() },
         // The topic existed when this node proposed the entry.
         Refusal::UnknownTopic => ApiError::TopicDeleted { name },
+        // No request of a client proposes a relocation.
+        Refusal::StaleRelocation => ApiError::Internal { what: refusal.to_string() },
         Refusal::TopicExists => ApiError::TopicExists { name },
         Refusal::Mirrored => ApiError::Mirrored { name },
         Refusal::NotMirrored => ApiError::NotMirrored { name },
@@ -132,9 +134,9 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
             ApiError::StaleClaim { name, what: refusal.to_string() }
         }
         Refusal::BatchTooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
-        Refusal::Topic(bad @ (BadTopic::ConfigBytes { .. } | BadTopic::CompactionLag { .. })) => {
-            ApiError::InvalidConfig { what: bad.to_string() }
-        }
+        Refusal::Topic(
+            bad @ (BadTopic::ConfigBytes { .. } | BadTopic::CompactionLag { .. } | BadTopic::DefaultCompacted),
+        ) => ApiError::InvalidConfig { what: bad.to_string() },
         Refusal::Topic(bad) => ApiError::TopicRefused { what: bad.to_string() },
         Refusal::Group(BadGroup::Unknown) => ApiError::UnknownGroup { name },
         Refusal::Group(

@@ -11,6 +11,7 @@ mod backup;
 mod bookmarks;
 mod call;
 mod client_addrs;
+mod compaction;
 mod consume;
 mod consume_stream;
 mod decode;

@@ -9,13 +9,16 @@ use crate::service::Service;
 use crate::valid_batch::ValidBatch;
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
-use seedlog_api::{ApiError, encode};
+use seedlog_api::{ApiError, DEFAULT_TOPIC, encode};
 use seedlog_auth::Action;
 use seedlog_log::{Append, Conditions, TopicId};
 use seedlog_raft::{Produced, Topic};
 use seedlog_records::{Batch, Compression, ProducerSequence};
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::Charge;
+
+/// With this limit, a gap and the span of a batch fit into 32 bits together.
+const GAP_MAX: u32 = i32::MAX as u32;
 
 /// A request whose fields and records have passed their checks.
 pub(crate) struct ValidRequest<'a> {
@@ -78,7 +81,12 @@ impl Service {
 
         let _growth = self.caller().account.charge(16 * request.records.len());
         let append = unchecked(request)?;
-        let valid = self.examine(append.batch, ValidBatch::new::<ApiError>).await?;
+        let has_gaps = append.gap > 0 || append.batch.span() != append.batch.count();
+        if has_gaps && opened.name() == DEFAULT_TOPIC {
+            return Err(malformed("the records leave a gap, but the topic `default` has consecutive offsets"));
+        }
+        let check = if mirror_claim.is_some() { ValidBatch::from_mirror } else { ValidBatch::new::<ApiError> };
+        let valid = self.examine(append.batch, check).await?;
 
         let check_limits = || {
             // All partitions have the same limits, and a batch with a sequence names its partition.
@@ -156,12 +164,20 @@ impl ValidRequest<'_> {
 
 /// Reads the fields of a request, and encodes its records if the client has not. [`ValidBatch::new`] must follow.
 fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
-    let ProduceRequest { expected_offset, fencing_token, mirror_claim, .. } = request;
+    let ProduceRequest { expected_offset, fencing_token, mirror_claim, gap, .. } = request;
     if mirror_claim.is_some() && expected_offset.is_none() {
         return Err(malformed("mirror_claim is set without expected_offset"));
     }
+    if gap > 0 && mirror_claim.is_none() {
+        return Err(malformed("gap is set without mirror_claim"));
+    }
+    if gap > GAP_MAX {
+        return Err(malformed(format!("the gap has {gap} offsets, the limit is {GAP_MAX}")));
+    }
+
     let producer = producer(&request)?;
     let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
+        ([], [], true) if gap > 0 => Batch::empty(),
         ([], [], true) => return Err(ApiError::EmptyRequest),
         ([], [], false) => Batch::parse(request.batch)?,
         (records, [], true) | ([], records, true) => {
@@ -174,7 +190,7 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
     Ok(Append {
         partition: 0,
         conditions: Conditions { expected_offset, fencing_token, mirror_claim, any_start: false },
-        gap: 0,
+        gap,
         batch,
     })
 }
@@ -280,6 +296,7 @@ mod tests {
             ("sequence is set without producer_id", ProduceRequest { sequence: Some(0), ..base.clone() }),
             ("producer_id is set without sequence", ProduceRequest { producer_id: 1, ..base.clone() }),
             ("producer_epoch is set without", ProduceRequest { producer_epoch: 1, ..base.clone() }),
+            ("gap is set without", ProduceRequest { gap: 1, ..base.clone() }),
             ("mirror_claim is set without", ProduceRequest { mirror_claim: Some(1), ..base }),
             ("set with a batch", ProduceRequest { producer_id: 1, batch: "x".into(), ..ProduceRequest::default() }),
             ("9223372036854775807", ProduceRequest { producer_id: u64::MAX, ..numbered.clone() }),

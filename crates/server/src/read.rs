@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use seedlog_api::ApiError;
 use seedlog_auth::Action;
 use seedlog_log::{StoredBatch, TopicId};
-use seedlog_raft::{Partition, ReadError};
+use seedlog_raft::{Partition, Read, ReadError};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{buggify, select};
 use std::future::pending;
@@ -30,7 +30,7 @@ pub(crate) struct Reader {
     pub number: u32,
 }
 
-/// The size of one read. A read returns whole batches, and at least one, so it can exceed both limits.
+/// The size of one read. A read returns whole batches, so it can exceed both limits. It returns none only in a gap.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadLimits {
     pub records_max: usize,
@@ -62,16 +62,16 @@ impl Reader {
         limits: ReadLimits,
         charge: &mut Charge,
         memory_of: impl Fn(usize) -> usize,
-    ) -> Result<Vec<StoredBatch>, ApiError> {
+    ) -> Result<Read, ApiError> {
         self.check_permission()?;
 
         let read = self.partition.read(from, limits.records_max, limits.bytes_max).await;
-        let batches = read.map_err(|error| self.api_error(error))?;
+        let read = read.map_err(|error| self.api_error(error))?;
 
         // No await may come between the read and its charge, because other reads would continue meanwhile.
-        let memory: usize = batches.iter().map(|stored| memory_of(stored.batch.bytes().len())).sum();
+        let memory: usize = read.batches.iter().map(|stored| memory_of(stored.batch.bytes().len())).sum();
         charge.set(charge.bytes() + memory);
-        Ok(batches)
+        Ok(read)
     }
 
     /// The access control list may have changed since the partition was opened.
@@ -155,6 +155,12 @@ impl Reader {
     pub fn api_error(&self, error: ReadError) -> ApiError {
         self.service.read_error(error, &self.topic)
     }
+}
+
+/// The number of records of a batch from `offset` on, for the metrics. Inside a batch with gaps, this is an upper bound.
+pub(crate) fn records_from(stored: &StoredBatch, offset: u64) -> u64 {
+    let offsets = stored.batch.span() - stored.before(offset);
+    offsets.min(stored.batch.count()).into()
 }
 
 /// Waits for `event` as long as new records can reach this node.

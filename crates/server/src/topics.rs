@@ -151,7 +151,13 @@ impl Service {
         let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
         target
             .partition
-            .continue_at(request.offset, request.expected_offset, request.fencing_token, request.mirror_claim)
+            .continue_at(
+                request.offset,
+                request.expected_offset,
+                request.fencing_token,
+                request.mirror_claim,
+                request.source_clean_end,
+            )
             .await
             .map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(ContinueAtResponse {})
@@ -221,6 +227,7 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         CleanupPolicy { compacts: true, deletes: true } => "compact,delete",
         CleanupPolicy { compacts: false, deletes: false } => NO_CLEANUP,
     };
+    let is_compacted = settings.cleanup().compacts;
     let Settings { fence, mirror_of, mirror_claim, .. } = settings;
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
@@ -228,6 +235,10 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         bytes: partition.kept_bytes,
         relocated_bytes: partition.relocated_bytes,
         last_time_ms: i64::try_from(partition.last_time_ms).unwrap_or(i64::MAX),
+        clean_end: partition.compaction.clean_end,
+        dirty_bytes: if is_compacted { partition.dirty_bytes() } else { 0 },
+        tombstones_end: partition.compaction.tombstones_end,
+        source_clean_end: partition.compaction.source_clean_end,
     });
     Topic {
         name,

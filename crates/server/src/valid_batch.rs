@@ -15,6 +15,7 @@ const NO_TIMESTAMP: i64 = -1;
 pub(crate) struct ValidBatch {
     pub batch: Batch,
     extremes: Extremes,
+    is_from_mirror: bool,
 }
 
 /// All that the limits of a topic need to know of the records.
@@ -24,26 +25,50 @@ struct Extremes {
     largest_bytes: usize,
     oldest_ms: Option<i64>,
     newest_ms: Option<i64>,
+    /// The index of the first record without a key.
+    first_without_key: Option<usize>,
 }
 
 impl ValidBatch {
-    /// Checks every record.
+    /// Checks every record of a producer's batch.
     pub fn new<E: From<BadBatch> + From<ApiError>>(batch: Batch, limits: &Limits) -> Result<ValidBatch, E> {
+        ValidBatch::checked(batch, false, limits)
+    }
+
+    /// As [`ValidBatch::new`], for a batch that may have been compacted at its source. The empty batch carries a gap.
+    pub fn from_mirror(batch: Batch, limits: &Limits) -> Result<ValidBatch, ApiError> {
+        if batch.count() == 0 && batch == Batch::empty() {
+            return Ok(ValidBatch { batch, extremes: Extremes::default(), is_from_mirror: true });
+        }
+        ValidBatch::checked(batch, true, limits)
+    }
+
+    fn checked<E: From<BadBatch> + From<ApiError>>(
+        batch: Batch,
+        is_from_mirror: bool,
+        limits: &Limits,
+    ) -> Result<ValidBatch, E> {
         let count = batch.count() as usize;
+        let mut visited = 0;
         let mut all_headers = 0;
         let mut extremes = Extremes::default();
-        let batch = batch.check(limits.batch_bytes_max, |record| {
+        let visit = |record: &Record<'_>| {
             let size = RecordSize::checked(record)?;
             extremes.add(record, size.bytes);
             all_headers += size.headers;
-            if count.max(record.offset_delta as usize) + all_headers / 4 > ELEMENTS_MAX {
+            visited += 1;
+            if count.max(visited) + all_headers / 4 > ELEMENTS_MAX {
                 let found = format!("the batch has {count} records and at least {all_headers} headers");
                 let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
                 return Err(E::from(malformed(format!("{found}; {limit}"))));
             }
             Ok(())
-        })?;
-        Ok(ValidBatch { batch, extremes })
+        };
+
+        let bytes_max = limits.batch_bytes_max;
+        let batch =
+            if is_from_mirror { batch.check_with_gaps(bytes_max, visit)? } else { batch.check(bytes_max, visit)? };
+        Ok(ValidBatch { batch, extremes, is_from_mirror })
     }
 
     /// Checks the limits of the partition's topic as this node knows them, or those of a new topic. They may have just
@@ -70,10 +95,19 @@ impl ValidBatch {
 
         // The state machine checks this limit too. Refusing the batch here keeps it off the disks.
         let bytes = self.batch.bytes().len();
-        if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max) {
+        let may_be_recompressed = self.is_from_mirror && topic.requires_key;
+        if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max && !may_be_recompressed) {
             return Err(ApiError::BatchTooLarge { bytes, max });
         }
         self.check_batch_bytes(limits)?;
+
+        // The source of a mirror can have records from before its topic was compacted.
+        if let Some(index) = self.extremes.first_without_key
+            && topic.requires_key
+            && !self.is_from_mirror
+        {
+            return Err(ApiError::KeyRequired { index });
+        }
         self.check_timestamps(topic)
     }
 
@@ -109,6 +143,9 @@ impl Extremes {
         if bytes > self.largest_bytes {
             self.largest_index = record.offset_delta as usize;
             self.largest_bytes = bytes;
+        }
+        if record.key.is_none() {
+            self.first_without_key.get_or_insert(record.offset_delta as usize);
         }
         let timestamp_ms = record.timestamp_ms;
         if timestamp_ms != NO_TIMESTAMP {

@@ -16,20 +16,27 @@ pub(crate) struct Write<'a> {
     /// The name in the request.
     topic: &'a str,
     append: Append,
-    /// The size of the records, for the metrics.
+    size: Size,
+}
+
+/// What a write adds to the metrics. The offsets of a mirror's gaps do not count.
+#[derive(Clone, Copy)]
+struct Size {
+    records: u64,
     bytes: u64,
 }
 
 /// A write that Raft has accepted. Dropping it does not withdraw the batch.
 pub(crate) struct ProposedWrite {
     pending: Pending,
-    bytes: u64,
+    size: Size,
 }
 
 impl<'a> Write<'a> {
     pub fn new(service: &'a Service, topic: &'a str, append: Append) -> Write<'a> {
         let bytes = service.traffic().requested(&append);
-        Write { service, topic, append, bytes }
+        let size = Size { records: append.batch.count().into(), bytes };
+        Write { service, topic, append, size }
     }
 
     /// Proposes the batch once, and does not wait for its commit. If a caller proposes two batches in turn, the log has
@@ -37,14 +44,14 @@ impl<'a> Write<'a> {
     pub async fn propose(self, partition: &Partition, trace: Option<&Arc<Call>>) -> Result<ProposedWrite, ApiError> {
         let proposed = partition.propose_for(trace, self.append).await;
         let pending = proposed.map_err(|error| self.service.produce_error(error, self.topic))?;
-        Ok(ProposedWrite { pending, bytes: self.bytes })
+        Ok(ProposedWrite { pending, size: self.size })
     }
 
     /// Proposes the batch and waits for its outcome. Tries the next leader if it is certain that nothing was appended.
     /// Only a unary call may do this: in a pipeline, a retried batch would end up behind later ones.
     pub async fn commit_with_retries(&self, partition: &Partition) -> Result<Produced, ApiError> {
         let outcome = partition.produce_for(self.service.trace(), self.append.clone()).await;
-        finish(self.service, self.topic, self.bytes, outcome)
+        finish(self.service, self.topic, self.size, outcome)
     }
 }
 
@@ -55,19 +62,19 @@ impl ProposedWrite {
     /// After [`ApiError::OutcomeUnknown`] the batch may be in the log. After any other error, nothing was appended.
     pub async fn outcome(self, service: &Service, topic: &str) -> Result<Produced, ApiError> {
         let outcome = self.pending.outcome().await;
-        finish(service, topic, self.bytes, outcome)
+        finish(service, topic, self.size, outcome)
     }
 }
 
 fn finish(
     service: &Service,
     topic: &str,
-    bytes: u64,
+    size: Size,
     outcome: Result<Produced, ProduceError>,
 ) -> Result<Produced, ApiError> {
     let produced = outcome.map_err(|error| service.produce_error(error, topic))?;
     if !produced.repeated {
-        service.traffic().produced.add(produced.count.into(), bytes);
+        service.traffic().produced.add(size.records, size.bytes);
         service.note_disk_has_space();
     }
     Ok(produced)

@@ -3,6 +3,7 @@
 
 mod bad_input;
 mod cluster;
+mod compaction;
 mod grpc;
 mod http;
 mod new_cluster;

@@ -146,7 +146,11 @@ impl State {
         }
 
         settings.check_writer(conditions.mirror_claim, conditions.fencing_token)?;
-        settings.check_batch(append.batch_bytes)?;
+        // Compaction at a mirror's source can make a batch larger, because it compresses the records again.
+        let may_be_recompressed = conditions.mirror_claim.is_some() && settings.cleanup().compacts;
+        if !may_be_recompressed {
+            settings.check_batch(append.batch_bytes)?;
+        }
         // A sequence error is reported only if the topic's settings accept the batch.
         repeated?;
 

@@ -16,8 +16,8 @@ use crate::node::Node;
 use rand::RngExt as _;
 use schedule::{Due, Schedule, Survey, compacted_partitions};
 use seedlog_log::{self as log, Command, CompactionEntry, Kind, Outcome, Pass, PassError, PassPlan, State};
-use seedlog_runtime::blocking;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::{blocking, buggify};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -36,6 +36,8 @@ pub(crate) struct Compactor {
     running: Option<Running>,
     /// When the passes that were not urgent will have taken no more than their part of the time.
     rested_at: Instant,
+    /// Only in the simulation: a committed entry that will arrive again, as if it had been delayed.
+    stale: Option<CompactionEntry>,
 }
 
 struct Running {
@@ -86,12 +88,13 @@ impl Compactor {
             live_bytes: 0,
             running: None,
             rested_at: now,
+            stale: None,
         }
     }
 
     /// Gives up the pass and the schedule, because this node does not lead or has no records.
     pub fn reset(&mut self) {
-        *self = Compactor::new(self.node.clone());
+        *self = Compactor { stale: self.stale.take(), ..Compactor::new(self.node.clone()) };
         self.publish();
     }
 
@@ -138,18 +141,20 @@ impl Compactor {
         let config = self.node.config();
         let due = self.round.pop_front()?;
         // The allowance lets many small passes run in one round.
-        let must_rest = self.rested_at > clock::now() + TIME_PARTS * config.retention_check;
+        let must_rest =
+            !buggify!("eager_compaction") && self.rested_at > clock::now() + TIME_PARTS * config.retention_check;
         if must_rest && !due.is_urgent {
             self.round.clear();
             return None;
         }
 
         let extents = self.node.applied().state.topics.extents();
+        let bytes_max = if buggify!("small_compaction") { 1 } else { entry_bytes(config, extents, self.live_bytes) };
         let plan = PassPlan {
             cleanable_end: due.cleanable_end,
             expired_end: due.expired_end,
             keys_max: config.limits.compaction_keys,
-            entry_bytes_max: entry_bytes(config, extents, self.live_bytes) as usize,
+            entry_bytes_max: bytes_max as usize,
             secret: seedlog_runtime::rng("compaction secret").random(),
         };
         Some(Running { pass: Pass::new(&due.partition, plan).into(), due, worked: Duration::ZERO })
@@ -199,7 +204,7 @@ impl Compactor {
         }
     }
 
-    async fn step(&self, mut pass: Box<Pass>) -> Result<Progress, Failure> {
+    async fn step(&mut self, mut pass: Box<Pass>) -> Result<Progress, Failure> {
         let topics = self.durable_state().await?.topics;
         let reader = self.node.log_store().reader().clone();
         let (built, mut pass) = blocking(move || (pass.step(&reader, &topics), pass)).await;
@@ -210,8 +215,17 @@ impl Compactor {
 
         let compacted = entry.relocation.compacted.unwrap_or_default();
         self.check_limits(&entry)?;
-        let revision = self.commit(entry).await?;
+        if buggify!("late_compaction") {
+            clock::sleep(Duration::from_millis(400)).await;
+        }
+        let revision = self.commit(entry.clone()).await?;
         pass.applied(revision);
+
+        if buggify!("stale_compaction")
+            && let Some(stale) = self.stale.replace(entry)
+        {
+            _ = self.commit(stale).await;
+        }
 
         let removed_bytes = u64::try_from(compacted.removed_bytes).unwrap_or(0);
         self.node.group.compaction.send_modify(|status| status.removed_bytes += removed_bytes);

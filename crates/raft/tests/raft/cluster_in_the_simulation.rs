@@ -87,7 +87,7 @@ impl Machine {
         let node = self.node().await;
         let host = Handle::current().get_node(self.id).unwrap();
         host.spawn(async move {
-            values(&node.default_partition().read(offset, 1, 1).await.unwrap(), offset)[0].bytes.clone()
+            values(&node.default_partition().read(offset, 1, 1).await.unwrap().batches, offset)[0].bytes.clone()
         })
         .await
         .unwrap()

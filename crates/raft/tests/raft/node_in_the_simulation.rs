@@ -50,7 +50,7 @@ async fn check(node: &Node, acked: &Mutex<Acked>) {
     assert!(last.is_none_or(|last| *last < next), "acked up to {last:?}, and the log ends before {next}");
     for (offset, bytes) in records.range(first..) {
         assert_eq!(
-            values(&node.default_partition().read(*offset, 1, 1).await.unwrap(), *offset)[0].bytes,
+            values(&node.default_partition().read(*offset, 1, 1).await.unwrap().batches, *offset)[0].bytes,
             *bytes,
             "at {offset}"
         );
@@ -148,7 +148,7 @@ async fn a_failed_sync_stops_the_node_and_the_next_start_has_all_that_was_acked(
     let node = start(&disk).await;
     for number in 0..20 {
         assert_eq!(
-            values(&node.default_partition().read(number, 1, 1).await.unwrap(), number)[0].bytes,
+            values(&node.default_partition().read(number, 1, 1).await.unwrap().batches, number)[0].bytes,
             record(number)
         );
     }
@@ -212,11 +212,14 @@ async fn a_clock_that_jumps_back_an_hour_stops_the_append_times_and_nothing_else
         }
     }
     for number in 0..20 {
-        let read = &values(&node.default_partition().read(number, 1, 1).await.unwrap(), number)[0];
+        let read = &values(&node.default_partition().read(number, 1, 1).await.unwrap().batches, number)[0];
         assert_eq!((&read.bytes, read.append_time_ms), (&record(number), before_ms), "at {number}");
     }
 
     jump(3_700_000);
     node.default_partition().produce(vec![record(20)]).await.unwrap();
-    assert!(values(&node.default_partition().read(20, 1, 1).await.unwrap(), 20)[0].append_time_ms > before_ms + 90_000);
+    assert!(
+        values(&node.default_partition().read(20, 1, 1).await.unwrap().batches, 20)[0].append_time_ms
+            > before_ms + 90_000
+    );
 }

@@ -141,7 +141,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
         let produced = produced.unwrap();
         assert_eq!(produced.count, 2);
         let read = seedlog_log::values(
-            &node.default_partition().read(produced.first_offset, 2, usize::MAX).await.unwrap().batches, 
+            &node.default_partition().read(produced.first_offset, 2, usize::MAX).await.unwrap().batches,
             produced.first_offset,
         );
         assert_eq!(read.iter().map(|r| r.bytes.clone()).collect::<Vec<_>>(), [record(number), record(number + 1)]);

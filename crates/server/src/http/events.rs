@@ -89,7 +89,7 @@ fn event(response: Result<ConsumeResponse, ApiError>, id: &mut EventId, as_text:
     match response {
         Ok(consumed) => {
             let record = consumed.record.unwrap_or_default();
-            id.next_offset = record.offset + 1;
+            id.next_offset = consumed.next_offset;
             id.bookmark = consumed.bookmark;
             // The event copies the JSON, so the record must be dropped by then.
             let data = json(&RecordOut::of(record, as_text));

@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{ConsumeRequest, Header, ProduceRequest, ProduceResponse, Record};
+use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Header, ProduceRequest, ProduceResponse, Record};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -192,15 +192,14 @@ pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<
     let waited = request.wait_ms > 0;
     let topic_id = reader.topic_id;
 
-    let records = match reader.consume(request).await {
+    let ConsumeResponse { records, next_offset, .. } = match reader.consume(request).await {
         // A client that follows the partition asks again.
         Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
             return Ok(response::json(&Consumed { records: Vec::new(), next_offset: next, topic_id }));
         }
-        consumed => consumed?.records,
+        consumed => consumed?,
     };
 
-    let next_offset = records.last().map_or(0, |record| record.offset + 1);
     let records = records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
     Ok(response::json(&Consumed { records, next_offset, topic_id }))
 }

@@ -71,6 +71,10 @@ struct PartitionOut {
     bytes: u64,
     relocated_bytes: u64,
     last_time_ms: i64,
+    clean_end: u64,
+    dirty_bytes: u64,
+    tombstones_end: u64,
+    source_clean_end: u64,
 }
 
 #[derive(Serialize)]
@@ -176,6 +180,10 @@ fn topic_json(topic: Topic) -> TopicOut {
             bytes: partition.bytes,
             relocated_bytes: partition.relocated_bytes,
             last_time_ms: partition.last_time_ms,
+            clean_end: partition.clean_end,
+            dirty_bytes: partition.dirty_bytes,
+            tombstones_end: partition.tombstones_end,
+            source_clean_end: partition.source_clean_end,
         })
         .collect();
     TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy }

@@ -107,6 +107,7 @@ impl From<ApiError> for KafkaError {
             OffsetOutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
             RecordTooLarge { .. } | BatchTooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
             InvalidTimestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
+            KeyRequired { .. } => ErrorCode::INVALID_RECORD,
             InvalidConfig { .. } => ErrorCode::INVALID_CONFIG,
             UnknownTopic { .. } | TopicDeleted { .. } | UnknownPartition { .. } => {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

@@ -10,7 +10,7 @@ use super::succession::Succession;
 use super::topic_id::identify;
 use super::versions::Software;
 use crate::limits::READ_RECORDS_MAX;
-use crate::read::{ReadLimits, Reader};
+use crate::read::{ReadLimits, Reader, records_from};
 use seedlog_api::ApiError;
 use seedlog_auth::Action;
 use seedlog_kafka::messages::{
@@ -340,24 +340,29 @@ impl Cursor {
         let copies = if shows_append_time { 3 } else { 2 };
         let memory_of = |length| copies * (length + BATCH_BYTES);
         let limits = ReadLimits::for_response(READ_RECORDS_MAX, bytes_max.max(1));
-        let batches = handler.batches(&self.reader, self.next, limits, memory_of).await?;
+        let mut read = handler.batches(&self.reader, self.next, limits, memory_of).await?;
+        // Only a record moves a client past a gap. After an empty response, it would ask for the same offset again.
+        while read.batches.is_empty() && read.next_offset < end {
+            read = handler.batches(&self.reader, read.next_offset, limits, memory_of).await?;
+        }
 
-        for stored in batches {
+        for stored in read.batches {
             let length = stored.batch.bytes().len();
             if length > size.bytes_left() && !size.is_empty() {
                 // Further partitions would probably be read for nothing.
                 size.mark_full();
-                break;
+                return Ok(Progress::RecordsLeft);
             }
             size.bytes += length;
             self.add(stored, shows_append_time);
         }
+        self.next = read.next_offset;
         Ok(if self.next < end { Progress::RecordsLeft } else { Progress::AtEnd })
     }
 
     fn add(&mut self, stored: StoredBatch, shows_append_time: bool) {
         let length = stored.batch.bytes().len();
-        let record_count = stored.next_offset() - self.next;
+        let record_count = records_from(&stored, self.next);
         self.reader.service.traffic().consumed.add(record_count, (length - HEADER_BYTES) as u64);
         self.next = stored.next_offset();
         self.bytes_left = self.bytes_left.saturating_sub(length);

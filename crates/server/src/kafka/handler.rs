@@ -11,8 +11,7 @@ use crate::service::Service;
 use seedlog_api::{ApiError, check_group_name, check_topic_name};
 use seedlog_auth::Action;
 use seedlog_kafka::{Api, ErrorCode};
-use seedlog_log::StoredBatch;
-use seedlog_raft::{Group, Topic};
+use seedlog_raft::{Group, Read, Topic};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::yield_now;
 use std::sync::atomic::Ordering::Relaxed;
@@ -201,7 +200,7 @@ impl Handler {
         from: u64,
         limits: ReadLimits,
         memory_of: impl Fn(usize) -> usize,
-    ) -> Result<Vec<StoredBatch>, KafkaError> {
+    ) -> Result<Read, KafkaError> {
         self.begin_part().await;
         self.check_quietly(Some(Action::Consume), &reader.topic)?;
         self.charge.account().turn().await;

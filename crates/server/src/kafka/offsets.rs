@@ -82,8 +82,11 @@ async fn search(reader: &Reader, time_ms: i64) -> Result<Option<ListedOffset>, A
         let offsets = reader.offsets_since(time_ms.cast_unsigned()).await?;
         let mut scan = Scan::new(reader, offsets);
         let Some(Scanned { stored, skipped }) = scan.next().await? else { return Ok(None) };
-        let offset = stored.first_offset + u64::from(skipped);
-        return Ok(Some(listed(offset, stored.append_time_ms.cast_signed())));
+        // The first offsets of the batch may have no records.
+        let first =
+            reader.service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, i64::MIN)).await?;
+        let append_time_ms = stored.append_time_ms.cast_signed();
+        return Ok(first.map(|(delta, _)| listed(stored.first_offset + u64::from(delta), append_time_ms)));
     }
 
     let (mut from, end) = reader.partition.range();
@@ -107,8 +110,8 @@ async fn first_in(mut scan: Scan<'_>, time_ms: i64) -> Result<Option<ListedOffse
             continue;
         }
         let found = service.examine(stored.batch, move |batch, _| first_since(&batch, skipped, time_ms)).await?;
-        if let Some((index, found_ms)) = found {
-            return Ok(Some(listed(stored.first_offset + u64::from(index), found_ms)));
+        if let Some((delta, found_ms)) = found {
+            return Ok(Some(listed(stored.first_offset + u64::from(delta), found_ms)));
         }
     }
     Ok(None)
@@ -119,7 +122,8 @@ async fn search_newest(reader: &Reader) -> Result<Option<ListedOffset>, ApiError
     let partition = &reader.partition;
     let state = partition.state().map_err(|error| reader.api_error(error))?;
     if partition.shows_append_time() {
-        return search(reader, state.last_time_ms.cast_signed()).await;
+        let Some(time_ms) = last_append_time_ms(reader).await? else { return Ok(None) };
+        return search(reader, time_ms.cast_signed()).await;
     }
     if let Some(found) = search(reader, state.timestamp_ms_max.cast_signed()).await? {
         return Ok(Some(found));
@@ -138,6 +142,23 @@ async fn search_newest(reader: &Reader) -> Result<Option<ListedOffset>, ApiError
         newest = std::cmp::max_by_key(newest, found, rank);
     }
     Ok(Some(newest))
+}
+
+/// The append time of the last record. A mirrored partition can end with a gap, so this searches backwards.
+async fn last_append_time_ms(reader: &Reader) -> Result<Option<u64>, ApiError> {
+    let mut unread = reader.offsets()?;
+    let mut window: u64 = 1;
+    let mut time_ms = None;
+    while time_ms.is_none() && !unread.is_empty() {
+        let from = unread.end.saturating_sub(window).max(unread.start);
+        let mut scan = Scan::new(reader, from..unread.end);
+        while let Some(scanned) = scan.next().await? {
+            time_ms = Some(scanned.stored.append_time_ms);
+        }
+        unread.end = from;
+        window = window.saturating_mul(2);
+    }
+    Ok(time_ms)
 }
 
 async fn newest_in_stretch(mut scan: Scan<'_>) -> Result<ListedOffset, ApiError> {
@@ -188,7 +209,7 @@ struct Scan<'a> {
 
 struct Scanned {
     stored: StoredBatch,
-    /// The number of the batch's records before the range.
+    /// The number of the batch's offsets before the range.
     skipped: u32,
 }
 
@@ -215,7 +236,8 @@ impl<'a> Scan<'a> {
         let limits = ReadLimits { records_max: READ_RECORDS_MAX, bytes_max: READ_BYTES_MAX };
         self.charge.set(0);
         match self.reader.batches(from, limits, &mut self.charge, |length| length).await {
-            Ok(batches) => self.buffered = batches.into(),
+            Ok(read) if read.batches.is_empty() => self.offsets.start = read.next_offset,
+            Ok(read) => self.buffered = read.batches.into(),
             Err(ApiError::OffsetOutOfRange { first, .. }) if first > from => self.offsets.start = first,
             Err(error) => return Err(error),
         }
@@ -223,7 +245,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// The position and the timestamp of the batch's first such record after the `skipped` ones.
+/// The offset delta and the timestamp of the batch's first such record after the `skipped` offsets.
 fn first_since(batch: &Batch, skipped: u32, time_ms: i64) -> Result<Option<(u32, i64)>, ApiError> {
     for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
         let record = record?;

@@ -23,6 +23,7 @@ use seedlog_api::ApiError;
 use seedlog_auth::Action;
 use seedlog_kafka::messages::{
     ByTopic, InitProducerIdRequest, InitProducerIdResponse, ProduceOptions, ProduceResponse, ProducedPartition,
+    RecordError,
 };
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_log::{Append, Conditions};
@@ -214,8 +215,15 @@ impl Writes {
                     Ok(produced) => partitions.push(ProducedPartition { partition, ..produced }),
                     Err(error) => {
                         has_failed = true;
+                        let record_errors = record_errors(&error.cause);
                         let (error, error_message) = handler.report(Some(error));
-                        partitions.push(ProducedPartition { partition, error, error_message, ..Default::default() });
+                        partitions.push(ProducedPartition {
+                            partition,
+                            error,
+                            record_errors,
+                            error_message,
+                            ..Default::default()
+                        });
                     }
                 }
             }
@@ -263,6 +271,12 @@ impl Part {
         }
         outcome
     }
+}
+
+/// Names only the first record without a key, so that a small request cannot cause a large response.
+fn record_errors(cause: &ApiError) -> Vec<RecordError> {
+    let ApiError::KeyRequired { index } = cause else { return Vec::new() };
+    vec![RecordError { index: *index as i32, message: Some(cause.to_string()) }]
 }
 
 fn check_options(options: &ProduceOptions, version: i16) -> Result<(), KafkaError> {
@@ -322,7 +336,10 @@ async fn wait_for_commit(
     // A tiny request can be the repeat of a large batch, so a repeat does not read the disk.
     if partition.shows_append_time() && !produced.repeated {
         let read_back = Box::pin(partition.read(produced.first_offset, 1, 1)).await;
-        if let Ok([stored]) = read_back.as_deref() {
+        if let Ok(read) = read_back
+            && let Some(stored) = read.batches.first()
+            && stored.first_offset == produced.first_offset
+        {
             log_append_time_ms = stored.append_time_ms.cast_signed();
         }
     }

@@ -7,6 +7,7 @@
 //! kinds of metrics, and `format.rs` the two text formats.
 
 mod calls;
+mod compaction;
 mod connections;
 mod disk;
 mod format;
@@ -47,6 +48,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     calls::add(&mut page, service);
     disk::add(&mut page, node, disk);
     topics::add(&mut page, service);
+    compaction::add(&mut page, node);
     groups::add(&mut page, service);
     limits::add(&mut page, node);
     repair::add_live(&mut page, node);

@@ -42,7 +42,7 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 58] = [
+const WITH_A_LOG: [(&str, &str); 63] = [
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
@@ -69,6 +69,11 @@ const WITH_A_LOG: [(&str, &str); 58] = [
     ("seedlog_topic_appended_records", "counter"),
     ("seedlog_topic_appended_bytes", "counter"),
     ("seedlog_topic_tail_lag_records", "gauge"),
+    ("seedlog_topic_dirty_bytes", "gauge"),
+    ("seedlog_compaction_passes", "counter"),
+    ("seedlog_compaction_removed_bytes", "counter"),
+    ("seedlog_compaction_delay_seconds", "gauge"),
+    ("seedlog_compaction_blocked_topics", "gauge"),
     ("seedlog_in_flight_bytes", "gauge"),
     ("seedlog_leader_changes", "counter"),
     ("seedlog_quorum_reachable", "gauge"),
@@ -327,7 +332,7 @@ async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
     let tail = service.traffic().begin_tail(partition.id());
     tail.is_at(1);
     let text = scrape(Stage::Serving(service.clone())).await;
-    assert_eq!(text.matches("{topic=").count(), 6 * (NAMED_MAX + 1));
+    assert_eq!(text.matches("{topic=").count(), 7 * (NAMED_MAX + 1));
     for (name, wanted) in [
         ("seedlog_topics", 202.0),
         ("seedlog_slowest_tail_lag_records", 2.0),

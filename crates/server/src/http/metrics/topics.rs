@@ -6,6 +6,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use seedlog_api::{ApiError, check_topic_name};
 use seedlog_log::{PartitionState, TopicInfo};
+use std::collections::BTreeSet;
 
 /// The number of topics with their own series. These are the oldest topics, so a new topic never displaces a series.
 pub const NAMED_MAX: usize = 200;
@@ -34,7 +35,12 @@ pub fn add(page: &mut Page, service: &Service) {
 
     page.gauges("topic_partitions", "Partitions of a topic", ["topic"], sums(&topics, |_| 1));
     let kept = sums(&topics, |it| it.next_offset - it.first_offset);
-    page.gauges("topic_kept_records", "Records retained in a topic", ["topic"], kept);
+    page.gauges(
+        "topic_kept_records",
+        "Records retained in a topic, including those removed by compaction",
+        ["topic"],
+        kept,
+    );
     let help = "Size of the records retained in a topic. An estimate after a trim";
     page.gauges("topic_kept_bytes", help, ["topic"], sums(&topics, |it| it.kept_bytes));
     let help = "The sum of the next offsets of a topic's partitions";
@@ -43,6 +49,10 @@ pub fn add(page: &mut Page, service: &Service) {
     page.counters("topic_appended_bytes", help, ["topic"], sums(&topics, |it| it.appended_bytes));
     let help = "How many records the slowest tail of each partition is behind, summed for a topic";
     page.gauges("topic_tail_lag_records", help, ["topic"], sums(&topics, lag));
+
+    let compacted: BTreeSet<_> = topics.iter().filter(|it| it.settings.cleanup().compacts).map(|it| it.id).collect();
+    let dirty = sums(&topics, |it| if compacted.contains(&it.topic) { it.dirty_bytes() } else { 0 });
+    page.gauges("topic_dirty_bytes", "Size of the records of a topic that await compaction", ["topic"], dirty);
 }
 
 /// The sum of `value` over the partitions, for each label.

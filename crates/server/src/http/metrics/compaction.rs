@@ -1,0 +1,17 @@
+//! Compaction by key. Only the leader compacts, so the gauges of a follower are 0.
+
+use super::page::Page;
+use crate::compaction::is_blocking;
+use seedlog_raft::Monitor;
+
+pub fn add(page: &mut Page, node: &Monitor) {
+    let status = node.compaction();
+    page.counter("compaction_passes", "Compaction passes that this node has completed as leader", status.passes);
+    page.byte_counter("compaction_removed", "Bytes that this node's compaction has removed", status.removed_bytes);
+
+    let help = "The longest time for which a partition has needed compaction without catching up";
+    page.seconds("compaction_delay", help, status.delay().as_secs_f64());
+    let blocked = status.problems.values().filter(|problem| is_blocking(**problem)).count();
+    let help = "Topics that cannot be compacted because of damage, a full disk or the limit of extents";
+    page.gauge("compaction_blocked_topics", help, blocked as u64);
+}
