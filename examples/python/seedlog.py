@@ -153,10 +153,15 @@ class Log:
         return self._tried(lambda: self._stub(self._leader).Produce(request, TRY_SECONDS, self._cluster), repeatable)
 
     def read(self, topic: str, partition: int, offset: int, records_max: int = 1000) -> list[pb.Record]:
-        """Reads records from an offset on, at least one."""
+        """Reads records from an offset on, at least one. In a compacted topic, their offsets have gaps."""
         request = pb.ConsumeRequest(topic=topic, partition=partition, offset=offset, max_records=records_max)
-        answer = self._tried(lambda: self._stub(next(self._servers)).Consume(request, TRY_SECONDS, self._cluster), True)
-        return answer.records
+        while True:
+            answer = self._tried(
+                lambda: self._stub(next(self._servers)).Consume(request, TRY_SECONDS, self._cluster), True
+            )
+            if answer.records:
+                return answer.records
+            request.offset = answer.next_offset
 
     def tail(self, topic: str, partition: int, offset: int) -> Iterator[pb.Record]:
         """Yields the records from an offset on, and then new ones, each once. After a failure, it continues at another
@@ -173,9 +178,8 @@ class Log:
                 for answer in stub.ConsumeStream(request, metadata=self._cluster):
                     failing_since = None
                     keep_bookmark(request, answer)
-                    for record in answer.records:
-                        request.offset = record.offset + 1
-                        yield record
+                    request.offset = answer.next_offset
+                    yield from answer.records
             except grpc.RpcError as broken:
                 error = LogError(broken)
                 failing_since = failing_since or time.monotonic()

@@ -15,7 +15,7 @@ struct Gap {
 pub struct Gaps {
     open: BTreeMap<PartitionId, Vec<Gap>>,
     missed_records: u64,
-    /// The records that relocations have brought.
+    /// The records that relocations have brought, including those that compaction has left out.
     pub filled_records: u64,
 }
 
@@ -34,7 +34,7 @@ impl Gaps {
     }
 
     pub fn fill(&mut self, outcome: &Outcome) {
-        let Outcome::Relocated { partition, offsets: filled } = outcome else { return };
+        let Outcome::Relocated { partition, offsets: filled, .. } = outcome else { return };
         let Some(open) = self.open.get_mut(partition) else { return };
 
         for Gap { offsets, is_missed } in std::mem::take(open) {

@@ -31,7 +31,7 @@ pub struct VerifiedTopic {
     pub is_deleted: bool,
     /// When the topic was deleted, in milliseconds since 1970. Also `None` if the backup lacks that entry.
     pub deleted_ms: Option<u64>,
-    /// For each partition, the offsets of the records, with those that were trimmed later.
+    /// For each partition, the offsets of the records, with those that were trimmed later or removed by compaction.
     pub partitions: Vec<Vec<Range<u64>>>,
 }
 
@@ -88,7 +88,7 @@ impl Contents {
                         Append::inspect(&entry.payload).expect("the state machine has decoded it").partition;
                     self.add_range(partition, first_offset..first_offset + u64::from(count));
                 }
-                Outcome::Relocated { partition, offsets } => self.add_range(partition, offsets),
+                Outcome::Relocated { partition, offsets, .. } => self.add_range(partition, offsets),
                 // If the topic is gone after this chunk, its last change was its deletion.
                 Outcome::Topic(topic) => {
                     self.topics.insert(topic.id, (*topic, Some(entry.time_ms)));

@@ -26,7 +26,8 @@ const TROUBLE_EVERY: Duration = Duration::from_secs(10);
 #[command(after_help = "\
 Records keep their topic, partition and offset. The mirror is stateless: you can stop or kill it and restart it on
 any machine without duplicating records. A mirrored topic is read-only for other clients until you run `seedlog
-topic set NAME --writable`. Trims, retention and topic deletions are not mirrored.
+topic set NAME --writable`. Trims, retention and topic deletions are not mirrored. A new copy of a compacted
+topic gets its compaction settings. The lag includes records that compaction has removed.
 
 Consumer group offsets are copied about once a second, and at the end of --once.
 
@@ -61,7 +62,7 @@ pub struct Mirror {
     pub once: bool,
 
     /// Skip records that the source deleted before they were copied. This deletes the older records of their partition
-    /// at the destination, because offsets have no gaps
+    /// at the destination
     #[arg(long, conflicts_with = "status")]
     pub skip_trimmed: bool,
 
@@ -163,6 +164,10 @@ fn failed(error: MirrorError) -> Failure {
         | MirrorError::Writable { .. }
         | MirrorError::MorePartitions { .. } => {
             "; select the other topics with --topic, or use a destination without this topic's records"
+        }
+        MirrorError::MissedDeletions { .. } => {
+            "; run `seedlog topic delete` for it at the destination, and start the mirror again. A higher \
+             delete.retention.ms at the source allows longer pauses"
         }
         MirrorError::MirroredBack { .. } => "; select the other topics with --topic",
         MirrorError::Fenced { .. } => "; see --fencing-token",

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The offset of a record in the source is its sequence in the destination. So the destination knows which records it
-//! has. The source must begin at offset 0 and end before 2^31. `seedlog_client::mirror` has no such limits.
+//! has. The source must begin at offset 0, end before 2^31, and not be compacted.
+//! `seedlog_client::mirror` has no such limits.
 
 use seedlog_client::{Cluster, Error, ProducerOptions, ProducerSequence, Resume, Start};
 

@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::options::Options;
 use crate::produce_stream::{self, ProduceResults, ProduceSender};
 use crate::produced::{Produced, deliverable, produced};
-use crate::tail::{Fetched, Tail};
+use crate::tail::{Fetched, Tail, WRONG_NEXT_OFFSET};
 use crate::target::Target;
 use prost::Message;
 use seedlog_api::v1::admin_client::AdminClient;
@@ -66,6 +66,15 @@ pub struct Fetch {
     pub bytes_max: u32,
     /// How long the node waits for a record if there is none.
     pub wait: Duration,
+}
+
+/// The result of one read.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Page {
+    /// Empty if compaction has removed all records that the read covered.
+    pub records: Vec<Record>,
+    /// Where the next read continues.
+    pub next_offset: u64,
 }
 
 impl Fetch {
@@ -264,15 +273,35 @@ impl Client {
         response.record.ok_or(Error::BadResponse { what: "no record in the consume response" })
     }
 
-    /// Reads one or more records.
+    /// Reads one or more records. Skips the offsets whose records compaction has removed.
     ///
     /// # Errors
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
-    pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
-        Ok(self.read(fetch.request()).await?.records)
+    pub async fn fetch(&self, mut fetch: Fetch) -> Result<Vec<Record>, Error> {
+        loop {
+            let began = clock::now();
+            let page = self.fetch_page(fetch).await?;
+            if !page.records.is_empty() {
+                return Ok(page.records);
+            }
+            fetch.start = Start::Offset(page.next_offset);
+            fetch.wait = fetch.wait.saturating_sub(clock::now() - began);
+        }
     }
 
-    /// Like [`Client::fetch`], but returns whole batches as the log stores them.
+    /// Like [`Client::fetch`], but makes only one call, which may find only a gap.
+    ///
+    /// # Errors
+    /// [`Error::out_of_range`] if the partition does not have the start within `fetch.wait`.
+    pub async fn fetch_page(&self, fetch: Fetch) -> Result<Page, Error> {
+        let ConsumeResponse { records, next_offset, .. } = self.read(fetch.request()).await?;
+        if fetch.start.offset() >= Some(next_offset) {
+            return Err(WRONG_NEXT_OFFSET);
+        }
+        Ok(Page { records, next_offset })
+    }
+
+    /// Like [`Client::fetch_page`], but returns whole batches as the log stores them.
     pub(crate) async fn fetch_batches(&self, fetch: Fetch) -> Result<Fetched, Error> {
         let response = self.read(ConsumeRequest { batches: true, ..fetch.request() }).await?;
         Fetched::new(response, fetch.start.offset())

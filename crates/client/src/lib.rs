@@ -50,7 +50,7 @@ mod target;
 mod topics;
 
 pub use bookmarks::Bookmarks;
-pub use client::{Client, Fetch, Start};
+pub use client::{Client, Fetch, Page, Start};
 pub use cluster::{
     Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions, Resume, TailError, TopicTail,
 };

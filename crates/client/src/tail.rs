@@ -9,20 +9,23 @@ use std::collections::VecDeque;
 use tonic::Streaming;
 
 pub(crate) const UNDECODABLE: Error = Error::BadResponse { what: "a batch that does not decode" };
-const NO_BATCH: Error = Error::BadResponse { what: "a response without a batch" };
+const WRONG_OFFSET: Error = Error::BadResponse { what: "a batch with the wrong offset" };
+pub(crate) const WRONG_NEXT_OFFSET: Error = Error::BadResponse { what: "a response with the wrong next offset" };
 
 /// The records of a partition in order, including future records.
 #[derive(Debug)]
 pub struct Tail {
     responses: Streaming<ConsumeResponse>,
     received: Received,
+    /// The offset after the received records and gaps.
+    received_end: u64,
     topic_id: Option<u32>,
     bookmarks: CallBookmarks,
 }
 
 impl Tail {
     pub(crate) fn new(responses: Streaming<ConsumeResponse>, bookmarks: CallBookmarks) -> Tail {
-        Tail { responses, received: Received::default(), topic_id: None, bookmarks }
+        Tail { responses, received: Received::default(), received_end: 0, topic_id: None, bookmarks }
     }
 
     /// The topic id, from the first record on. A later stream should name it, so that it reads the same topic.
@@ -36,18 +39,36 @@ impl Tail {
     /// # Errors
     /// The stream has ended. To continue, open a new stream at the offset after the last record.
     pub async fn next(&mut self) -> Option<Result<Record, Error>> {
+        self.next_before(u64::MAX).await
+    }
+
+    /// Like [`Tail::next`], but also returns `None` if no record is left before the offset `end`, which must be after the
+    /// start of the stream.
+    ///
+    /// # Errors
+    /// As [`Tail::next`].
+    pub async fn next_before(&mut self, end: u64) -> Option<Result<Record, Error>> {
         loop {
-            if let Some(record) = self.received.pop() {
-                return Some(record);
+            match self.received.pop() {
+                Some(Ok(record)) if record.offset >= end => {
+                    self.received.put_back(record);
+                    return None;
+                }
+                None if self.received_end < end => {}
+                next => return next,
             }
+
             match self.receive(None).await.transpose()? {
-                Ok(fetched) => self.received = Received::new(fetched.batches),
+                Ok(fetched) => {
+                    self.received = Received::new(fetched.batches);
+                    self.received_end = fetched.next_offset;
+                }
                 Err(error) => return Some(Err(error)),
             }
         }
     }
 
-    /// Waits for the next response, which must begin at the offset `from` if this is known. `None` is the stream's end.
+    /// Waits for the next response, which continues at the offset `from` if this is known. `None` is the stream's end.
     pub(crate) async fn receive(&mut self, from: Option<u64>) -> Result<Option<Fetched>, Error> {
         let Some(response) = self.responses.message().await? else { return Ok(None) };
         let response = wire(response)?;
@@ -58,19 +79,27 @@ impl Tail {
     }
 }
 
-/// The batches of one response, at least one.
+/// The batches of one response. There is none if compaction has removed all records that the read covered.
 #[derive(Debug)]
 pub(crate) struct Fetched {
     pub batches: Vec<StoredBatch>,
     /// Where the next read starts.
     pub next_offset: u64,
+    /// These three describe the partition as it was read: see [`Partition`](crate::Partition).
+    pub end_offset: u64,
+    pub clean_end: u64,
+    pub tombstones_end: u64,
 }
 
 impl Fetched {
     /// Checks the response to a read from the offset `from`, if this is known.
     pub fn new(response: ConsumeResponse, from: Option<u64>) -> Result<Fetched, Error> {
-        let next_offset = end_of(&response.batches, from)?;
-        Ok(Fetched { batches: response.batches, next_offset })
+        let ConsumeResponse { batches, next_offset, end_offset, clean_end, tombstones_end, .. } = response;
+        let from = from.unwrap_or(0);
+        if next_offset <= from || next_offset < end_of(&batches, from)? {
+            return Err(WRONG_NEXT_OFFSET);
+        }
+        Ok(Fetched { batches, next_offset, end_offset, clean_end, tombstones_end })
     }
 }
 
@@ -88,8 +117,13 @@ impl Received {
 
     /// About the number of records that are left.
     pub fn count(&self) -> usize {
-        let count = |stored: &StoredBatch| Batch::count_of(&stored.batch).unwrap_or(0) as usize;
+        let count = |stored: &StoredBatch| Batch::parse(stored.batch.clone()).map_or(0, |it| it.count()) as usize;
         self.decoded.len() + self.batches.iter().map(count).sum::<usize>()
+    }
+
+    fn put_back(&mut self, record: Record) {
+        let records: Vec<Record> = std::iter::once(record).chain(&mut self.decoded).collect();
+        self.decoded = records.into_iter();
     }
 
     pub fn pop(&mut self) -> Option<Result<Record, Error>> {
@@ -107,14 +141,15 @@ impl Received {
 /// The offset after the batches of a response.
 ///
 /// # Errors
-/// Unless the batches begin at the offset `next`, if it is known, and have no gap.
-fn end_of(batches: &[StoredBatch], mut next: Option<u64>) -> Result<u64, Error> {
+/// If the batches begin before the offset `next`, or overlap.
+fn end_of(batches: &[StoredBatch], mut next: u64) -> Result<u64, Error> {
     for stored in batches {
-        let count = Batch::count_of(&stored.batch).map_err(|_| UNDECODABLE)?;
-        if stored.skip >= count || next.is_some_and(|next| next != stored.first_offset + u64::from(stored.skip)) {
-            return Err(Error::BadResponse { what: "a batch with the wrong offset" });
+        let span = Batch::span_of(&stored.batch).map_err(|_| UNDECODABLE)?;
+        let end = stored.first_offset.checked_add(span.into()).ok_or(WRONG_OFFSET)?;
+        if stored.skip >= span || stored.first_offset + u64::from(stored.skip) < next {
+            return Err(WRONG_OFFSET);
         }
-        next = Some(stored.first_offset + u64::from(count));
+        next = end;
     }
-    next.filter(|_| !batches.is_empty()).ok_or(NO_BATCH)
+    Ok(next)
 }

@@ -53,7 +53,8 @@ impl Client {
         Ok(self.unary(TrimRequest { topic, topic_id, partition, first_offset }, call).await?.first_offset)
     }
 
-    /// Moves the end of a mirrored partition forward to `offset`, and deletes all its records.
+    /// Moves the end of a mirrored partition forward to `offset`, and deletes all its records. If it has no records
+    /// afterwards, it stores `source_clean_end`.
     ///
     /// # Errors
     /// [`ApiError::ExpectedOffset`](crate::ApiError::ExpectedOffset) if the partition ends later, and those of
@@ -64,11 +65,20 @@ impl Client {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
         mirror_claim: u32,
+        source_clean_end: Option<u64>,
     ) -> Result<(), Error> {
         let Target { topic, topic_id, partition } = self.target.clone();
         let call = |request| async { self.admin.clone().continue_at(request).await };
-        let request =
-            ContinueAtRequest { topic, topic_id, partition, offset, expected_offset, fencing_token, mirror_claim };
+        let request = ContinueAtRequest {
+            topic,
+            topic_id,
+            partition,
+            offset,
+            expected_offset,
+            fencing_token,
+            mirror_claim,
+            source_clean_end,
+        };
         self.unary(request, call).await.map(|_| ())
     }
 

@@ -26,7 +26,7 @@ const fn in_a_cluster(name: &'static str, per_mille_max: u32, what: &'static str
 }
 
 /// All points.
-pub const POINTS: [Point; 20] = [
+pub const POINTS: [Point; 24] = [
     alone("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     alone("early_seal", 600, "the writer seals its last batch although the log is busy"),
     alone("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
@@ -38,6 +38,10 @@ pub const POINTS: [Point; 20] = [
     alone("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
     alone("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),
     alone("small_relocation", 600, "a relocation entry has only one batch"),
+    alone("small_compaction", 600, "each entry of a compaction pass has only one batch"),
+    alone("late_compaction", 100, "an entry of a compaction pass waits for 400 ms before it is proposed"),
+    alone("stale_compaction", 300, "the leader proposes an earlier compacting entry again, also in a later term"),
+    alone("eager_compaction", 1_000, "a compaction pass that is not urgent begins without a rest"),
     alone("deferred_checkpoints", 1_000, "a node writes even a small checkpoint after it has begun the next segment"),
     alone("growing_index", 1_000, "a full index grows while its segment is small compared with a checkpoint"),
     alone("small_pieces", 1_000, "a checkpoint travels in pieces of 128 bytes"),

@@ -11,7 +11,8 @@ use std::ops::Range;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Checks every byte of the latest complete backup, and fails with the name of the first damaged file. Lists the
-offsets that the backup contains for each topic, including trimmed records and deleted topics.
+offsets that the backup contains for each topic, including trimmed records and deleted topics. In a compacted
+topic, some of these offsets have no record.
 
 Examples:
   seedlog backup verify /mnt/backup/seedlog

@@ -161,23 +161,26 @@ async fn tail(
     let filled = (0..).zip(&*partitions).filter(|(_, partition)| partition.first_offset < partition.next_offset);
     for (number, partition) in filled.collect::<Vec<_>>().into_iter().cycle() {
         let mut tail = client.partition(number).consume_stream(Start::Offset(partition.first_offset)).await?;
-        let mut left = partition.next_offset - partition.first_offset;
-        while left > 0 {
+        let mut position = partition.first_offset;
+        let end = partition.next_offset;
+        while position < end {
             if !budget.next().await {
                 return Ok(recorder);
             }
             let made = clock::now();
-            let records = batch.min(left);
+            let mut records = 0;
             let mut bytes = 0;
-            for _ in 0..records {
-                let Some(record) = tail.next().await else {
-                    return Err(Error::StreamBroken { why: "the node has ended the stream".to_owned() });
+            while records < batch && position < end {
+                let Some(record) = tail.next_before(end).await.transpose()? else {
+                    position = end;
+                    break;
                 };
-                bytes += record?.value.len() as u64;
+                position = record.offset + 1;
+                records += 1;
+                bytes += record.value.len() as u64;
             }
             recorder.call(made.elapsed(), records, bytes);
             budget.done(records);
-            left -= records;
         }
     }
     Ok(recorder)

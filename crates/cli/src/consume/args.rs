@@ -20,7 +20,8 @@ With a time, --from starts at the first record appended at or after that time. G
 Without --follow, partitions are read one at a time, up to the end offsets they had when the command started. If a
 node goes down, the command fails over to another node and continues with the next record. It fails if records are
 deleted before it has read them; with --group, or at the start of a partition with --from earliest, it warns and
-continues instead.
+continues instead. In a compacted topic, offsets have gaps, and a key that is overwritten while the command runs may
+be missing unless you use --follow.
 
 If no leader is available within --timeout at the start, the command prints the committed records of the most
 up-to-date node at --addr. It cannot confirm the end of the topic, so it says so and exits with 1, even with -n or
@@ -100,6 +101,10 @@ pub struct Consume {
     /// Print each record in this format, see below
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["json", "raw"])]
     pub format: Option<Format>,
+
+    /// Print the value of a tombstone as NULL instead of as an empty value
+    #[arg(long, short = 'Z')]
+    pub tombstones: bool,
 
     /// At the end of the topic, wait for new records, like `tail -f`
     #[arg(long, short)]

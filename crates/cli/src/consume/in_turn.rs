@@ -31,14 +31,13 @@ impl InTurn {
     /// Those of a tail.
     pub async fn next(&mut self) -> Result<Option<Record>, TailError> {
         while let Some(part) = self.parts.front_mut() {
-            if part.end.is_some() && part.tail.offset() >= part.end {
-                self.parts.pop_front();
-                self.has_begun = false;
-                continue;
-            }
-
-            let error = match part.tail.next().await {
-                Ok(record) => {
+            let error = match part.tail.next_before(part.end.unwrap_or(u64::MAX)).await {
+                Ok(None) => {
+                    self.parts.pop_front();
+                    self.has_begun = false;
+                    continue;
+                }
+                Ok(Some(record)) => {
                     self.has_begun = true;
                     return Ok(Some(record));
                 }

@@ -46,9 +46,9 @@ impl Local {
         let client = self.client.partition(number);
         while !offsets.is_empty() {
             let middle = offsets.start.midpoint(offsets.end);
-            let record = client.consume(middle).await?;
-            if record.append_time_ms < since_ms {
-                offsets.start = middle + 1;
+            let oldest = first_record(&client, middle..offsets.end).await?;
+            if let Some(older) = oldest.filter(|record| record.append_time_ms < since_ms) {
+                offsets.start = older.offset + 1;
             } else {
                 offsets.end = middle;
             }
@@ -68,12 +68,26 @@ impl Local {
 
             let records_max = (offsets.end - offsets.start).min(FETCH_RECORDS_MAX) as u32;
             let fetch = Fetch { start: Start::Offset(offsets.start), records_max, bytes_max: 0, wait: Duration::ZERO };
-            let fetched = self.client.partition(*number).fetch(fetch).await;
-            let records = fetched.map_err(|error| TailError { partition: Some(*number), error })?;
+            let fetched = self.client.partition(*number).fetch_page(fetch).await;
+            let page = fetched.map_err(|error| TailError { partition: Some(*number), error })?;
 
-            offsets.start += records.len() as u64;
-            self.fetched = records.into();
+            offsets.start = page.next_offset;
+            self.fetched = page.records.into();
+            self.fetched.retain(|record| record.offset < offsets.end);
         }
         Ok(self.fetched.pop_front())
     }
+}
+
+/// The first record with one of the `offsets`. Compaction may have removed all of them.
+async fn first_record(partition: &Client, mut offsets: Range<u64>) -> Result<Option<Record>, Error> {
+    while !offsets.is_empty() {
+        let fetch = Fetch { start: Start::Offset(offsets.start), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+        let mut page = partition.fetch_page(fetch).await?;
+        if let Some(record) = page.records.pop() {
+            return Ok(Some(record).filter(|record| record.offset < offsets.end));
+        }
+        offsets.start = page.next_offset;
+    }
+    Ok(None)
 }

@@ -3,6 +3,7 @@
 pub mod args;
 mod format;
 mod in_turn;
+mod last;
 mod local;
 mod member;
 mod show;
@@ -41,6 +42,8 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
         None if args.json || format == Output::Json => Shape::Json,
         None => Shape::Line,
     };
+    let shape = if args.tombstones && shape != Shape::Json { Shape::WithNull(shape.into()) } else { shape };
+
     if let Some(group) = &args.group {
         let cluster = connect_to_topic(args, found, span).await?;
         member::run(args, &cluster, group, stop, &shape).await?;

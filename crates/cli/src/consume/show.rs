@@ -16,6 +16,8 @@ pub enum Shape {
     Raw,
     Json,
     Format(Format),
+    /// The value of a tombstone is printed as `NULL`.
+    WithNull(Box<Shape>),
 }
 
 impl Shape {
@@ -23,6 +25,10 @@ impl Shape {
         match self {
             Shape::Raw => return out.write_all(&record.value),
             Shape::Format(format) => return format.write(out, record),
+            Shape::WithNull(shape) if record.tombstone => {
+                return shape.write(out, &Record { value: "NULL".into(), ..record.clone() });
+            }
+            Shape::WithNull(shape) => return shape.write(out, record),
             Shape::Line => out.write_all(&record.value)?,
             Shape::Json => serde_json::to_writer(&mut *out, &Shown::of(record)).map_err(io::Error::from)?,
         }

@@ -1,6 +1,7 @@
 //! The records that `seedlog consume` reads: of one partition or of all, up to their ends or without an end.
 
 use super::in_turn::{InTurn, Part};
+use super::last::start_of_last;
 use super::local::Local;
 use super::start::StartAt;
 use crate::failure::Failure;
@@ -58,14 +59,25 @@ impl Source {
         let chosen = chosen_partitions(&topic, partition)?;
 
         let now_ms = clock::wall_ms();
-        let start = |partition: &Partition| start_in(partition, from, now_ms);
+        let mut starts = BTreeMap::new();
+        for &(number, partition) in &chosen {
+            let start = match from {
+                StartAt::Last(count) if topic.may_have_gaps() => {
+                    let read = async |fetch| cluster.partition(number).fetch_page(fetch).await;
+                    start_of_last(partition, count, read).await.map_err(failed)?
+                }
+                _ => start_in(partition, from, now_ms),
+            };
+            starts.insert(number, start);
+        }
+
         // Only the topic `default` never gets more partitions.
         let needs_partition = topic.name != DEFAULT_TOPIC;
-        let counted = |&(number, partition): &(u32, &Partition)| match (from, start(partition)) {
+        let counted = |(&number, &start): (&u32, &Start)| match (from, start) {
             (StartAt::Latest | StartAt::Last(_), Start::Offset(offset)) => Some((number, offset)),
             _ => None,
         };
-        let reached = chosen.iter().filter_map(counted).collect();
+        let reached = starts.iter().filter_map(counted).collect();
         let _warning = match from {
             StartAt::Offset(asked @ 1..) if follow => {
                 Some(Task::spawn(warn_of_wait(cluster.clone(), partition, asked)))
@@ -75,9 +87,10 @@ impl Source {
 
         let source = |tails| Source { tails, addr: addr.to_owned(), needs_partition, reached, _warning };
         if follow && partition.is_none() && needs_partition {
-            let mut tail = cluster.topic_tail(start(&Partition { last_time_ms: i64::MAX, ..Partition::default() }));
+            let any_partition = Partition { last_time_ms: i64::MAX, ..Partition::default() };
+            let mut tail = cluster.topic_tail(start_in(&any_partition, from, now_ms));
             for (number, partition) in chosen {
-                let offset = match start(partition) {
+                let offset = match starts[&number] {
                     // The partition's turn may come much later, and only a read at an offset notices a trim.
                     Start::Time(ms) if ms <= partition.last_time_ms => {
                         first_since(&cluster.partition(number), ms).await.map_err(failed)?
@@ -96,7 +109,7 @@ impl Source {
         for (number, partition) in chosen {
             let cluster = cluster.partition(number);
             let end = partition.next_offset;
-            let start = match start(partition) {
+            let start = match starts[&number] {
                 start if follow => start,
                 Start::Offset(asked) if asked > end => return Err(Failure::new(past_the_end(asked, number, end))),
                 Start::Earliest => Start::Offset(partition.first_offset),
@@ -124,9 +137,16 @@ impl Source {
         let topic = client.local_info().await.map_err(failed)?;
 
         let now_ms = clock::wall_ms();
-        let mut local = Local::new(client.topic_id(topic.id));
+        let client = client.topic_id(topic.id);
+        let mut local = Local::new(client.clone());
         for (number, partition) in chosen_partitions(&topic, partition)? {
-            let start = start_in(partition, from, now_ms);
+            let start = match from {
+                StartAt::Last(count) if topic.may_have_gaps() => {
+                    let read = async |fetch| client.partition(number).fetch_page(fetch).await;
+                    start_of_last(partition, count, read).await.map_err(failed)?
+                }
+                _ => start_in(partition, from, now_ms),
+            };
             local.add(number, partition, start).await.map_err(failed)?;
         }
 

@@ -33,7 +33,7 @@ pub struct Seek {
     #[arg(value_parser = super::name)]
     name: String,
 
-    /// Position to reset to: `start`, `end`, an offset, `-N` for the last N records, or a time
+    /// Position to reset to: `start`, `end`, an offset, `-N` for the last N offsets, or a time
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: StartAt,
 

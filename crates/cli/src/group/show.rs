@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
 Lists the groups that you have access to. LAG is the number of records between the committed offsets and the end
-offsets.
+offsets. It includes records that compaction has removed.
 
 Examples:
   seedlog group list

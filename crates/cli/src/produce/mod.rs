@@ -57,6 +57,7 @@ Examples:
   seedlog produce -m hello -m 'a second record'
   seedlog produce -t orders -k customer-7 -m paid      the key chooses the partition
   seedlog produce --key-delimiter : users              the line `ada:42` becomes key ada, value 42
+  seedlog produce -t users -Z -k ada -m ''             a tombstone for the key ada
   seedlog produce --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400 access.log
   seedlog produce --whole --key logo --header content-type=image/png logo.png
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400
@@ -91,6 +92,10 @@ pub struct Produce {
     /// Split each line into key and value at the first occurrence of this delimiter; \t is a tab
     #[arg(short = 'K', long, value_name = "TEXT", conflicts_with_all = ["json", "whole"])]
     pub key_delimiter: Option<String>,
+
+    /// Send each empty value as a tombstone, which deletes its key from a compacted topic
+    #[arg(long, short = 'Z', conflicts_with = "json")]
+    pub tombstones: bool,
 
     /// Header to add to all records; may be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE")]
@@ -137,6 +142,7 @@ pub async fn run(args: Produce, format: Output) -> Exit {
 
 async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Exit {
     let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
+    let template = template.with_tombstones(args.tombstones);
     let mut resumed = None;
     let input = if args.resume {
         let flags = record_flags(args);

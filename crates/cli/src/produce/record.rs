@@ -18,6 +18,8 @@ pub struct Template {
     key_delimiter: Option<Vec<u8>>,
     key: Option<Bytes>,
     headers: Vec<Header>,
+    /// An empty value stands for a tombstone.
+    tombstones: bool,
 }
 
 /// A line that is not a record in JSON.
@@ -52,7 +54,18 @@ impl Template {
         };
         let headers = headers.iter().map(header).collect::<Result<_, _>>()?;
         let key_delimiter = key_delimiter.map(escapes::unescaped);
-        Ok(Template { json, key_delimiter, key: key.map(|key| Bytes::copy_from_slice(key.as_bytes())), headers })
+        Ok(Template {
+            json,
+            key_delimiter,
+            key: key.map(|key| Bytes::copy_from_slice(key.as_bytes())),
+            headers,
+            tombstones: false,
+        })
+    }
+
+    /// With `tombstones`, a line with an empty value becomes a tombstone.
+    pub fn with_tombstones(self, tombstones: bool) -> Template {
+        Template { tombstones, ..self }
     }
 
     /// Makes a record of `input`, which is line `number`.
@@ -66,7 +79,8 @@ impl Template {
         // A byte order mark would move the first key to another partition. A value keeps all its bytes.
         let line = if number == 1 { input.slice_ref(without_bom(input)) } else { input.clone() };
         let (key, value) = self.cut(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
-        Ok(Record { value, key, headers: self.headers.clone(), ..Record::default() })
+        let tombstone = self.tombstones && value.is_empty();
+        Ok(Record { value, key, tombstone, headers: self.headers.clone(), ..Record::default() })
     }
 
     fn json_record(&self, input: &Bytes, number: u64) -> Result<Record, BadRecord> {

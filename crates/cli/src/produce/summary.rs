@@ -163,6 +163,10 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, *resumes))
         }
+        Why::Response(Error::Server(ApiError::KeyRequired { .. })) => {
+            let line = summary.failed_line.unwrap_or(acked + 1);
+            format!("line {line} has no key, but the topic is compacted; use --key or --key-delimiter")
+        }
         Why::Line(too_long) => format!("{too_long}; {}", long_line_advice(too_long.number, *resumes)),
         why => why.to_string(),
     };

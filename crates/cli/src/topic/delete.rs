@@ -60,15 +60,16 @@ pub async fn trim(args: Trim, format: Output) -> Exit {
         return Err(Failure::usage(format!("offset {} is past the partition's end, {next_offset}", args.offset)));
     }
 
+    let unit = if topic.may_have_gaps() { "offset" } else { "record" };
     let deleted = args.offset.saturating_sub(first_offset);
     if deleted > 0 && !args.yes {
         // The log does not know the size of single records.
-        let all = counted(next_offset - first_offset, "record");
+        let all = counted(next_offset - first_offset, unit);
         confirm(&format!("{deleted} of the {all} in partition {number} of {:?}", topic.name))?;
     }
 
     let first = client.partition(number).trim(args.offset).await.map_err(|error| Failure::change(&addr, error))?;
-    let text = format!("deleted {}; the first offset is {first}\n", counted(deleted, "record"));
+    let text = format!("deleted {}; the first offset is {first}\n", counted(deleted, unit));
     output::change(format, &json!({ "first_offset": first }), &text)
 }
 
@@ -84,7 +85,7 @@ pub async fn delete(args: Delete, format: Output) -> Exit {
         let records = counted(show::records(topic), "record");
         let size =
             if show::is_estimated(topic) { String::new() } else { format!(", about {} bytes", show::bytes(topic)) };
-        format!("the topic {:?} and its {records}{size}", topic.name)
+        format!("the topic {:?} and its {}{records}{size}", topic.name, show::bound(topic))
     };
     if !args.yes {
         let deleted = async || {

@@ -9,7 +9,7 @@ use crate::output::{self, Output, counted};
 use crate::question::confirm_current;
 use crate::size::Size;
 use clap::{ArgGroup, Args};
-use seedlog_client::{ConfigChange, Retention, Topic, TopicChange};
+use seedlog_client::{ConfigChange, DEFAULT_TOPIC, Retention, Topic, TopicChange};
 use seedlog_log::ConfigKey;
 use std::str::FromStr;
 
@@ -18,9 +18,13 @@ use std::str::FromStr;
 A topic name is 1 to 249 characters from a-z, A-Z, 0-9, `.`, `_` and `-`. By default a topic has one partition and
 unlimited retention, like an auto-created topic. Records are ordered only within a partition.
 
+A compacted topic keeps the last record of each key, and requires keys. Tune it with --config and these settings:
+delete.retention.ms, min.cleanable.dirty.ratio, min.compaction.lag.ms and max.compaction.lag.ms.
+
 Examples:
   seedlog topic create events
-  seedlog topic create orders --partitions 3 --max-age 7d")]
+  seedlog topic create orders --partitions 3 --max-age 7d
+  seedlog topic create users --cleanup-policy compact --config min.compaction.lag.ms=60000")]
 pub struct Create {
     #[command(flatten)]
     settings: Settings,
@@ -35,7 +39,8 @@ Settings that you omit are unchanged, and `none` removes a limit. Records may be
 --max-age, but never expire earlier. --max-bytes never deletes from the active segment (64MiB by default), and
 retains at least half of the given size.
 
-Asks for confirmation if a new limit would delete records immediately; use --yes in scripts.
+Asks for confirmation if a new limit would delete records immediately, or if you enable compaction for a topic that
+has records; use --yes in scripts.
 
 After you add partitions, a key may map to a different partition than before.
 
@@ -44,6 +49,7 @@ Examples:
   seedlog topic set orders --max-age none          keeps the size limit
   seedlog topic set orders --none                  keeps all records
   seedlog topic set orders --partitions 6
+  seedlog topic set users --cleanup-policy compact
   seedlog topic set orders --config max.message.bytes=2000000
   seedlog topic set orders --writable              fails over to a mirrored topic")]
 #[command(group = ArgGroup::new("setting").required(true).multiple(true)
@@ -105,7 +111,7 @@ struct Settings {
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<Limit<Size>>,
 
-    /// Kafka's cleanup.policy. With `compact` alone, the limits do not apply. Older values of a key are not removed yet
+    /// `compact` keeps the last record of each key, and `delete` applies the limits
     #[arg(long, value_name = "POLICY", value_parser = ["delete", "compact", "compact,delete"])]
     cleanup_policy: Option<String>,
 
@@ -194,7 +200,8 @@ pub async fn set(args: Set, format: Output) -> Exit {
     let Opened { addr, client, .. } = args.topic.open().await?;
     let what = async || {
         let (topic, described) = describe(&client, &addr).await?;
-        Ok(deleted_at_once(&topic, &change, described.counted_ms))
+        let deleted = [deleted_at_once(&topic, &change, described.counted_ms), deleted_by_compaction(&topic, &change)];
+        Ok(deleted.into_iter().flatten().reduce(|first, second| format!("{first} and {second}")))
     };
     if !args.yes {
         confirm_current(what).await?;
@@ -221,6 +228,22 @@ pub async fn fence(args: Fence, format: Output) -> Exit {
     output::change(format, &show::fencing_json(fencing), &format!("fencing: {}\n", show::fencing_text(fencing)))
 }
 
+/// The records that are deleted if the change enables compaction, in words.
+fn deleted_by_compaction(topic: &Topic, change: &TopicChange) -> Option<String> {
+    let will_compact = change.cleanup_policy.as_ref()?.contains("compact");
+    let records = show::records(topic);
+    if !will_compact || topic.is_compacted() || records == 0 || topic.name == DEFAULT_TOPIC {
+        return None;
+    }
+
+    let all = counted(records, "record");
+    Some(format!(
+        "all but the last record of each key, and later the tombstones ({:?} has {}{all})",
+        topic.name,
+        show::bound(topic)
+    ))
+}
+
 /// The records that a change of the limits deletes at once, in words. The log has counted `counted_ms` of its age.
 fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
     /// The leader counts the time once a minute.
@@ -228,11 +251,11 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     let stored = topic.retention.unwrap_or_default();
     let records = show::records(topic);
     let all = counted(records, "record");
-    if show::keeps_all(change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy)) {
+    if show::ignores_limits(change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy)) {
         return None;
     }
 
-    let now = if show::keeps_all(&topic.cleanup_policy) { Retention::default() } else { stored };
+    let now = if show::ignores_limits(&topic.cleanup_policy) { Retention::default() } else { stored };
     let log_age_ms = counted_ms + UNCOUNTED_MS_MAX;
     let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max.min(log_age_ms) } else { log_age_ms };
     let age_ms_max = change.age_ms_max.unwrap_or(stored.age_ms_max);

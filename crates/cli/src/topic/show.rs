@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
 Lists the topics that you have access to. SIZE is the size of the live records on each node; after a trim it is an
-estimate. RELOCATED is how much of the topic the leader has rewritten to reclaim disk space from other topics.
+estimate. RELOCATED is how much of the topic the leader has rewritten to reclaim disk space from other topics. For
+a compacted topic, RECORDS is only an upper bound.
 
 Examples:
   seedlog topic list
@@ -31,7 +32,7 @@ pub struct Describe {
 }
 
 /// Whether a topic with this cleanup policy ignores its retention limits.
-pub fn keeps_all(cleanup_policy: &str) -> bool {
+pub fn ignores_limits(cleanup_policy: &str) -> bool {
     matches!(cleanup_policy, "compact" | "none")
 }
 
@@ -43,7 +44,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
         [
             topic.name.clone(),
             topic.partitions.len().to_string(),
-            records(topic).to_string(),
+            format!("{}{}", bound(topic), records(topic)),
             DecimalBytes(bytes(topic)).to_string(),
             DecimalBytes(topic.partitions.iter().map(|it| it.relocated_bytes).sum()).to_string(),
             retention_text(topic),
@@ -75,14 +76,20 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     json["configs"] = described.configs.iter().map(config_json).collect();
 
     let qualifier = if described.message_bytes_max().is_some() { " without compression" } else { "" };
-    let settings = [
-        ("records", format!("{} in {}", records(&topic), counted(topic.partitions.len() as u64, "partition"))),
+    let mut settings = vec![
+        (
+            "records",
+            format!("{}{} in {}", bound(&topic), records(&topic), counted(topic.partitions.len() as u64, "partition")),
+        ),
         ("retention", retention_text(&topic)),
         ("fencing", fencing_text(topic.fencing.unwrap_or_default())),
         ("writable", writable_text(&topic)),
         ("record limit", format!("{}{qualifier}", Size(described.record_bytes_max))),
         ("batch limit", Size(described.batch_bytes_max).to_string()),
     ];
+    if topic.is_compacted() {
+        settings.insert(2, ("compaction", compaction_text(&topic)));
+    }
 
     let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();
     let row = |(number, partition): (u32, &Partition)| {
@@ -93,6 +100,17 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered(&topic).map(row));
     let configs = configs_table(&described.configs);
     output::result(format, &json, &format!("{settings}\n{configs}{partitions}"))
+}
+
+fn compaction_text(topic: &Topic) -> String {
+    let dirty = |it: &Partition| it.next_offset.saturating_sub(it.clean_end.max(it.first_offset));
+    let offsets = topic.partitions.iter().map(dirty).sum();
+    if offsets == 0 {
+        return "up to date".to_owned();
+    }
+
+    let bytes = DecimalBytes(topic.partitions.iter().map(|it| it.dirty_bytes).sum());
+    format!("pending for {} ({bytes})", counted(offsets, "offset"))
 }
 
 fn config_json(config: &TopicConfig) -> Value {
@@ -111,7 +129,12 @@ fn configs_table(configs: &[TopicConfig]) -> String {
     table(["SETTING", "VALUE", "NOTE"], configs.iter().map(row)) + "\n"
 }
 
-/// The number of records in all partitions.
+/// The words to put before a number of records that was computed from offsets.
+pub fn bound(topic: &Topic) -> &'static str {
+    if topic.may_have_gaps() && records(topic) > 0 { "at most " } else { "" }
+}
+
+/// The number of records in all partitions, including those that compaction has removed.
 pub fn records(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.next_offset.saturating_sub(partition.first_offset)).sum()
 }
@@ -152,16 +175,15 @@ pub fn retention_text(topic: &Topic) -> String {
     let bytes = (bytes_max > 0).then(|| format!("at most {size}{unit} in each partition"));
     let limits: Vec<String> = age.into_iter().chain(bytes).collect();
 
-    let limits = if limits.is_empty() {
-        "all records are kept".to_owned()
-    } else if keeps_all(&topic.cleanup_policy) {
-        "all records are kept; the limits apply only with --cleanup-policy compact,delete".to_owned()
+    let kept = if topic.is_compacted() { "the last record of each key is kept" } else { "all records are kept" };
+    if limits.is_empty() {
+        kept.to_owned()
+    } else if ignores_limits(&topic.cleanup_policy) {
+        format!("{kept}; the limits apply only if --cleanup-policy includes delete")
+    } else if topic.is_compacted() {
+        format!("{kept}, {}", limits.join(", "))
     } else {
         limits.join(", ")
-    };
-    match &*topic.cleanup_policy {
-        "delete" | "none" => limits,
-        policy => format!("{limits} ({policy}: older values of a key are not removed yet)"),
     }
 }
 
@@ -177,13 +199,16 @@ pub fn as_json(topic: &Topic) -> Value {
             "next_offset": partition.next_offset,
             "bytes": partition.bytes,
             "relocated_bytes": partition.relocated_bytes,
+            "clean_end": partition.clean_end,
+            "dirty_bytes": partition.dirty_bytes,
+            "tombstones_end": partition.tombstones_end,
             "last_time_ms": Some(partition.last_time_ms).filter(|ms| *ms > 0),
         })
     };
     json!({
         "name": topic.name,
         "id": topic.id,
-        "records": records(topic),
+        "records": (!topic.may_have_gaps()).then(|| records(topic)),
         "bytes": bytes(topic),
         "partitions": numbered(topic).map(partition).collect::<Vec<_>>(),
         "retention": retention_json(topic.retention.unwrap_or_default()),

@@ -10,6 +10,7 @@ mod api;
 mod backup;
 mod cli;
 mod cluster;
+mod compaction;
 mod consume;
 mod disk;
 mod doctor;

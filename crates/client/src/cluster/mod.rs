@@ -21,11 +21,12 @@ pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;
 pub use producer::{Delivery, Producer};
 pub use tail::ClusterTail;
+pub(crate) use topic_tail::Step;
 pub use topic_tail::{TailError, TopicTail};
 pub(crate) use tries::{BACKOFF_MIN, next_backoff};
 
 use crate::bookmarks::Bookmarks;
-use crate::client::{Client, Fetch, Start};
+use crate::client::{Client, Fetch, Page, Start};
 use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
@@ -239,6 +240,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Error::out_of_range`] returns the valid offsets if `offset` is not one of them.
+    /// [`ApiError::RecordRemoved`](crate::ApiError::RecordRemoved) if compaction has removed the record.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
         self.read(|client| async move { client.consume(offset).await }).await
     }
@@ -249,6 +251,11 @@ impl Cluster {
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
     pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
         self.ask(|client| async move { client.fetch(fetch).await }, fetch.wait, Prefer::Follower).await
+    }
+
+    /// Like [`Client::fetch_page`], but retries if a node fails.
+    pub async fn fetch_page(&self, fetch: Fetch) -> Result<Page, Error> {
+        self.ask(|client| async move { client.fetch_page(fetch).await }, fetch.wait, Prefer::Follower).await
     }
 
     /// The offset that the next record will get.

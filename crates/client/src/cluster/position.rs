@@ -24,7 +24,7 @@ impl Position {
         Position { next: start, read_from: start, since_ms: start.time_ms() }
     }
 
-    /// The offset of the next record for the caller, if it is known.
+    /// The offset at which the caller continues, if it is known.
     pub fn offset(&self) -> Option<u64> {
         self.next.offset()
     }
@@ -66,6 +66,16 @@ impl Position {
     /// Makes the next read start after `fetched`.
     pub fn note_fetched(&mut self, fetched: &Fetched) {
         self.read_from = Start::Offset(fetched.next_offset);
+    }
+
+    /// Moves past a gap at the end of a response, and returns the new offset if there is such a gap. The caller must
+    /// have got all fetched records.
+    pub fn skip_gap(&mut self) -> Option<u64> {
+        if self.next == self.read_from {
+            return None;
+        }
+        self.next = self.read_from;
+        self.offset()
     }
 
     /// Makes the next read repeat the fetched records that the caller has not got.

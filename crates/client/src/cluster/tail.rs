@@ -62,24 +62,42 @@ impl ClusterTail {
     /// The caller may call `next` again: it continues at the same offset, or at the offset of [`ClusterTail::seek`].
     /// After [`Error::is_other_history`], only a new tail can continue.
     pub async fn next(&mut self) -> Result<Record, Error> {
-        loop {
-            // Within a batch, no timer is needed.
-            let decoded = self.stream.as_mut().and_then(|stream| stream.received.decoded.next());
-            let record = match decoded {
-                Some(record) => record,
-                None => self.next_with_retries().await?,
-            };
+        let record = self.next_before(u64::MAX).await?;
+        record.ok_or(Error::BadResponse { what: "a record at an impossible offset" })
+    }
 
+    /// Like [`ClusterTail::next`], but returns `None` if no record is left before the offset `end`. Use it to read up to
+    /// a known end: compaction may have removed the record at `end - 1`.
+    ///
+    /// # Errors
+    /// As [`ClusterTail::next`].
+    pub async fn next_before(&mut self, end: u64) -> Result<Option<Record>, Error> {
+        // No partition reaches the largest offset, so it stands for no end.
+        while end == u64::MAX || self.offset() < Some(end) {
+            // Within a batch, no timer is needed.
+            let mut next = self.stream.as_mut().and_then(|stream| stream.received.decoded.next());
+            if next.is_none() {
+                next = self.next_with_retries().await?;
+            }
+            let Some(record) = next else { continue };
+
+            if record.offset >= end {
+                self.position.move_to(record.offset);
+                self.stream = None;
+                break;
+            }
             if buggify!("tail_moves_on") {
                 self.stream = None;
             }
             if self.position.advance(&record) {
-                return Ok(record);
+                return Ok(Some(record));
             }
         }
+        Ok(None)
     }
 
-    async fn next_with_retries(&mut self) -> Result<Record, Error> {
+    /// `None` if the tail has only moved past a gap.
+    async fn next_with_retries(&mut self) -> Result<Option<Record>, Error> {
         let mut tries = Tries::new(self.cluster.options.call_timeout);
         loop {
             let error = match self.try_next(&mut tries).await {
@@ -103,7 +121,7 @@ impl ClusterTail {
         self.stream = None;
     }
 
-    /// The offset of the next record, if it is known.
+    /// The offset at which the tail continues, if it is known. After a gap, the next record has a later one.
     pub fn offset(&self) -> Option<u64> {
         self.position.offset()
     }
@@ -114,12 +132,15 @@ impl ClusterTail {
         self.cluster.target.topic_id.or(self.cluster.target.is_default().then_some(0))
     }
 
-    async fn try_next(&mut self, tries: &mut Tries) -> Result<Record, Error> {
+    async fn try_next(&mut self, tries: &mut Tries) -> Result<Option<Record>, Error> {
         loop {
             let stream = self.opened(tries).await?;
             let stream = self.stream.insert(stream);
             if let Some(record) = stream.received.pop() {
-                return record;
+                return record.map(Some);
+            }
+            if self.position.skip_gap().is_some() {
+                return Ok(None);
             }
 
             // The caller may drop this future earlier. Then the next call continues to count.
@@ -182,8 +203,7 @@ impl ClusterTail {
     /// # Errors
     /// If there is one, so that the stream should have returned it.
     async fn check_silence(&mut self, idle_timeout: Duration) -> Result<(), Error> {
-        let error = match self.cluster.fetch(probe(&self.position)).await {
-            Ok(records) if records.is_empty() => return Ok(()),
+        let error = match self.cluster.fetch_page(probe(&self.position)).await {
             Ok(_) => return Err(Error::Deadline { after: idle_timeout }),
             Err(error) => error,
         };

@@ -54,6 +54,16 @@ pub struct TopicTail {
     current: u32,
 }
 
+/// How a tail has moved.
+pub(crate) enum Step {
+    Record(Record),
+    /// Compaction has removed the partition's next records, up to the offset `end`.
+    Gap {
+        partition: u32,
+        end: u64,
+    },
+}
+
 type Read = Result<Fetched, Error>;
 
 /// The state of one partition.
@@ -116,12 +126,25 @@ impl TopicTail {
     /// [`TopicTail::seek`].
     pub async fn next(&mut self) -> Result<Record, TailError> {
         loop {
+            if let Step::Record(record) = self.step().await? {
+                return Ok(record);
+            }
+        }
+    }
+
+    /// Like [`TopicTail::next`], but also returns after a gap that no received record follows.
+    pub(crate) async fn step(&mut self) -> Result<Step, TailError> {
+        loop {
             while let Some(record) = self.received.pop() {
                 let record = record.map_err(|error| TailError { partition: Some(self.current), error })?;
                 if self.place(self.current).position.advance(&record) {
-                    return Ok(record);
+                    return Ok(Step::Record(record));
                 }
             }
+            if let Some(end) = self.places.get_mut(&self.current).and_then(|place| place.position.skip_gap()) {
+                return Ok(Step::Gap { partition: self.current, end });
+            }
+
             poll_fn(|context| self.poll_answer(context)).await?;
             self.begin_reads();
         }
@@ -163,7 +186,7 @@ impl TopicTail {
         }
     }
 
-    /// The offset of the next record of the partition, if it is known.
+    /// The offset at which the tail continues in the partition, if it is known.
     pub fn offset(&self, partition: u32) -> Option<u64> {
         self.places.get(&partition)?.position.offset()
     }
@@ -301,16 +324,18 @@ impl TopicTail {
 /// The offset at which a first read began, if a trim may have moved it there. The partition began at `first` before.
 async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &Read) -> Option<u64> {
     let began = match read {
-        Ok(Fetched { batches, .. }) => batches[0].first_offset + u64::from(batches[0].skip),
+        Ok(fetched) => fetched.batches.first().map_or(fetched.next_offset, |it| it.first_offset + u64::from(it.skip)),
         Err(error) => error.out_of_range()?.start,
     };
-    let is_moved = match start {
-        Start::Earliest => first < began,
-        // A record before the start shows that the trim has deleted only older records.
-        Start::Time(_) => first < began && partition.offsets().await.is_ok_and(|kept| began <= kept.start),
-        Start::Offset(_) | Start::Latest => false,
-    };
-    is_moved.then_some(began)
+    if began <= first || matches!(start, Start::Offset(_) | Start::Latest) {
+        return None;
+    }
+
+    // Compaction also makes a read begin later, but it does not move the first offset.
+    let kept = partition.offsets().await.ok()?;
+    // A record before a start time shows that the trim has deleted only older records.
+    let is_moved = if start == Start::Earliest { first < kept.start } else { began <= kept.start };
+    is_moved.then_some(began.min(kept.start))
 }
 
 impl fmt::Debug for TopicTail {

@@ -62,9 +62,10 @@ impl Cluster {
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
         mirror_claim: u32,
+        source_clean_end: Option<u64>,
     ) -> Result<(), Error> {
         let call = |client: Client| async move {
-            client.continue_at(offset, expected_offset, fencing_token, mirror_claim).await
+            client.continue_at(offset, expected_offset, fencing_token, mirror_claim, source_clean_end).await
         };
         self.write(call, Retry::IfNotWritten).await
     }

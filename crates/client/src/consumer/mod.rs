@@ -9,7 +9,7 @@ mod session;
 
 pub use options::{ConsumerOptions, Strategy};
 
-use crate::cluster::{Cluster, Coordinator, TailError, TopicTail};
+use crate::cluster::{Cluster, Coordinator, Step, TailError, TopicTail};
 use crate::error::Error;
 use member::{AddedPartition, Change};
 use progress::Shared;
@@ -109,7 +109,7 @@ impl Consumer {
     }
 
     /// Waits for up to `records_max` records of one partition. Returns no records if the partitions of this member have
-    /// changed. Dropping the future loses no record.
+    /// changed, or if it has skipped offsets that compaction has removed. Dropping the future loses no record.
     ///
     /// **The records of the previous poll count as processed**, and the consumer will commit them.
     ///
@@ -129,7 +129,7 @@ impl Consumer {
         loop {
             let task = self.task.as_mut().map_err(|error| failed(error.clone()))?;
             let has_session = session_end.borrow_and_update().is_some_and(|end| clock::now() < end);
-            let first = select! {
+            let step = select! {
                 error = task => {
                     self.task = Err(error);
                     continue;
@@ -139,8 +139,15 @@ impl Consumer {
                     return Ok(Vec::new());
                 }
                 Some(error) = self.transient_errors.recv() => return Err(failed(error)),
-                first = self.tail.next(), if has_session => first.inspect_err(|failed| self.skip(failed))?,
+                step = self.tail.step(), if has_session => step.inspect_err(|failed| self.skip(failed))?,
                 _ = session_end.changed(), if !has_session => continue,
+            };
+            let first = match step {
+                Step::Record(first) => first,
+                Step::Gap { partition, end } => {
+                    self.delivered = Some((partition, end));
+                    return Ok(Vec::new());
+                }
             };
 
             // The process may have been paused during the wait.

@@ -2,7 +2,9 @@
 //!
 //! No call of a turn is retried. After a failure, the next round finds the position and compares the records there.
 
+use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus};
+use super::piece::{Piece, pieces};
 use super::{Mirror, MirrorError, Side};
 use crate::bookmarks::Bookmarks;
 use crate::client::{Client, Fetch, Start};
@@ -10,9 +12,8 @@ use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
-use seedlog_api::v1::{ConfigChange, MirrorConditions, ProduceRequest, StoredBatch, TopicChange};
-use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, MAX_MESSAGE_BYTES};
-use seedlog_records::{BadBatch, Batch, Builder};
+use seedlog_api::v1::{ConfigChange, MirrorConditions, ProduceRequest, TopicChange};
+use seedlog_api::{ApiError, MAX_MESSAGE_BYTES};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
@@ -21,46 +22,78 @@ use std::time::Duration;
 const READS_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 1 << 20;
 
-/// Consecutive batches without a producer, and their offsets.
+/// Consecutive batches, and the offsets that they cover with their gaps.
 struct Batches {
-    batches: VecDeque<Batch>,
+    batches: VecDeque<Piece>,
     offsets: Range<u64>,
 }
 
 impl Mirror {
-    pub(super) async fn copy(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
+    pub(super) async fn copy(
+        &self,
+        pair: &Pair,
+        status: &PartitionStatus,
+        first_ends: &FirstEnds,
+    ) -> Result<(), MirrorError> {
         // The bookmarks keep all reads of this turn in the history in which the comparison succeeded.
         let bookmarks = Bookmarks::default();
         self.compare(pair, status, bookmarks.clone()).await?;
         let (from, to) = self.sides(pair, status.partition);
         let from = from.with_bookmarks(bookmarks);
 
-        let mut next = self.read(&from, status.destination.end..status.source.end).await?;
+        let read = |wanted| self.read(&from, pair, status.partition, first_ends, wanted);
+        let mut next = read(status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = if reads < READS_MAX { batches.offsets.end..status.source.end } else { 0..0 };
             let writing = self.write(&from, &to, self.conditions(pair.existing_copy()), status, batches);
-            let (written, read) = join(writing, self.read(&from, rest)).await;
+            let (written, read_ahead) = join(writing, read(rest)).await;
             written?;
-            next = read?;
+            next = read_ahead?;
         }
         Ok(())
     }
 
-    /// Reads the first batches of `wanted`, unless it is empty.
-    async fn read(&self, from: &Cluster, wanted: Range<u64>) -> Result<Option<Batches>, MirrorError> {
+    /// Reads the first batches of `wanted`. `None` ends the turn.
+    async fn read(
+        &self,
+        from: &Cluster,
+        pair: &Pair,
+        partition: u32,
+        first_ends: &FirstEnds,
+        wanted: Range<u64>,
+    ) -> Result<Option<Batches>, MirrorError> {
         if wanted.is_empty() {
             return Ok(None);
         }
         let bytes_max = (self.options.buffer_bytes_max / 2).clamp(1, READ_BYTES_MAX) as u32;
         let fetch =
             Fetch { start: Start::Offset(wanted.start), records_max: u32::MAX, bytes_max, wait: Duration::ZERO };
+
+        // A node that lags may still have values whose tombstones the copy is allowed to miss.
+        let clean_end_min = pair.source_clean_end(partition).min(pair.source.partitions[partition as usize].clean_end);
         let read = from.read_once(|client| async move {
             let fetched = client.fetch_batches(fetch).await?;
-            let batches = fetched.batches.into_iter().map(copied).collect::<Result<_, _>>().map_err(|_| UNDECODABLE)?;
-            Ok(Some(Batches { batches, offsets: wanted.start..fetched.next_offset }))
+            if fetched.clean_end < clean_end_min {
+                let what = format!("it has compacted up to offset {}, expected {clean_end_min}", fetched.clean_end);
+                return Err(Error::Server(ApiError::NotReady { what }));
+            }
+            Ok(fetched)
         });
-        read.await.map_err(MirrorError::at(Side::Source))
+        let fetched = read.await.map_err(MirrorError::at(Side::Source))?;
+
+        // The next round reports this, unless the copy is still empty or another mirror has got further.
+        if pair.has_missed_deletions(partition, wanted.start, fetched.tombstones_end) {
+            return Ok(None);
+        }
+        if pair.source.is_compacted() || fetched.clean_end > wanted.start {
+            first_ends.extend(pair.source.id, partition, fetched.end_offset);
+        }
+
+        let offsets = wanted.start..fetched.next_offset;
+        let batches =
+            pieces(fetched.batches, offsets.clone()).map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?;
+        Ok(Some(Batches { batches, offsets }))
     }
 
     async fn write(
@@ -85,21 +118,23 @@ impl Mirror {
             }
 
             // The destination may have lower limits. Halve the batch, until it fits or one record is the cause.
+            let mut offset = rest.offsets.start;
             if matches!(&error, Error::Server(refused) if refused.is_caused_by_the_records())
-                && let Some(batch) = rest.batches.pop_front().filter(|batch| batch.count() > 1)
+                && let Some(piece) = rest.batches.pop_front()
             {
-                let middle = batch.count() / 2;
-                for positions in [middle..batch.count(), 0..middle] {
-                    let half = cut(&batch, positions).map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?;
-                    rest.batches.push_front(half);
+                if piece.batch.count() > 1 {
+                    let [first, second] = piece.halves().map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?;
+                    rest.batches.push_front(second);
+                    rest.batches.push_front(first);
+                    continue;
                 }
-                continue;
+                offset += piece.span() - 1;
             }
             return Err(match MirrorError::at(Side::Destination)(error) {
                 MirrorError::Call { error, .. } if !error.is_transient() => {
                     let topic = status.topic.clone();
                     let partition = status.partition;
-                    MirrorError::Refused { topic, partition, offset: rest.offsets.start, error }
+                    MirrorError::Refused { topic, partition, offset, error }
                 }
                 error => error,
             });
@@ -114,9 +149,10 @@ impl Mirror {
         let mut offset = rest.offsets.start;
 
         let sending = async move {
-            for batch in batches {
+            for piece in batches {
                 let request = ProduceRequest {
-                    batch: batch.bytes().clone(),
+                    gap: piece.gap,
+                    batch: if piece.batch.count() > 0 { piece.batch.bytes().clone() } else { Default::default() },
                     mirror_claim: Some(conditions.claim),
                     expected_offset: Some(offset),
                     fencing_token: conditions.fencing_token,
@@ -127,23 +163,25 @@ impl Mirror {
                     Err(Error::StreamEnded) => break,
                     sent => sent?,
                 }
-                offset += u64::from(batch.count());
+                offset += piece.span();
             }
             Ok(())
         };
 
         let receiving = async {
-            while let Some(count) = rest.batches.front().map(|batch| u64::from(batch.count())) {
+            while let Some(piece) = rest.batches.front() {
+                let span = piece.span();
+                let count = u64::from(piece.batch.count());
                 let Some(result) = results.next().await else {
                     return Err(results.take_ended_idle().unwrap_or(Error::StreamEnded));
                 };
                 result?;
 
                 rest.batches.pop_front();
-                rest.offsets.start += count;
+                rest.offsets.start += span;
                 let mut progress = self.locked();
                 progress.copied += count;
-                progress.lag = progress.lag.map(|lag| lag.saturating_sub(count));
+                progress.lag = progress.lag.map(|lag| lag.saturating_sub(span));
             }
             Ok(())
         };
@@ -165,43 +203,4 @@ async fn raise_size_limit(from: &Cluster, to: &Cluster, conditions: MirrorCondit
     let change = TopicChange { configs: vec![config], mirror_conditions: Some(conditions), ..TopicChange::default() };
     let changed = to.write_once(|client| async move { client.set_topic(change).await }).await;
     changed.map(drop).map_err(MirrorError::at(Side::Destination))
-}
-
-/// The batch for the destination, which does not know the producers of the source.
-fn copied(stored: StoredBatch) -> Result<Batch, BadBatch> {
-    let batch = Batch::parse(stored.batch)?;
-    if stored.skip == 0 { Ok(batch.with_producer(None)) } else { cut(&batch, stored.skip..batch.count()) }
-}
-
-/// The records at the positions `kept` as a new batch with the same codec.
-fn cut(batch: &Batch, kept: Range<u32>) -> Result<Batch, BadBatch> {
-    let mut builder = Builder::with_capacity(0);
-    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(kept.start).take(kept.len()) {
-        let record = record?;
-        builder.push(record.timestamp_ms, record.key, record.value, record.headers);
-    }
-    Ok(builder.finish(batch.compression()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use seedlog_records::{Compression, ProducerSequence};
-
-    fn batch(times: Range<i64>) -> Batch {
-        let mut builder = Builder::with_capacity(0);
-        for time in times {
-            builder.push(time, Some(&[7; 200]), None, [("null", None)].into_iter());
-        }
-        builder.finish(Compression::Zstd)
-    }
-
-    #[test]
-    fn a_copy_keeps_the_codec_and_loses_only_the_producer_and_the_skipped_records() {
-        let stored = batch(0..5).with_producer(Some(ProducerSequence { id: 1, epoch: 2, sequence: 3 }));
-        for skip in [0, 2] {
-            let copy = copied(StoredBatch { batch: stored.bytes().clone(), skip, ..StoredBatch::default() }).unwrap();
-            assert_eq!((copy.compression(), copy), (Ok(Compression::Zstd), batch(skip.into()..5)));
-        }
-    }
 }

@@ -37,6 +37,11 @@ pub enum MirrorError {
     )]
     Trimmed { topic: String, partition: u32, trimmed: Range<u64> },
     #[error(
+        "the copy of {topic:?}, partition {partition}, ends at offset {position}, but the source has expired tombstones \
+         up to offset {tombstones_end}: the copy may have keys that were deleted, so the topic must be copied again"
+    )]
+    MissedDeletions { topic: String, partition: u32, position: u64, tombstones_end: u64 },
+    #[error(
         "the next offset of {topic:?}, partition {partition}, is {position} at the destination and only {source_end} \
          at the source: the source was restored, or has lost records"
     )]

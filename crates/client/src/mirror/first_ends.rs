@@ -4,13 +4,16 @@ use super::MirrorError;
 use super::pair::Pair;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The source topics as the mirror first saw them, by id.
 pub(super) struct FirstEnds(BTreeMap<u32, Goal>);
 
 struct Goal {
     first: Topic,
-    /// The copy had reached the ends of `first` at the last check.
+    /// For each partition of `first`, the offset that its copy must reach.
+    ends: Vec<AtomicU64>,
+    /// The copy had reached the `ends` at the last check.
     is_copied: bool,
 }
 
@@ -20,13 +23,28 @@ fn end(topic: Option<&Topic>, partition: u32) -> u64 {
 
 impl FirstEnds {
     pub fn of(topics: impl IntoIterator<Item = Topic>) -> FirstEnds {
-        let goals = topics.into_iter().map(|first| (first.id, Goal { first, is_copied: false }));
+        let goals = topics.into_iter().map(|first| {
+            let ends = first.partitions.iter().map(|partition| partition.next_offset.into()).collect();
+            (first.id, Goal { first, ends, is_copied: false })
+        });
         FirstEnds(goals.collect())
     }
 
     /// The offset that the copy of the partition must reach.
     pub fn end(&self, topic_id: u32, partition: u32) -> u64 {
-        end(self.0.get(&topic_id).map(|goal| &goal.first), partition)
+        self.find(topic_id, partition).map_or(0, |end| end.load(Ordering::Relaxed))
+    }
+
+    /// Notes that a compacted partition ended at `end_offset` when it was read. The copy must get that far: any record
+    /// before this offset may have replaced one that the read lacks.
+    pub fn extend(&self, topic_id: u32, partition: u32, end_offset: u64) {
+        if let Some(end) = self.find(topic_id, partition) {
+            end.fetch_max(end_offset, Ordering::Relaxed);
+        }
+    }
+
+    fn find(&self, topic_id: u32, partition: u32) -> Option<&AtomicU64> {
+        self.0.get(&topic_id)?.ends.get(partition as usize)
     }
 
     /// Checks that each topic is copied, or can still be copied.
@@ -35,7 +53,7 @@ impl FirstEnds {
     /// If the source no longer has records that a copy lacks.
     pub fn update(&mut self, pairs: &[Pair]) -> Result<(), MirrorError> {
         let pairs: BTreeMap<u32, &Pair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
-        for (id, Goal { first, is_copied }) in &mut self.0 {
+        for (id, Goal { first, ends, is_copied }) in &mut self.0 {
             let topic = first.name.clone();
             let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
                 Some(pair) => pair,
@@ -44,7 +62,7 @@ impl FirstEnds {
             };
 
             *is_copied = true;
-            for (partition, before) in (0..).zip(first.partitions.iter().map(|it| it.next_offset)) {
+            for (partition, before) in (0..).zip(ends.iter_mut().map(|end| *end.get_mut())) {
                 let now = end(Some(&pair.source), partition);
                 if now < before {
                     return Err(MirrorError::SourceWentBack { topic, partition, before, now });

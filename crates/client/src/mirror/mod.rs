@@ -11,6 +11,7 @@ mod error;
 mod first_ends;
 mod offsets;
 mod pair;
+mod piece;
 mod run;
 mod status;
 
@@ -31,10 +32,11 @@ use std::time::Duration;
 pub struct MirrorOptions {
     /// The topics to copy. Empty: all that the caller may use, also future ones.
     pub topics: Vec<String>,
-    /// Skip records that the source deleted before they were copied. Otherwise they are an error. Offsets have no gaps,
-    /// so this **deletes** the older records of that partition at the destination.
+    /// Skip records that the source deleted before they were copied. Otherwise they are an error. This
+    /// **deletes** the older records of that partition at the destination.
     pub skip_trimmed: bool,
-    /// End when all records are copied that the source had at the start.
+    /// End when all records are copied that the source had at the start. A compacted partition is copied until a read
+    /// reaches its current end, because later records may have replaced some of them.
     pub ends_at_end: bool,
     /// Change a topic of the destination, or its committed offsets, only if its fencing token is not higher: see
     /// [`Conditions::fencing_token`](crate::Conditions::fencing_token).
@@ -63,7 +65,7 @@ impl Default for MirrorOptions {
 pub struct Progress {
     /// The number of records that the destination has acknowledged to this mirror.
     pub copied: u64,
-    /// The number of records that are still to be copied, as last seen. `None`: not known yet, or the last round
+    /// The number of offsets that are still to be copied, as last seen. `None`: not known yet, or the last round
     /// failed.
     pub lag: Option<u64>,
 }

@@ -23,7 +23,7 @@ impl PartitionStatus {
         Some(self.destination.end..self.source.start).filter(|trimmed| !trimmed.is_empty())
     }
 
-    /// The number of records that are still to be copied.
+    /// The number of offsets that are still to be copied.
     pub fn lag(&self) -> u64 {
         self.source.end.saturating_sub(self.destination.end.max(self.source.start))
     }
@@ -50,6 +50,18 @@ impl Pair {
             source: offsets(source),
             destination: self.copy.as_ref().and_then(|copy| copy.partitions.get(number)).map_or(0..0, offsets),
         })
+    }
+
+    /// The source's clean end when the copy of the partition began.
+    pub fn source_clean_end(&self, partition: u32) -> u64 {
+        let copy = self.copy.as_ref().and_then(|copy| copy.partitions.get(partition as usize));
+        copy.map_or(0, |copy| copy.source_clean_end)
+    }
+
+    /// Whether a copy that ends at `position` may have a value whose tombstone has expired at the source. The values of
+    /// the tombstones before [`Pair::source_clean_end`] were gone before the copy began.
+    pub fn has_missed_deletions(&self, partition: u32, position: u64, tombstones_end: u64) -> bool {
+        tombstones_end > position.max(self.source_clean_end(partition))
     }
 
     /// The copy, if it does not name this source yet.
@@ -115,8 +127,20 @@ impl Pair {
                 position: destination.end,
                 source_end: source.end,
             }),
-            None => Ok(()),
+            None => self.check_deletions(),
         }
+    }
+
+    fn check_deletions(&self) -> Result<(), MirrorError> {
+        for (status, &Partition { tombstones_end, .. }) in self.partitions().zip(&self.source.partitions) {
+            let keeps_records = !status.destination.is_empty() && status.trimmed().is_none();
+            let PartitionStatus { topic, partition, destination, .. } = status;
+            let position = destination.end;
+            if keeps_records && self.has_missed_deletions(partition, position, tombstones_end) {
+                return Err(MirrorError::MissedDeletions { topic, partition, position, tombstones_end });
+            }
+        }
+        Ok(())
     }
 }
 
@@ -153,6 +177,19 @@ mod tests {
         ] {
             let checked = Pair::new("a", topic("", &[5, 5]), Some(copy)).check("b", claimed);
             assert!(format!("{checked:?}").contains(wanted), "{wanted}: {checked:?}");
+        }
+    }
+
+    #[test]
+    fn an_expired_tombstone_matters_only_if_the_copy_lacks_it_and_may_have_its_value() {
+        for (position, source_clean_end, has_missed) in [(4, 4, true), (5, 0, false), (4, 5, false), (0, 0, false)] {
+            let mut source = topic("", &[9]);
+            source.partitions[0].tombstones_end = 5;
+            let mut copy = topic("a/7", &[position]);
+            copy.partitions[0].source_clean_end = source_clean_end;
+
+            let checked = Pair::new("a", source, Some(copy)).check("b", None);
+            assert_eq!(checked.is_err(), has_missed, "{position}, {source_clean_end}: {checked:?}");
         }
     }
 

@@ -5,12 +5,15 @@ use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
-use seedlog_api::v1::{MirrorConditions, Topic, TopicChange};
+use seedlog_api::v1::{ConfigChange, MirrorConditions, Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
+/// The settings that a new copy of a compacted topic gets, besides the cleanup policy.
+const COMPACTION_SETTINGS: [&str; 4] =
+    ["delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms"];
 
 type Report<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
 
@@ -81,7 +84,8 @@ impl Mirror {
                 turns.push((&*pair, status));
             }
         }
-        self.for_each(&turns, |(pair, status)| self.copy(pair, status)).await?;
+        let first_ends = run.first_ends.as_ref().expect("the topics were listed");
+        self.for_each(&turns, |(pair, status)| self.copy(pair, status, first_ends)).await?;
         let turn_count = turns.len();
 
         let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
@@ -142,6 +146,10 @@ impl Mirror {
             }
         }
         run.new_copies.remove(name);
+
+        for status in lagging.iter().filter(|status| status.destination.is_empty()) {
+            self.store_clean_end(pair, status).await?;
+        }
         Ok(lagging)
     }
 
@@ -159,6 +167,11 @@ impl Mirror {
             mirror_of: Some(pair.mirror_of.clone()),
             ..TopicChange::default()
         };
+        if pair.is_new_copy() && pair.source.is_compacted() {
+            change.cleanup_policy = Some(pair.source.cleanup_policy.clone());
+            change.configs = self.compaction_settings(&pair.source).await?;
+        }
+
         let claimed = match &pair.copy {
             None => topic.create_topic(change).await,
             Some(copy) => {
@@ -173,6 +186,38 @@ impl Mirror {
             }
         };
         pair.copy = Some(claimed.map_err(MirrorError::at(Side::Destination))?);
+        Ok(())
+    }
+
+    async fn compaction_settings(&self, source: &Topic) -> Result<Vec<ConfigChange>, MirrorError> {
+        let topic = self.source.topic(&source.name).topic_id(source.id);
+        let described = topic.describe().await.map_err(MirrorError::at(Side::Source))?;
+
+        let setting = |name: &str| {
+            let config = described.configs.iter().find(|config| config.name == name);
+            ConfigChange { name: name.to_owned(), value: config.map(|config| config.value.clone()) }
+        };
+        Ok(COMPACTION_SETTINGS.map(setting).into())
+    }
+
+    /// Stores the source's clean end in a partition of the copy that has no records: see [`Pair::has_missed_deletions`].
+    async fn store_clean_end(&self, pair: &mut Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
+        let index = status.partition as usize;
+        let source = &pair.source.partitions[index];
+        let clean_end = source.clean_end.max(source.tombstones_end);
+        if clean_end == pair.source_clean_end(status.partition) {
+            return Ok(());
+        }
+
+        let (_, copy) = self.sides(pair, status.partition);
+        let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
+        let position = status.destination.end;
+        let stored = copy.continue_at(position, Some(position), fencing_token, claim, Some(clean_end)).await;
+        stored.map_err(MirrorError::at(Side::Destination))?;
+
+        if let Some(partition) = pair.copy.as_mut().and_then(|copy| copy.partitions.get_mut(index)) {
+            partition.source_clean_end = clean_end;
+        }
         Ok(())
     }
 
@@ -205,7 +250,7 @@ impl Mirror {
 
         let (_, copy) = self.sides(pair, partition);
         let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
-        let continued = copy.continue_at(trimmed.end, Some(trimmed.start), fencing_token, claim).await;
+        let continued = copy.continue_at(trimmed.end, Some(trimmed.start), fencing_token, claim, None).await;
         continued.map_err(MirrorError::at(Side::Destination))
     }
 }

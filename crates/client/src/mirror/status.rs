@@ -7,6 +7,7 @@ use crate::bookmarks::Bookmarks;
 use crate::cluster::Cluster;
 use crate::error::Error;
 use futures_util::future::try_join;
+use seedlog_api::ApiError;
 use seedlog_api::v1::{Record, Topic};
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ pub struct MirrorStatus {
 }
 
 impl MirrorStatus {
-    /// The number of records that are still to be copied.
+    /// The number of offsets that are still to be copied.
     pub fn lag(&self) -> u64 {
         self.partitions.iter().map(PartitionStatus::lag).sum()
     }
@@ -119,25 +120,31 @@ impl Mirror {
         let PartitionStatus { topic, partition, source, destination } = status.clone();
         let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
         if !source.contains(&offset) || destination.is_empty() {
-            // One side has deleted the record, so only the ids of cluster and topic identify it.
-            return match pair.foreign_copy() {
-                Some(copy) => Err(MirrorError::OtherSource { topic, mirror_of: copy.mirror_of.clone() }),
-                None => Ok(()),
-            };
+            return compare_ids(pair);
         }
 
         let (from, to) = self.sides(pair, partition);
         let from = from.with_bookmarks(bookmarks);
         let (original, copy) =
             try_join(content(from, Side::Source, offset), content(to, Side::Destination, offset)).await?;
+        let (Some(original), Some(copy)) = (original, copy) else { return compare_ids(pair) };
         if original == copy { Ok(()) } else { Err(MirrorError::Diverged { topic, partition, offset }) }
     }
 }
 
-/// The record at `offset` without the fields that differ in a copy.
-async fn content(partition: Cluster, side: Side, offset: u64) -> Result<Record, MirrorError> {
-    let record = partition.consume(offset).await.map_err(MirrorError::at(side))?;
-    Ok(Record { term: 0, append_time_ms: 0, ..record })
+/// If one side has deleted the last record of a copy, only the ids of cluster and topic identify its source.
+fn compare_ids(pair: &Pair) -> Result<(), MirrorError> {
+    let Some(copy) = pair.foreign_copy() else { return Ok(()) };
+    Err(MirrorError::OtherSource { topic: copy.name.clone(), mirror_of: copy.mirror_of.clone() })
+}
+
+/// The record at `offset` without the fields that differ in a copy. `None` if compaction has removed it.
+async fn content(partition: Cluster, side: Side, offset: u64) -> Result<Option<Record>, MirrorError> {
+    match partition.consume(offset).await {
+        Ok(record) => Ok(Some(Record { term: 0, append_time_ms: 0, ..record })),
+        Err(Error::Server(ApiError::RecordRemoved { .. })) => Ok(None),
+        Err(error) => Err(MirrorError::at(side)(error)),
+    }
 }
 
 /// The cluster id, and its topics by name.

@@ -2,6 +2,9 @@
 //! runs real clients.
 
 use seedlog_agent::{Agent, Config};
+use seedlog_api::v1;
+use seedlog_api::v1::admin_client::AdminClient;
+use seedlog_api::v1::log_client::LogClient;
 use seedlog_client::ProducerSequence;
 use seedlog_client::kafka::messages::{
     AlterConfigsRequest, ByResource, ByTopic, Config as TopicConfig, DeleteRecordsRequest, EARLIEST,
@@ -14,7 +17,7 @@ use seedlog_kafka::request_frame;
 use seedlog_records::{Batch, Builder, Compression};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
-use seedlog_runtime::rpc::Dialer;
+use seedlog_runtime::rpc::{Dialer, channel};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,7 +64,12 @@ async fn produce(connection: &mut Connection, request: &ProduceRequest) -> Resul
 }
 
 async fn offset_at(connection: &mut Connection, timestamp: i64) -> (i64, i64) {
-    let topics = of_default(OffsetQuery { timestamp, ..OffsetQuery::default() });
+    offset_in(connection, "default", timestamp).await
+}
+
+async fn offset_in(connection: &mut Connection, topic: &str, timestamp: i64) -> (i64, i64) {
+    let topics =
+        vec![ByTopic { name: topic.into(), partitions: vec![OffsetQuery { timestamp, ..OffsetQuery::default() }] }];
     let response = connection.call(&ListOffsetsRequest { topics, ..ListOffsetsRequest::default() }).await.unwrap();
     let listed = &response.topics[0].partitions[0];
     assert_eq!(listed.error, ErrorCode::NONE);
@@ -113,6 +121,43 @@ async fn the_retry_of_an_appended_batch_succeeds_after_max_message_bytes_is_lowe
         assert_eq!(produce(&mut connection, &numbered(7, 0, 0, 20)).await, Ok(0));
         assert_eq!(produce(&mut connection, &numbered(7, 0, 20, 20)).await, Err(ErrorCode::MESSAGE_TOO_LARGE));
         assert_eq!(produce(&mut connection, &numbered(7, 0, 20, 1)).await, Ok(20));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn fetches_and_searches_by_time_find_the_record_between_two_gaps() {
+    with_node(async |mut connection, address| {
+        let config = v1::ConfigChange { name: "message.timestamp.type".into(), value: Some("LogAppendTime".into()) };
+        let change = v1::TopicChange { mirror_of: Some("source".into()), configs: vec![config], ..Default::default() };
+        let mut admin = AdminClient::new(channel(address).unwrap());
+        admin.create_topic(v1::CreateTopicRequest { topic: "copy".into(), settings: Some(change) }).await.unwrap();
+
+        let mut builder = Builder::with_capacity(0);
+        builder.skip(2);
+        builder.push(0, None, Some(b"value"), std::iter::empty());
+        let mut log = LogClient::new(channel(address).unwrap());
+        for (offset, batch) in [(0, Batch::empty()), (10, builder.finish(Compression::None)), (23, Batch::empty())] {
+            let batch = batch.bytes().clone();
+            let expected_offset = Some(offset);
+            let request =
+                v1::ProduceRequest { mirror_claim: Some(1), expected_offset, gap: 10, batch, ..Default::default() };
+            let refused = log.produce(request.clone()).await.unwrap_err();
+            assert!(refused.message().contains("`default` has consecutive offsets"), "{refused}");
+            log.produce(v1::ProduceRequest { topic: "copy".into(), ..request }).await.unwrap();
+        }
+
+        for (offset, expected) in [(0, &[20][..]), (21, &[20]), (23, &[])] {
+            let mut request = fetch(offset, 1, 0);
+            request.topics[0].name = "copy".into();
+            connection.send(&request).await.unwrap();
+            let partition = fetched(&mut connection).await;
+            let base_offsets: Vec<i64> = partition.batches.0.iter().map(|(offset, _)| *offset).collect();
+            assert_eq!(base_offsets, expected, "from {offset}");
+            assert_eq!(partition.high_watermark, 33);
+        }
+        assert_eq!(offset_in(&mut connection, "copy", 0).await.0, 22);
+        assert_eq!(offset_in(&mut connection, "copy", MAX_TIMESTAMP).await.0, 22);
     })
     .await;
 }

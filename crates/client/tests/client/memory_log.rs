@@ -196,7 +196,8 @@ impl MemoryLog {
             let records: Vec<_> = found.iter().take(request.max_records as usize).cloned().collect();
             let batch = seedlog_api::encode(&records, 0, Default::default())?.bytes().clone();
             let batches = vec![StoredBatch { batch, first_offset: from as u64, ..Default::default() }];
-            return Ok(ConsumeResponse { records, batches, bookmark, ..Default::default() });
+            let next_offset = (from + records.len()) as u64;
+            return Ok(ConsumeResponse { records, batches, bookmark, next_offset, ..Default::default() });
         }
         Ok(ConsumeResponse { record: Some(record.clone()), bookmark, ..Default::default() })
     }

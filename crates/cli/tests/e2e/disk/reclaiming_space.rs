@@ -2,7 +2,7 @@
 
 use crate::fixtures::metrics::Metrics;
 use crate::fixtures::node::{Node, SOON, must, run, text};
-use crate::fixtures::preloaded::{Preloaded, compile, json_of, partition_of};
+use crate::fixtures::preloaded::{NEARLY_FULL, Preloaded, compile, json_of, partition_of};
 use crate::fixtures::wait::within;
 use serde_json::{Value, json};
 
@@ -80,20 +80,6 @@ fn a_size_limit_counts_only_accepted_records() {
     // The limit has space for 20 records, and a segment for 5 or 6.
     assert!((10..16).contains(&first), "{first}");
 }
-
-/// A chosen node has 12 MiB of free space. With the 48 MiB that it holds, this is less than its reserve.
-const NEARLY_FULL: &str = r#"
-#include <string.h>
-#include <sys/statvfs.h>
-
-int statvfs(const char *path, struct statvfs *disk) {
-    memset(disk, 0, sizeof *disk);
-    disk->f_frsize = 1 << 20;
-    disk->f_blocks = 10000;
-    disk->f_bavail = is_chosen() ? 12 : 10000;
-    return 0;
-}
-"#;
 
 #[test]
 fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {

@@ -1,0 +1,5 @@
+//! Compacted topics.
+
+mod commands;
+mod copies;
+mod faults;
