@@ -86,7 +86,8 @@ impl Node {
         let stop = Stop::default();
         let (storage, state_machine) = Storage::start(&opener, opened, vote, &config, &stop);
         let snapshot = state_machine.current_snapshot();
-        let network = Network { peers: opener.peers.clone(), log: storage.log.shared().clone() };
+        let network =
+            Network { peers: opener.peers.clone(), log: storage.log.shared().clone(), state: storage.state.clone() };
         let raft = Raft::new(config.node_id, raft_config, network, storage.log.clone(), state_machine).await;
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse};
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::format::crc32c;
-use seedlog_log::{CheckedBytes, Entry, EntryId, Identity, Kind, RAFT_GROUP};
+use seedlog_log::{Bookmark, CheckedBytes, Entry, EntryId, Identity, Kind, RAFT_GROUP};
 use tonic::Status;
 
 /// A peer's message that lacks a field, or has an invalid one.
@@ -125,6 +125,14 @@ pub fn entry_to_log(entry: v1::Entry) -> Result<Entry, Malformed> {
         return Err(Malformed { what: CHECKSUM });
     }
     Ok(received)
+}
+
+pub fn bookmark(Bookmark { run_id, term, index }: Bookmark) -> v1::Bookmark {
+    v1::Bookmark { run_id, term, index }
+}
+
+pub fn from_bookmark(v1::Bookmark { run_id, term, index }: v1::Bookmark) -> Bookmark {
+    Bookmark { run_id, term, index }
 }
 
 pub fn append(request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {

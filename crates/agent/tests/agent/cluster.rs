@@ -2,9 +2,9 @@
 //! the simulation.
 
 use seedlog_agent::{Agent, Config, GossipKeys, StartError};
-use seedlog_api::ApiError;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{ConsumeRequest, GetServersRequest, ProduceRequest, Record};
+use seedlog_api::{ApiError, raft_v1};
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
 use seedlog_runtime::{clock, watch};
@@ -93,6 +93,26 @@ async fn the_books_scenario_nodes_join_replicate_and_one_leaves() {
     assert_eq!(second.node().default_partition().range(), (0, 1));
     first.shutdown().await;
     third.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_follower_stops_if_its_leader_has_the_same_entry_ids_from_another_run() {
+    let agent = start(config("node-0", &[])).await;
+    let own = client!(agent).produce(one("foo")).await.unwrap().into_inner().bookmark.unwrap();
+    let status = agent.node().monitor().status();
+
+    let cluster_id = agent.identity().cluster_id.to_le_bytes().to_vec().into();
+    let heartbeat = raft_v1::AppendRequest {
+        route: Some(raft_v1::Route { cluster_id, to: status.node_id, from: 7, group: 0 }),
+        leader: Some(raft_v1::Ballot { term: status.term + 1, node_id: 7, committed: true }),
+        bookmark: Some(raft_v1::Bookmark { run_id: !own.run_id, term: own.term, index: own.index }),
+        ..raft_v1::AppendRequest::default()
+    };
+    let mut leader = raft_v1::raft_client::RaftClient::new(channel(&agent.rpc_addr().to_string()).unwrap());
+    let _responses = leader.append(futures_util::stream::iter([heartbeat])).await;
+
+    let reason = clock::timeout(SOON, agent.node().stopped()).await.expect("the node stops");
+    assert!(reason.to_string().contains("of another history"), "{reason}");
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ pub struct Bookmark {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct History {
-    /// The id of the latest run.
+    /// The sum of the ids of all runs. So two logs that once had different runs never agree again.
     run_id: u64,
     /// Oldest first.
     earlier: Arc<Vec<Span>>,
@@ -53,7 +53,7 @@ impl History {
     }
 
     pub(crate) fn begin_run(&mut self, run_id: u64) {
-        self.run_id = run_id;
+        self.run_id = self.run_id.wrapping_add(run_id);
     }
 
     pub(crate) fn note_change(&mut self, entry: EntryId) {
@@ -99,6 +99,10 @@ mod tests {
             assert!(copy.contains(copied));
             assert!(!lost.iter().any(|bookmark| copy.contains(*bookmark)), "after {term}.{index}");
         }
+
+        original.begin_run(9);
+        copy.begin_run(9);
+        assert_ne!(change(&mut original, 3, 10), change(&mut copy, 3, 10));
     }
 
     #[test]

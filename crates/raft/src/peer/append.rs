@@ -146,6 +146,7 @@ fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<Received, Stat
     let stuck = std::mem::take(&mut request.stuck).into_iter().collect();
     let ahead_ms = if request.clock_ms > 0 { clock::wall_ms().checked_signed_diff(request.clock_ms) } else { None };
     let leader = request.leader.map_or(0, |leader| leader.node_id);
+    let bookmark = request.bookmark.map(wire::from_bookmark);
 
     let request = wire::from_append(request).map_err(|malformed| {
         let leader = node.name_of(leader);
@@ -157,7 +158,7 @@ fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<Received, Stat
         tracing::error!(leader = node.name_of(leader), "refused entries from the leader: {reason}");
         Status::failed_precondition(reason)
     })?;
-    history::check(node, &request)?;
+    history::check(node, &request, bookmark)?;
 
     if !history::is_of_an_earlier_term(node, &request) {
         let applied = node.progress().now().last.map(|it| it.index);

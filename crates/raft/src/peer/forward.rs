@@ -226,8 +226,7 @@ fn from_response(response: Option<Response>) -> Applied {
     match response {
         Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
             Ok(outcome) => {
-                let bookmark =
-                    applied.bookmark.map(|v1::Bookmark { run_id, term, index }| Bookmark { run_id, term, index });
+                let bookmark = applied.bookmark.map(crate::wire::from_bookmark);
                 Ok(AppliedEntry { term: applied.term, outcome, bookmark })
             }
             Err(_) => Err(unknown("cannot decode the leader's response")),
@@ -282,7 +281,7 @@ pub(super) fn response_of(id: u64, applied: Applied) -> v1::ForwardResponse {
     let result = match applied {
         Ok(AppliedEntry { term, outcome, bookmark }) => {
             let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
-            let bookmark = bookmark.map(|Bookmark { run_id, term, index }| v1::Bookmark { run_id, term, index });
+            let bookmark = bookmark.map(crate::wire::bookmark);
             Response::Applied(v1::Applied { term, outcome, bookmark })
         }
         // For the follower, a refusal by the leader is the same as one by the state machine.

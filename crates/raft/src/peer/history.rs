@@ -4,21 +4,33 @@
 //! the follower's committed entries for the leader's, and the two nodes would serve different records at the same
 //! offsets.
 //!
-//! The check compares only ids. It misses two histories with the same terms, which copies of a majority's data
-//! directories can write (docs/membership.md).
+//! Copies of a majority's data directories can write a second history with the same terms. So the check compares the
+//! leader's bookmark as well as the ids of its entries.
 
 use crate::node::Node;
 use crate::types::{TypeConfig, entry_id};
 use openraft::raft::AppendEntriesRequest;
-use seedlog_log::EntryId;
+use seedlog_log::{Bookmark, EntryId};
 use tonic::Status;
 
 /// # Errors
 /// If the request shows that the leader has another history. The node has stopped then.
-pub(super) fn check(node: &Node, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Status> {
+pub(super) fn check(
+    node: &Node,
+    request: &AppendEntriesRequest<TypeConfig>,
+    bookmark: Option<Bookmark>,
+) -> Result<(), Status> {
     let Some(applied) = node.progress().now().last else { return Ok(()) };
     let mut ids = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id)).map(entry_id);
-    let Some(other) = ids.find(|id| exclude_each_other(*id, applied)) else { return Ok(()) };
+    let is_foreign = |it: &Bookmark| it.index <= applied.index && !node.monitor().has_applied_bookmark(*it);
+    let other = if let Some(id) = ids.find(|id| exclude_each_other(*id, applied)) {
+        id.to_string()
+    } else if let Some(Bookmark { term, index, .. }) = bookmark.filter(is_foreign) {
+        format!("{term}.{index} of another history")
+    } else {
+        return Ok(());
+    };
+
     // An earlier leader can lack committed entries. openraft refuses its request.
     if is_of_an_earlier_term(node, request) {
         return Ok(());

@@ -8,7 +8,7 @@ use super::contact::{Contact, LeaderHints};
 use super::peers::Peers;
 use super::session::{Session, cancellable};
 use crate::journal::Action;
-use crate::storage::shared::SharedLog;
+use crate::storage::shared::{SharedLog, SharedState};
 use crate::types::{Peer, Snapshot, TypeConfig, Vote, entry_id};
 use crate::wire;
 use futures_util::future::BoxFuture;
@@ -45,14 +45,22 @@ type Failure = RPCError<TypeConfig>;
 pub struct Network {
     pub peers: Peers,
     pub log: Arc<SharedLog>,
+    pub state: SharedState,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, peer: &Peer) -> Link {
-        let Network { peers, log } = self;
-        Link { peers: peers.clone(), log: log.clone(), target, known: peer.rpc_addr.clone(), connection: None }
+        let Network { peers, log, state } = self;
+        Link {
+            peers: peers.clone(),
+            log: log.clone(),
+            state: state.clone(),
+            target,
+            known: peer.rpc_addr.clone(),
+            connection: None,
+        }
     }
 }
 
@@ -60,6 +68,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub struct Link {
     peers: Peers,
     log: Arc<SharedLog>,
+    state: SharedState,
     target: u64,
     known: String,
     connection: Option<Connection>,
@@ -155,11 +164,13 @@ impl Link {
         Err(Unreachable::from_string("this node has lost the end of its log, and does not stand for election").into())
     }
 
-    /// Encodes the first request of an append stream. Only this one carries the route and the acknowledged entry.
+    /// Encodes the first request of an append stream. Only this one carries the route, the acknowledged entry and the
+    /// bookmark.
     fn opening_request(&self, request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
         let route = self.route();
         let acknowledged = self.peers.acknowledged.to(&request.vote, self.target).map(wire::log_id);
-        v1::AppendRequest { route, acknowledged, ..wire::append(request) }
+        let bookmark = self.state.lock().expect("no holder panics").state.history.bookmark().map(wire::bookmark);
+        v1::AppendRequest { route, acknowledged, bookmark, ..wire::append(request) }
     }
 
     /// Decodes the responses of an append stream. The first rejection, error or timeout ends the stream and `session`.
