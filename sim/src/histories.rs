@@ -8,6 +8,8 @@ use std::ops::{Index, IndexMut};
 
 /// The topic of `workload/kafka/operator`. It has no history, so only the model knows it.
 pub const SCRATCH_TOPIC: &str = "scratch";
+/// The compacted topic of `workload/changelog`. It has no history either.
+pub const CHANGELOG: &str = "changelog";
 
 /// One partition. A topic that is created again has another id, and so other places.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

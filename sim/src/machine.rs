@@ -329,8 +329,11 @@ fn lower_limits(limits: &mut seedlog_log::StateLimits, plan: &Plan) {
         limits.group_bytes = Limits::GROUP_BYTES;
     }
     if exact_topics {
-        limits.topics = plan.topics().len() - 1;
-        limits.partitions = plan.partitions().len() - 1;
+        limits.topics = plan.topics().len() - 1 + usize::from(plan.compaction.is_some());
+        limits.partitions = plan.partitions().len() - 1 + plan.compacted_partitions() as usize;
+    }
+    if let Some(compaction) = plan.compaction {
+        limits.compaction_keys = compaction.map_keys;
     }
     if extents > 0 {
         limits.extents = extents;

@@ -10,7 +10,7 @@ use seedlog_runtime::clock;
 
 /// `world` belongs to the source, `there` to the destination.
 pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World) -> u64 {
-    let machine = MirrorMachine::build(plan, mirroring, &world);
+    let machine = MirrorMachine::build(plan, mirroring, &world, &there);
     let mut source = Site::start(plan, &world, &[machine.id()]);
     let mut destination = Site::start(&mirroring.destination, &there, &[machine.id()]);
     let killing = machine.trouble(&mirroring.crashes);
@@ -20,7 +20,7 @@ pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World
         source.finish().await;
         if !world.complained() && machine.catches_up(CONVERGE).await {
             machine.send_stale_requests(CONVERGE).await;
-            if clock::timeout(CONVERGE, machine.compare(&there)).await.is_err() {
+            if clock::timeout(CONVERGE, machine.compare()).await.is_err() {
                 world.complain("liveness", "after heal both logs could not be read to their ends in time");
             }
             destination.finish().await;

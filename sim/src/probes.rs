@@ -47,6 +47,9 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
     for event in inner.model.take_events() {
         inner.trace.event(now_ns(), format!("entry {} {event}", entry.id.index));
     }
+    for state in inner.model.take_rare() {
+        inner.count(state);
+    }
     applied?;
 
     inner.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;

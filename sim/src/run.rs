@@ -383,6 +383,7 @@ impl Site {
         }
 
         clients.group_catches_up(plan, world, CONVERGE).await;
+        clients.read_compacted(plan, world).await;
         // The history of a mirror's destination lacks the mirrored topics.
         if plan.site == 0 && !world.complained() {
             wait_for_free_space(plan, world, supervisor).await;
@@ -513,7 +514,8 @@ fn gossip_views(world: &World) -> Views {
 
 /// Waits until no disk has more segments than the check `space` allows.
 async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
-    let live_bytes = world.living().iter().map(|place| space::live_bytes(&world.lock().history[*place])).sum();
+    let read_bytes: u64 = world.living().iter().map(|place| space::live_bytes(&world.lock().history[*place])).sum();
+    let live_bytes = read_bytes + world.lock().model.compacted_bytes();
     let reconfigured = plan.faults.iter().filter_map(|planned| match planned.fault {
         Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
         _ => None,
@@ -587,7 +589,7 @@ async fn copy_replica(world: &World, number: u32, agent: &Agent, place: Place) -
         let from = first_offset + records.len() as u64;
         let read =
             partition.read(from, 256, 1 << 20).await.map_err(|error| format!("offset {from} of {place}: {error}"))?;
-        for record in seedlog_log::values(&read, from) {
+        for record in seedlog_log::values(&read.batches, from) {
             records.push(Copied::new(record));
         }
     }

@@ -32,7 +32,7 @@ use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 27] = [
+pub const ALL: [(&str, Check); 29] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -42,6 +42,8 @@ pub const ALL: [(&str, Check); 27] = [
     ("linearizable", linearizable::check),
     ("retention", retention::check),
     ("space", noticed),
+    ("table", noticed),
+    ("small", noticed),
     ("log time", log_time::check),
     ("in order", in_order::check),
     ("raft", noticed),
@@ -82,7 +84,8 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
 /// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`],
 /// [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], [`rollback`], the
 /// situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and a single record
-/// is acknowledged). The check [`topics`] needs the histories of all partitions.
+/// is acknowledged). The check [`topics`] needs the histories of all partitions. The model makes the checks `table`
+/// and `small` of compacted topics.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())
 }

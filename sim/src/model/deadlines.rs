@@ -62,7 +62,8 @@ fn check_limits(
             limits.age_ms_max
         )));
     }
-    if limits.bytes_max > 0 {
+    // Compaction shrinks batches, and puts the records of many segments into one extent.
+    if limits.bytes_max > 0 && partition.layout.revision == 0 {
         // A size limit trims whole segments.
         let settled = partition.live().take_while(|it| waited_ns(it.at_ns) > APPLIED_WITHIN_NS);
         let bytes: u64 = settled.map(|it| it.batch_bytes).sum();

@@ -6,21 +6,25 @@
 //! none of their mistakes. Each response is compared with the model when it arrives, so a run fails at its first wrong
 //! response.
 
+mod compaction;
 mod deadlines;
 mod groups;
 mod partition;
+mod table;
 #[cfg(test)]
 mod tests;
 mod topics;
 mod versions;
 
+pub use compaction::{Layout, Removal};
 pub use groups::Group;
 pub use partition::{Committed, Partition};
+pub use table::Table;
 pub use topics::{RecordCounts, Topic};
 pub use versions::Versions;
 
 use crate::histories::Place;
-use seedlog_log::{Command, EntryId, Kind, Outcome, PartitionId, TopicId, WrittenEntry};
+use seedlog_log::{Command, EntryId, Kind, Outcome, PartitionId, Refusal, TopicId, WrittenEntry};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -38,7 +42,10 @@ pub struct Model {
     group_retention_ms: u64,
     /// The time of the entry that is being applied.
     now_ns: u64,
+    /// The sum of the committed time counts.
+    counted_ms: u64,
     events: Vec<String>,
+    rare: Vec<&'static str>,
 }
 
 /// An entry, and when a node first wrote it.
@@ -100,6 +107,11 @@ impl Model {
     /// If the entry breaks a rule, or has another effect on the nodes.
     pub fn apply(&mut self, proposed: &Proposed) -> Result<(), Mismatch> {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
+        self.counted_ms = state.ages.counted_ms();
+        if *outcome == Outcome::Refused(Refusal::StaleRelocation) {
+            self.rare.push("stale_relocation_refused");
+        }
+
         match (entry.kind, outcome) {
             (Kind::Records, Outcome::Appended { .. }) => self.append(&proposed.written),
             (Kind::Command, outcome) => {
@@ -114,7 +126,7 @@ impl Model {
     }
 
     fn run(&mut self, command: Command, proposed: &Proposed) -> Result<(), Mismatch> {
-        let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
+        let WrittenEntry { state, .. } = &proposed.written;
         match command {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
             Command::SetTopic { topic, change } => {
@@ -138,7 +150,7 @@ impl Model {
                 self.check_writer(partition, Some(mirror_claim))?;
                 self.continue_at(partition, offset);
             }
-            Command::Relocate(_) => self.relocate(outcome, entry.id.index),
+            Command::Relocate(relocation) => self.relocate(&relocation, &proposed.written)?,
             Command::Group { name, change } => self.change_group(&name, change, proposed.at_ns)?,
             Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,
             Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
@@ -150,6 +162,11 @@ impl Model {
     /// What the entries since the last call have done, such as `trims offsets 0..5 of default#0/0`.
     pub fn take_events(&mut self) -> Vec<String> {
         std::mem::take(&mut self.events)
+    }
+
+    /// The rare states that the entries since the last call have reached.
+    pub fn take_rare(&mut self) -> Vec<&'static str> {
+        std::mem::take(&mut self.rare)
     }
 
     /// Since when the node has had the entry in its applied state.

@@ -1,6 +1,6 @@
 //! A partition of the model, and the right responses to reads of it.
 
-use super::Versions;
+use super::{Layout, Removal, Versions};
 use crate::history::{Said, show};
 use seedlog_client::Record;
 use std::collections::BTreeMap;
@@ -16,8 +16,10 @@ pub struct Partition {
     pub offsets: Versions<Range<u64>>,
     /// Whether retention has set the current start, and not a client.
     pub is_trimmed_by_retention: bool,
-    /// By offset, also the trimmed ones.
+    /// By offset, also the trimmed and the removed ones.
     pub records: BTreeMap<u64, Committed>,
+    /// Only for a compacted topic.
+    pub layout: Layout,
 }
 
 #[derive(Clone)]
@@ -29,6 +31,10 @@ pub struct Committed {
     pub stored_index: u64,
     /// For the last record of a batch: the length of the batch's entry. Otherwise 0.
     pub batch_bytes: u64,
+    /// The counted time at the append.
+    pub counted_ms: u64,
+    /// Set if compaction has removed the record.
+    pub removal: Option<Removal>,
 }
 
 impl Partition {
@@ -40,9 +46,10 @@ impl Partition {
         self.offsets.now().end
     }
 
-    /// The records that are neither trimmed nor deleted.
+    /// The records that are not trimmed, deleted or removed by compaction.
     pub fn live(&self) -> impl Iterator<Item = &Committed> {
-        self.records.range(self.start()..).map(|(_, committed)| committed).take_while(|_| !self.is_deleted)
+        let untrimmed = self.records.range(self.start()..).map(|(_, committed)| committed);
+        untrimmed.take_while(|_| !self.is_deleted).filter(|it| it.removal.is_none())
     }
 
     /// Checks a record that a client has read. The Kafka protocol has neither term nor append time, so they may be 0.
@@ -57,6 +64,9 @@ impl Partition {
             let source = self.records.iter().find(|(_, other)| other.record.value == read.value);
             let source = source.map(|(offset, _)| format!(", which is record {offset}")).unwrap_or_default();
             return Err(format!("got {}{source}; expected {}", show(&read.value), show(&record.value)));
+        }
+        if read.tombstone != record.tombstone {
+            return Err("a tombstone and an empty value are mixed up".to_owned());
         }
         if (&read.key, &read.headers, read.timestamp_ms) != (&record.key, &record.headers, record.timestamp_ms) {
             return Err("got the right value with another key, header or timestamp".to_owned());

@@ -4,8 +4,8 @@ use super::{Committed, Mismatch, Model, Partition, Versions};
 use crate::histories::Place;
 use seedlog_api::v1::StoredBatch;
 use seedlog_log::{
-    Append, ConfigChange, MirrorConditions, Outcome, PartitionId, ProducerSequence, Retention, TopicChange, TopicId,
-    Topics, WrittenEntry,
+    Append, ConfigChange, MirrorConditions, Outcome, PartitionId, ProducerSequence, Relocation, Retention, TopicChange,
+    TopicId, Topics, WrittenEntry,
 };
 use std::collections::BTreeMap;
 
@@ -31,8 +31,16 @@ pub struct RecordCounts {
 
 impl Topic {
     pub fn retention(&self) -> Retention {
-        let limit = |name| self.configs.get(name).and_then(|value| value.parse().ok()).unwrap_or(0);
-        Retention { bytes_max: limit("retention.bytes"), age_ms_max: limit("retention.ms") }
+        Retention { bytes_max: self.number("retention.bytes"), age_ms_max: self.number("retention.ms") }
+    }
+
+    pub fn is_compacted(&self) -> bool {
+        self.configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    /// 0 if the setting is absent or negative.
+    pub fn number(&self, name: &str) -> u64 {
+        self.configs.get(name).and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 }
 
@@ -49,10 +57,11 @@ impl Model {
         id.map(|id| &self.partitions[id]).ok_or_else(|| "no entry has created this partition".to_owned())
     }
 
-    /// For all partitions together.
+    /// For all partitions together. The kept records include those that compaction has removed.
     pub fn record_counts(&self) -> RecordCounts {
+        let existing = self.partitions.values().filter(|partition| !partition.is_deleted);
         RecordCounts {
-            kept: self.partitions.values().map(|partition| partition.live().count() as u64).sum(),
+            kept: existing.map(|partition| partition.end() - partition.start()).sum(),
             appended: self.partitions.values().map(|partition| partition.records.len() as u64).sum(),
         }
     }
@@ -121,7 +130,7 @@ impl Model {
     }
 
     /// The topic of a partition that exists.
-    fn topic_of(&self, id: PartitionId) -> Option<&Topic> {
+    pub(super) fn topic_of(&self, id: PartitionId) -> Option<&Topic> {
         let partition = self.partitions.get(&id).filter(|partition| !partition.is_deleted)?;
         self.topics.get(&partition.topic)?.now().as_ref()
     }
@@ -166,7 +175,8 @@ impl Model {
 
         let partition = self.partitions.entry(append.partition).or_default();
         let first_offset = partition.end();
-        let end = first_offset + u64::from(append.batch.count());
+        let count = append.gap + append.batch.span();
+        let end = first_offset + u64::from(count);
         let mut event =
             format!("appends offsets {first_offset}..{end} to {} in term {}", partition.name, entry.id.term);
         if let Some(ProducerSequence { id, epoch, sequence }) = append.batch.producer() {
@@ -175,29 +185,38 @@ impl Model {
 
         let mismatch =
             |but| Mismatch { check: "one truth", what: format!("entry {} {event}, but {but}", entry.id.index) };
-        if partition.is_deleted || *outcome != (Outcome::Appended { first_offset, count: append.batch.count() }) {
+        if partition.is_deleted || *outcome != (Outcome::Appended { first_offset, count }) {
             return Err(mismatch(format!("the nodes say {outcome:?}")));
         }
 
         let batch = StoredBatch {
-            first_offset,
+            first_offset: first_offset + u64::from(append.gap),
             term: entry.id.term,
             append_time_ms: state.time_ms.cast_signed(),
             batch: append.batch.bytes().clone(),
             ..StoredBatch::default()
         };
-        for record in batch.decode_records().map_err(|bad| mismatch(bad.to_string()))? {
+        let records = if append.batch.count() == 0 { Ok(Vec::new()) } else { batch.decode_records() };
+        for record in records.map_err(|bad| mismatch(bad.to_string()))? {
             let committed = Committed {
                 at_ns: self.now_ns,
                 appended_index: entry.id.index,
                 stored_index: entry.id.index,
                 batch_bytes: if record.offset + 1 == end { entry.payload.len() as u64 } else { 0 },
+                counted_ms: self.counted_ms,
+                removal: None,
                 record,
             };
             partition.records.insert(committed.record.offset, committed);
         }
         partition.offsets.set(self.now_ns, partition.start()..end);
         self.events.push(event);
+        if count > append.batch.count() {
+            self.rare.push("mirrored_a_gap");
+        }
+        if self.is_compacted(append.partition) {
+            self.append_frame(append.partition, entry);
+        }
         Ok(())
     }
 
@@ -221,6 +240,9 @@ impl Model {
         if partition.is_deleted || current != Some(limits) || offset <= partition.start() {
             return Ok(());
         }
+        if self.is_compacted(id) {
+            return self.trim_compacted(id, offset, limits);
+        }
         self.trim(id, offset, Some(limits));
 
         let partition = &self.partitions[&id];
@@ -241,13 +263,19 @@ impl Model {
         }
     }
 
-    pub(super) fn relocate(&mut self, outcome: &Outcome, index: u64) {
-        let Outcome::Relocated { partition, offsets } = outcome else { return };
-        let partition = self.partitions.entry(*partition).or_default();
+    pub(super) fn relocate(&mut self, relocation: &Relocation, written: &WrittenEntry) -> Result<(), Mismatch> {
+        let offsets = relocation.from..relocation.to;
+        let partition = self.partitions.entry(relocation.partition).or_default();
         for (_, committed) in partition.records.range_mut(offsets.clone()) {
-            committed.stored_index = index;
+            committed.stored_index = written.entry.id.index;
         }
-        self.events.push(format!("relocates offsets {offsets:?} of {}", partition.name));
+        let verb = if relocation.compacted.is_some() { "compacts" } else { "relocates" };
+        self.events.push(format!("{verb} offsets {offsets:?} of {}", partition.name));
+
+        if self.is_compacted(relocation.partition) {
+            self.rewrite(relocation, written)?;
+        }
+        Ok(())
     }
 
     pub(super) fn compare_topics(&self, topics: &Topics) -> Result<(), String> {

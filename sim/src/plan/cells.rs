@@ -10,7 +10,17 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 75] = [
+const RARE: [&str; 85] = [
+    "compacted",
+    "tombstone_expired",
+    "empty_frame",
+    "stale_relocation_refused",
+    "pass_disturbed",
+    "compacted_topic_trimmed",
+    "table_built",
+    "gap_read",
+    "keyless_record_refused",
+    "restored_inside_a_pass",
     "node_inspected",
     "kafka_fetch_of_several_partitions",
     "silent_member_removed",
@@ -138,7 +148,10 @@ const RARE_IN_A_CLUSTER: [&str; 26] = [
 ];
 
 /// Only with a mirror.
-const RARE_IN_A_MIRROR: [&str; 11] = [
+const RARE_IN_A_MIRROR: [&str; 14] = [
+    "mirrored_a_gap",
+    "mirrored_once",
+    "mirror_missed_deletions",
     "mirrors_competed",
     "stale_mirror_refused",
     "mirrored_offsets",

@@ -34,7 +34,8 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 /// cluster.
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
     let plan = alone(seed, nodes).sometimes_focused();
-    if mirror { plan.mirrored() } else { Plan { rollback: Rollback::draw(seed, plan.nodes), ..plan } }
+    let plan = if mirror { plan.mirrored() } else { Plan { rollback: Rollback::draw(seed, plan.nodes), ..plan } };
+    plan.sometimes_compacted()
 }
 
 /// The plan of one cluster, without a mirror.
@@ -95,6 +96,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         workload,
         topics: topics::draw(seed),
         limits,
+        compaction: None,
         faults,
         previous_version,
         to_next_version,

@@ -53,6 +53,7 @@ impl Plan {
         trim_ms_mean > 0
             || retention_ms_mean > 0
             || trimming_writers > 0
+            || self.compaction.is_some_and(|it| it.trims || it.has_retention())
             || self.faults.iter().any(|planned| trimming(planned.fault.kind()))
     }
 

@@ -3,6 +3,7 @@
 
 mod buggify;
 mod cells;
+mod compaction;
 mod defaults;
 mod draw;
 mod expand;
@@ -18,6 +19,7 @@ mod upgrade;
 
 pub use buggify::{Buggified, points};
 pub use cells::{OPTIONAL, kinds, rare, rarer};
+pub use compaction::Compaction;
 pub use expand::{MESSAGE_OVERHEAD_BYTES, plan};
 pub use failure::Failure;
 pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
@@ -61,6 +63,9 @@ pub struct Plan {
     pub topics: Topics,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub limits: Limits,
+    /// If set: a compacted topic exists beside the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compaction: Option<Compaction>,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Planned>,
     /// The numbers of the nodes that start as the last release.

@@ -1,12 +1,12 @@
 //! The steps of a shrink. Each returns plans that are one step smaller, the largest reduction first.
 
-use crate::plan::{Fault, Plan, Planned, Rollback, Target, Topics, Workload};
+use crate::plan::{Compaction, Fault, Plan, Planned, Rollback, Target, Topics, Workload};
 use serde_json::Value;
 
 pub type Step = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 9] =
-    [rollback, nodes, last_things, buggified, topics, clients, operations, time, times_of_faults];
+pub const STEPS: [Step; 10] =
+    [rollback, compaction, nodes, last_things, buggified, topics, clients, operations, time, times_of_faults];
 
 /// Smaller savings are not worth a run.
 const TIME_MS_MIN: u64 = 10;
@@ -23,6 +23,23 @@ fn rollback(plan: &Plan) -> Vec<Plan> {
     ];
     let changed = simpler.into_iter().filter(|rollback| *rollback != plan.rollback);
     changed.map(|rollback| Plan { rollback, ..plan.clone() }).collect()
+}
+
+/// Removes the compacted topic, or simplifies it.
+fn compaction(plan: &Plan) -> Vec<Plan> {
+    let Some(now) = plan.compaction else { return Vec::new() };
+    let simpler = [
+        None,
+        Some(Compaction { partitions: 1, ..now }),
+        Some(Compaction { has_readers: false, ..now }),
+        Some(Compaction { changes_settings: false, trims: false, ..now }),
+        Some(Compaction { retention_bytes: 0, retention_age_ms: 0, ..now }),
+        Some(Compaction { lag_ms_min: 0, ..now }),
+        Some(Compaction { map_keys: Compaction::default().map_keys, ..now }),
+        Some(Compaction { mirror_pause_at_ms: None, ..now }),
+    ];
+    let changed = simpler.into_iter().filter(|compaction| *compaction != plan.compaction);
+    changed.map(|compaction| Plan { compaction, ..plan.clone() }).collect()
 }
 
 fn nodes(plan: &Plan) -> Vec<Plan> {

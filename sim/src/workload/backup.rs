@@ -170,6 +170,7 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
     blocking(move || {
         let log = seedlog_log::open(disk, Path::new(RESTORED), seedlog_log::Config::default());
         let seedlog_log::Opened { reader, writer, .. } = log.map_err(|error| error.to_string())?;
+        changelog::copies::check_restored(&world, &reader, &writer.state().topics);
         for place in world.living() {
             let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {
                 continue;

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 /// The findings that earlier faults and tiny limits can leave behind.
-const LASTING: [&str; 4] = ["DISK_LOSES_DATA", "ENTRIES_LOST", "NEAR_LIMIT", "SPACE_HELD_BACK"];
+const LASTING: [&str; 6] =
+    ["COMPACTION_BLOCKED", "COMPACTION_SLOW", "DISK_LOSES_DATA", "ENTRIES_LOST", "NEAR_LIMIT", "SPACE_HELD_BACK"];
 
 struct Inspector {
     world: World,

@@ -74,7 +74,7 @@ pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
             let (mut offset, end) = partition.range();
             while offset < end {
                 match partition.read(offset, 256, 1 << 20).await {
-                    Ok(read) => offset += seedlog_log::values(&read, offset).len() as u64,
+                    Ok(read) => offset = read.next_offset,
                     Err(ReadError::Log(error)) if error.index_at().is_some() => {
                         let what = format!("node {number} cannot read its log after a repair: {error}");
                         return world.complain("recovery", what);

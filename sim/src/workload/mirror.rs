@@ -3,18 +3,20 @@
 
 use super::*;
 use crate::checks::mirror::{Log, check};
+use crate::histories::CHANGELOG;
 use crate::plan::{MirrorCrash, Mirroring};
 use seedlog_client::mirror::{Mirror, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus};
 use seedlog_client::{Cluster, Fetch, Header, Start};
 use seedlog_runtime::clock;
 use std::sync::Arc;
 
-/// Both plans, the mirror's options, and the source's world.
+/// Both plans, the mirror's options, and the worlds of the source and of the destination.
 struct Here {
     source: Plan,
     destination: Plan,
     options: MirrorOptions,
     world: World,
+    there: World,
 }
 
 pub struct MirrorMachine {
@@ -26,7 +28,7 @@ pub struct MirrorMachine {
 
 impl MirrorMachine {
     /// Creates the machine and starts it.
-    pub fn build(plan: &Plan, mirroring: &Mirroring, world: &World) -> MirrorMachine {
+    pub fn build(plan: &Plan, mirroring: &Mirroring, world: &World, there: &World) -> MirrorMachine {
         let options = MirrorOptions {
             skip_trimmed: plan.trims(),
             buffer_bytes_max: mirroring.buffer_bytes_max,
@@ -35,7 +37,7 @@ impl MirrorMachine {
         };
         let source = plan.clone();
         let destination = (*mirroring.destination).clone();
-        let here = Arc::new(Here { source, destination, options, world: world.clone() });
+        let here = Arc::new(Here { source, destination, options, world: world.clone(), there: there.clone() });
         let ip = "10.50.0.1".parse().expect("an address");
         let living = here.clone();
         let node = Handle::current().create_node().name("mirror").ip(ip).init(move || living.clone().live()).build();
@@ -108,13 +110,13 @@ impl MirrorMachine {
         node.spawn(sending).await.expect("it is not killed any more");
     }
 
-    /// Compares each partition with its copy, and tells the destination's world `there` about the copies.
-    pub async fn compare(&self, there: &World) {
+    /// Compares each partition with its copy, and tells the destination's world about the copies.
+    pub async fn compare(&self) {
         let here = self.here.clone();
-        let there = there.clone();
         let node = Handle::current().get_node(self.id()).expect("it is up");
         let comparing = async move {
-            join_all(here.world.living().into_iter().map(|place| here.compare(place, &there))).await;
+            join_all(here.world.living().into_iter().map(|place| here.compare(place))).await;
+            changelog::copies::compare_mirrored(&here.world, &here.there).await;
             if here.source.workload.members > 0 {
                 here.offsets_are_copied().await;
             }
@@ -153,6 +155,28 @@ impl Here {
     }
 
     async fn live(self: Arc<Here>) {
+        let pause_at_ms = self.source.compaction.and_then(|compaction| compaction.mirror_pause_at_ms);
+        if let Some(left_ns) = pause_at_ms.and_then(|at_ms| (at_ms * 1_000_000).checked_sub(now_ns())) {
+            _ = clock::timeout(Duration::from_nanos(left_ns), self.copy()).await;
+            self.pause().await;
+        }
+        self.copy().await;
+    }
+
+    /// Falls behind, and then copies the compacted topic once, in small reads.
+    async fn pause(&self) {
+        self.world.event("the mirror pauses");
+        clock::sleep(Duration::from_millis(1_500)).await;
+
+        let topics = vec![CHANGELOG.to_owned()];
+        let options = MirrorOptions { topics, ends_at_end: true, buffer_bytes_max: 1 << 10, ..self.options.clone() };
+        let (source, destination) = self.clusters();
+        let once = changelog::copies::mirror_once(Mirror::new(source, destination, options), &self.world, &self.there);
+        _ = clock::timeout(4 * PATIENCE, once).await;
+    }
+
+    /// Runs the mirror, and does what its errors ask the operator to do. Never returns.
+    async fn copy(&self) {
         let world = &self.world;
         let tell = |news: MirrorEvent| {
             world.event(format!("mirror: {news:?}"));
@@ -169,6 +193,9 @@ impl Here {
             match self.mirror().run(tell).await {
                 Err(MirrorError::TopicReplaced { topic, mirror_of }) if self.source.deletes(&topic) => {
                     self.delete_copy(&topic, &mirror_of).await
+                }
+                Err(MirrorError::MissedDeletions { .. }) if changelog::copies::has_removed_tombstones(world) => {
+                    self.delete_compacted_copy().await
                 }
                 ended => break world.complain("mirror", format!("the mirror gave up: {ended:?}")),
             }
@@ -195,8 +222,16 @@ impl Here {
         self.world.event(format!("mirror: the operator deletes the copy of {topic}: {deleted:?}"));
     }
 
-    async fn compare(&self, place: Place, there: &World) {
-        let world = &self.world;
+    /// The operator deletes a copy that may have missed a tombstone, so that the mirror copies the topic again.
+    async fn delete_compacted_copy(&self) {
+        self.world.fired("mirror_missed_deletions");
+        let Some(copy) = changelog::places(&self.there).pop() else { return };
+        let deleted = cluster::find_topic(MIRROR, &self.destination, copy).delete_topic().await.map(drop);
+        self.world.event(format!("mirror: the operator deletes the copy of {CHANGELOG}: {deleted:?}"));
+    }
+
+    async fn compare(&self, place: Place) {
+        let Here { world, there, .. } = self;
         let described = |client: Client| async move { client.topic(place.topic).info().await };
         let topic = Caller::new(&self.destination, MIRROR).insist(described).await;
         let copy_place = Place { topic_id: topic.id, ..place };

@@ -7,6 +7,8 @@ mod appender;
 mod backup;
 mod by_name;
 mod caller;
+#[cfg(madsim)]
+mod changelog;
 mod cluster;
 mod consumer;
 mod exactly_once;
@@ -352,6 +354,10 @@ impl Clients {
             }
         }
         self.start_edge_case_clients(posts, &mut working);
+        #[cfg(madsim)]
+        if let Some(compaction) = plan.compaction {
+            working.writing.push(self.admin.spawn(changelog::work(plan.clone(), world.clone(), compaction)));
+        }
 
         #[cfg(madsim)]
         if let Some(machine) = self.backups.clone() {
@@ -663,6 +669,15 @@ impl Clients {
     pub async fn group_catches_up(&self, plan: &Plan, world: &World, pause_max: Duration) {
         if plan.workload.members > 0 {
             let task = members::caught_up(plan.clone(), world.clone(), pause_max);
+            self.reader.spawn(task).await.expect("the reader does not panic");
+        }
+    }
+
+    /// Reads the compacted topic from each node, if the cluster has one.
+    #[cfg(madsim)]
+    pub async fn read_compacted(&self, plan: &Plan, world: &World) {
+        if !changelog::places(world).is_empty() && !world.complained() {
+            let task = changelog::finish(plan.clone(), world.clone());
             self.reader.spawn(task).await.expect("the reader does not panic");
         }
     }

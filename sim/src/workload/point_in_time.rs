@@ -13,6 +13,8 @@ type Failure = Box<dyn std::error::Error>;
 
 /// `target` has all records that the cluster still has.
 pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<(), Failure> {
+    restore_inside_a_pass(target, world).await?;
+
     let place = world.busy().expect("all topics exist in the end");
     let chosen = {
         let model = &world.lock().model;
@@ -21,16 +23,30 @@ pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<()
     };
     let Some(last) = chosen else { return Ok(()) };
 
-    let by_offset = Until::Offset {
-        topic: place.topic.to_owned(),
-        partition: Some(place.partition),
-        offset: last.record.offset + 1,
-    };
-    restore_until(target, world, &last, by_offset).await?;
-    restore_until(target, world, &last, Until::Time(last.record.append_time_ms.cast_unsigned() + 1)).await
+    restore_until(target, world, &last, after(place, &last)).await?;
+    restore_until(target, world, &last, Until::Time(last.record.append_time_ms.cast_unsigned() + 1)).await?;
+    Ok(())
 }
 
-async fn restore_until(target: &mut Target, world: &World, last: &Committed, until: Until) -> Result<(), Failure> {
+/// Restores the log up to a moment at which a compaction pass had rewritten only a part of its partition.
+async fn restore_inside_a_pass(target: &mut Target, world: &World) -> Result<(), Failure> {
+    for place in changelog::places(world) {
+        let last = changelog::view(world, place, |it| it.records.get(&it.layout.offset_inside_a_pass?).cloned());
+        if let Some(last) = last
+            && restore_until(target, world, &last, after(place, &last)).await?
+        {
+            world.fired("restored_inside_a_pass");
+        }
+    }
+    Ok(())
+}
+
+fn after(place: Place, last: &Committed) -> Until {
+    Until::Offset { topic: place.topic.to_owned(), partition: Some(place.partition), offset: last.record.offset + 1 }
+}
+
+/// Returns whether the backup covers this point.
+async fn restore_until(target: &mut Target, world: &World, last: &Committed, until: Until) -> Result<bool, Failure> {
     let is_restored = |it: &&Committed| match until {
         Until::Time(_) => it.record.append_time_ms <= last.record.append_time_ms,
         _ => it.appended_index <= last.appended_index,
@@ -40,7 +56,7 @@ async fn restore_until(target: &mut Target, world: &World, last: &Committed, unt
     let may_refuse =
         world.is_purged(last.appended_index) || (matches!(until, Until::Time(_)) && world.had_a_wrong_clock());
     let plan = match seedlog_backup::plan(target, Some(until.clone())).await {
-        Err(BackupError::NotCovered { .. }) if may_refuse => return Ok(()),
+        Err(BackupError::NotCovered { .. }) if may_refuse => return Ok(false),
         plan => plan?,
     };
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
@@ -49,6 +65,7 @@ async fn restore_until(target: &mut Target, world: &World, last: &Committed, unt
     let log = seedlog_log::open(disk, dir, seedlog_log::Config::default())?;
 
     let topics = &log.writer.state().topics;
+    changelog::copies::check_restored(world, &log.reader, topics);
     for place in world.living() {
         let restored =
             topics.info(place.topic_id).and_then(|topic| topic.partitions.get(place.partition as usize).copied());
@@ -71,5 +88,5 @@ async fn restore_until(target: &mut Target, world: &World, last: &Committed, unt
         });
     }
     world.fired("restored_to_a_point_in_time");
-    Ok(())
+    Ok(true)
 }

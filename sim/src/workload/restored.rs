@@ -87,7 +87,9 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     let id = topics.register_producer().await?;
     let before = ProducerSequence::SEQUENCE_MAX - (plan.seed % 4) as u32;
     let batch = claiming(before)?.with_producer(Some(ProducerSequence { id, epoch: 0, sequence: 0 }));
-    partition.produce(seedlog_log::Append { partition: partition.id(), conditions: Default::default(), batch }).await?;
+    partition
+        .produce(seedlog_log::Append { partition: partition.id(), conditions: Default::default(), gap: 0, batch })
+        .await?;
 
     let cluster = cluster::find(BACKUP, &plan).topic(WRAPPING);
     for (count, batch_records_max) in [(6, 2), (9, 3)] {

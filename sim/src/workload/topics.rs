@@ -49,7 +49,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
     }
 }
 
-async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+pub async fn in_time<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     clock::timeout(CALL_MAX, call).await.unwrap_or(Err(Error::Deadline { after: CALL_MAX }))
 }
 

@@ -9,6 +9,8 @@ pub mod consumer;
 #[cfg(madsim)]
 pub mod crowd;
 #[cfg(madsim)]
+pub mod gaps;
+#[cfg(madsim)]
 pub mod intruder;
 mod list_offsets;
 #[cfg(madsim)]
