@@ -22,7 +22,7 @@ use input::Input;
 use record::Template;
 use resume::Progress;
 use seedlog_client::{
-    ApiError, Cluster, DEFAULT_TOPIC, DescribeTopicResponse, Error, Outcome, ProducerOptions, TraceContext,
+    ApiError, Bookmarks, Cluster, DEFAULT_TOPIC, DescribeTopicResponse, Error, Outcome, ProducerOptions, TraceContext,
 };
 use send::{Sender, Sent, Unsettled, send};
 use std::io::{self, IsTerminal as _};
@@ -262,7 +262,8 @@ struct Destination {
 
 async fn find_destination(args: &Produce, resumed: Option<&mut Progress>) -> Result<Destination, Failure> {
     let (cluster, delivery_timeout) = connect::cluster(&args.cluster).await?;
-    let cluster = cluster.topic(&args.topic);
+    // With --resume, the position, the acknowledgements and the saved bookmark must come from one history.
+    let cluster = cluster.topic(&args.topic).with_bookmarks(Bookmarks::default());
     let addr = args.cluster.servers.shown();
     let mut options = ProducerOptions {
         delivery_timeout,

@@ -131,8 +131,8 @@ impl Cluster {
     /// has lost something that an earlier call has seen. This applies to reads, topic descriptions, committed offsets
     /// and atomic batches.
     ///
-    /// Tails and consumers of this client share `bookmarks`; otherwise each has its own. A [`Producer`], also that of
-    /// [`Cluster::produce`], always has its own.
+    /// Tails, consumers and producers of this client share `bookmarks`; otherwise each has its own. The producer of
+    /// [`Cluster::produce`] always has its own.
     pub fn with_bookmarks(&self, bookmarks: Bookmarks) -> Cluster {
         Cluster { bookmarks: Some(bookmarks), ..self.clone() }
     }
@@ -179,7 +179,8 @@ impl Cluster {
         let ClusterOptions { call_timeout, attempt_timeout, .. } = self.options;
         let delivery_timeout = if call_timeout.is_zero() { attempt_timeout } else { call_timeout };
         let options = ProducerOptions { delivery_timeout, ..ProducerOptions::default() };
-        let producer = Arc::new(Producer::start(self.resolver.clone(), topic.clone(), None, options));
+        let producer = Producer::start(self.resolver.clone(), topic.clone(), None, Bookmarks::default(), options);
+        let producer = Arc::new(producer);
         producers.insert(topic, producer.clone());
         producer
     }
@@ -290,7 +291,8 @@ impl Cluster {
 
     /// Creates a producer that appends each record exactly once, many at a time: see [`Producer`].
     pub fn producer(&self, options: ProducerOptions) -> Producer {
-        Producer::start(self.resolver.clone(), self.target.clone(), self.trace.clone(), options)
+        let bookmarks = self.bookmarks.clone().unwrap_or_default();
+        Producer::start(self.resolver.clone(), self.target.clone(), self.trace.clone(), bookmarks, options)
     }
 
     /// The nodes of the cluster, and the non-members that the asked node knows by gossip.

@@ -4,6 +4,7 @@ use super::options::{ProducerOptions, Resume};
 use super::pipeline::{Caller, Entry, Pipeline, Settled};
 use super::resolver::Resolver;
 use super::sending::{Sending, Shared};
+use crate::bookmarks::Bookmarks;
 use crate::conditions::check_producer;
 use crate::error::Error;
 use crate::target::Target;
@@ -82,6 +83,7 @@ impl Producer {
         resolver: Arc<Resolver>,
         target: Target,
         trace: Option<TraceContext>,
+        bookmarks: Bookmarks,
         options: ProducerOptions,
     ) -> Producer {
         let memory_max = u32::try_from(options.buffer_bytes_max.max(1)).unwrap_or(u32::MAX);
@@ -104,7 +106,7 @@ impl Producer {
             over: Notify::new(),
             options,
         });
-        let sending = Sending::new(resolver, shared.clone(), target, trace);
+        let sending = Sending::new(resolver, shared.clone(), target, trace, bookmarks);
         drop(seedlog_runtime::spawn(sending.run()));
         Producer { shared, partition, memory, memory_max }
     }

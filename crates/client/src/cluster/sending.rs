@@ -75,8 +75,14 @@ impl Drop for Sending {
 }
 
 impl Sending {
-    pub fn new(resolver: Arc<Resolver>, shared: Arc<Shared>, target: Target, trace: Option<Context>) -> Sending {
-        Sending { resolver, shared, target, trace, bookmarks: Bookmarks::default(), describe_at: None }
+    pub fn new(
+        resolver: Arc<Resolver>,
+        shared: Arc<Shared>,
+        target: Target,
+        trace: Option<Context>,
+        bookmarks: Bookmarks,
+    ) -> Sending {
+        Sending { resolver, shared, target, trace, bookmarks, describe_at: None }
     }
 
     pub async fn run(mut self) {

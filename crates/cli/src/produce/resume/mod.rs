@@ -148,13 +148,14 @@ impl Progress {
     /// Ends a run after which the log has `acked` lines.
     ///
     /// # Errors
-    /// If these are all sent lines, and the state cannot be written or the file no longer begins with them.
+    /// If these are all sent lines, and the cluster was rolled back, the state cannot be written, or the file no longer
+    /// begins with them.
     pub async fn finish(mut self, cluster: &Cluster, acked: u64) -> Result<(), Failure> {
         if acked != self.state.sent_lines {
             return Ok(());
         }
         // Without a response, the state stays as after a kill at this point, which the next run can handle.
-        if let Some(bookmark) = position::bookmark_after_run(cluster, &self.state).await {
+        if let Some(bookmark) = position::bookmark_after_run(cluster, &self.state).await? {
             self.state.acked_lines = acked;
             self.state.bookmark = Some(bookmark.to_string());
             self.save().await?;

@@ -2,6 +2,7 @@
 
 use super::state::State;
 use crate::connect::own_of;
+use crate::failure::Failure;
 use seedlog_client::{ApiError, Bookmark, Cluster, DescribeTopicResponse, Error};
 
 /// Why the resume position cannot be determined.
@@ -25,11 +26,22 @@ pub enum Lost {
 }
 
 /// A bookmark after the acknowledged lines. `None` if the producer has sent none, or the cluster does not respond.
-pub async fn bookmark_after_run(cluster: &Cluster, state: &State) -> Option<Bookmark> {
+/// `cluster` must share its bookmarks with [`find`] and the producer.
+///
+/// # Errors
+/// If the cluster was rolled back during the run.
+pub async fn bookmark_after_run(cluster: &Cluster, state: &State) -> Result<Option<Bookmark>, Failure> {
     if state.sent_lines == state.earlier_lines {
-        return None;
+        return Ok(None);
     }
-    cluster.describe().await.ok()?.bookmark
+    match cluster.describe().await {
+        Ok(described) => Ok(described.bookmark),
+        Err(error) if error.is_other_history() => Err(Failure::new(
+            "the cluster was rolled back to an earlier copy of its data, and may have lost acknowledged lines; run the \
+             command again",
+        )),
+        Err(_) => Ok(None),
+    }
 }
 
 /// Returns the topic, and for each partition of the state how many records the log has from the state's producer.
@@ -55,13 +67,21 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
             return Err(Lost::OtherCluster { before: state.cluster_id.clone(), now: cluster_id });
         }
         Err(Error::Server(ApiError::TopicDeleted { name } | ApiError::UnknownTopic { name, .. })) => {
-            return Err(Lost::TopicDeleted { name });
+            return match check_history(&cluster, state).await {
+                Ok(())
+                | Err(Lost::Call(Error::Server(ApiError::TopicDeleted { .. } | ApiError::UnknownTopic { .. }))) => {
+                    Err(Lost::TopicDeleted { name })
+                }
+                Err(lost) => Err(lost),
+            };
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) if state.acked_lines == state.sent_lines => {
-            let described = describe_in_same_history(&cluster, state).await?;
+            let described = cluster.describe().await?;
+            check_history(&cluster, state).await?;
             return Ok((described, register(&cluster, state).await?));
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) => {
+            check_history(&cluster, state).await?;
             return Err(Lost::Forgotten { first: state.acked_lines.saturating_add(1), last: state.sent_lines });
         }
         Err(error) => return Err(error.into()),
@@ -83,14 +103,15 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
     Ok((described, sequences))
 }
 
-/// Describes the topic, if the cluster has the bookmark of the state.
-async fn describe_in_same_history(cluster: &Cluster, state: &State) -> Result<DescribeTopicResponse, Lost> {
-    let Some(text) = &state.bookmark else { return Ok(cluster.describe().await?) };
+/// Checks that the cluster has the bookmark of the state. A node checks it before it looks for the topic.
+async fn check_history(cluster: &Cluster, state: &State) -> Result<(), Lost> {
+    let Some(text) = &state.bookmark else { return Ok(()) };
     let bookmark: Bookmark = text.parse().map_err(Error::Server)?;
 
     match cluster.with_bookmarks(bookmark.into()).describe().await {
         Err(error) if error.is_other_history() => Err(Lost::RolledBack),
-        described => Ok(described?),
+        Err(error) => Err(error.into()),
+        Ok(_) => Ok(()),
     }
 }
 

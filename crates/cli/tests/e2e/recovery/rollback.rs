@@ -6,11 +6,16 @@ use crate::fixtures::metrics::Metrics;
 use crate::fixtures::node::{Node, SOON, must, run, text};
 use crate::fixtures::ports::free_ports;
 use crate::fixtures::preloaded::{STALLED_DISK, compile};
+use crate::fixtures::process::{LogFile, Process};
+use crate::fixtures::user::User;
 use crate::fixtures::wait::within;
 use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, Consumer, ConsumerOptions, Error, Producer, ProducerOptions, Record, Start, TailError};
 use seedlog_runtime::clock;
 use std::fmt::Debug;
+use std::io::{self, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::process::Command;
 use std::time::Duration;
 
@@ -356,6 +361,50 @@ fn a_mirror_that_waits_for_its_destination_does_not_continue_in_another_history(
     });
     assert!(!copied.status.success() && text(&copied.stderr).contains("have different records"), "{copied:?}");
     assert!(!must(&["consume", "--addr", &to.rpc], b"").contains(&b'n'));
+}
+
+#[test]
+fn resume_notices_a_rollback_between_the_last_acknowledgement_and_the_saved_state() {
+    let dirs = Dirs::new();
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
+    let mut node = dirs.start("data");
+    let user = User::of(&node.rpc);
+    user.write("f", "a\nb\n");
+
+    // With a full stdout, the command blocks at its summary, before it saves the state.
+    let (mut stdout, mut reader) = UnixStream::pair().unwrap();
+    stdout.set_nonblocking(true).unwrap();
+    while stdout.write(b"x").is_ok() {}
+    stdout.set_nonblocking(false).unwrap();
+    let resume = "produce --resume f --timeout 30s";
+    let log = LogFile::new("produce");
+    let child = user.command(resume).stdout(OwnedFd::from(stdout)).stderr(log.writer()).spawn().unwrap();
+    let mut first = Process { child, log };
+    within(SOON, || (user.must("consume") == "a\nb\n").then_some(()));
+    assert_eq!(node.terminate(), Some(0));
+
+    let _node = dirs.start("copy");
+    user.must("produce -m other");
+    io::copy(&mut reader, &mut io::sink()).unwrap();
+    assert_eq!(first.child.wait().unwrap().code(), Some(1));
+    assert!(first.log.read().contains("the cluster was rolled back"));
+    user.fails(resume, 1, "cannot tell which of the lines 1 to 2");
+}
+
+#[test]
+fn resume_reports_a_rollback_to_before_its_topic_existed() {
+    let dirs = Dirs::new();
+    assert_eq!(dirs.start("data").terminate(), Some(0));
+    dirs.copy();
+    let node = dirs.start("data");
+    let user = User::of(&node.rpc);
+    user.write("f", "a\n");
+    user.must("produce -t t --resume f");
+    node.kill();
+
+    let _node = dirs.start("copy");
+    user.fails("produce -t t --resume f", 1, "the cluster was rolled back");
 }
 
 /// Each read of a `.store` file takes 1.5 s while the process is chosen.
