@@ -169,6 +169,10 @@ fn failed(error: MirrorError) -> Failure {
             "; run `seedlog topic delete` for it at the destination, and start the mirror again. A higher \
              delete.retention.ms at the source allows longer pauses"
         }
+        MirrorError::SourceRolledBack => {
+            "; compare the topics of both clusters before you start the mirror again, because it checks only the last \
+             copied records"
+        }
         MirrorError::MirroredBack { .. } => "; select the other topics with --topic",
         MirrorError::Fenced { .. } => "; see --fencing-token",
         MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits",

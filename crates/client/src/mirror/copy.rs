@@ -6,7 +6,6 @@ use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus};
 use super::piece::{Piece, pieces};
 use super::{Mirror, MirrorError, Side};
-use crate::bookmarks::Bookmarks;
 use crate::client::{Client, Fetch, Start};
 use crate::cluster::Cluster;
 use crate::error::Error;
@@ -35,11 +34,8 @@ impl Mirror {
         status: &PartitionStatus,
         first_ends: &FirstEnds,
     ) -> Result<(), MirrorError> {
-        // The bookmarks keep all reads of this turn in the history in which the comparison succeeded.
-        let bookmarks = Bookmarks::default();
-        self.compare(pair, status, bookmarks.clone()).await?;
+        self.compare(pair, status).await?;
         let (from, to) = self.sides(pair, status.partition);
-        let from = from.with_bookmarks(bookmarks);
 
         let read = |wanted| self.read(&from, pair, status.partition, first_ends, wanted);
         let mut next = read(status.destination.end..status.source.end).await?;

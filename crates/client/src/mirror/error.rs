@@ -58,6 +58,9 @@ pub enum MirrorError {
          was restored, or has lost records"
     )]
     SourceWentBack { topic: String, partition: u32, before: u64, now: u64 },
+    /// The source has lost changes that it had at a read of this mirror. Only a new mirror reads from it again.
+    #[error("the source was rolled back to an earlier copy of its data, and may have lost records that were copied")]
+    SourceRolledBack,
     #[error("the source has deleted the topic {topic:?} and created it again; the destination has the earlier one")]
     TopicReplaced { topic: String, mirror_of: String },
     #[error(
@@ -88,8 +91,7 @@ impl MirrorError {
             Error::Server(
                 ExpectedOffset { .. } | OffsetOutOfRange { .. } | TopicDeleted { .. } | TopicExists { .. },
             ) => MirrorError::OutOfStep { error },
-            // The next round compares the records, and names the place.
-            Error::Server(OtherHistory { .. }) => MirrorError::OutOfStep { error },
+            Error::Server(OtherHistory { .. }) if side == Side::Source => MirrorError::SourceRolledBack,
             // The next round finds out whether the mirror has lost the topic, and to whom.
             Error::Server(StaleClaim { .. } | Fenced { .. }) => MirrorError::OutOfStep { error },
             Error::Server(NotMirrored { name }) => MirrorError::Writable { topic: name },

@@ -19,6 +19,7 @@ pub use error::{MirrorError, Side};
 pub use pair::PartitionStatus;
 pub use status::MirrorStatus;
 
+use crate::bookmarks::Bookmarks;
 use crate::cluster::Cluster;
 use crate::error::Error;
 use futures_util::StreamExt as _;
@@ -124,6 +125,8 @@ pub struct Mirror {
 
 impl Mirror {
     pub fn new(source: Cluster, destination: Cluster, options: MirrorOptions) -> Mirror {
+        // All reads stay in one history. Comparing records is not enough, because the source may have trimmed them.
+        let source = source.with_bookmarks(Bookmarks::default());
         Mirror { source, destination, options, progress: Mutex::default() }
     }
 

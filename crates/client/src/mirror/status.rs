@@ -3,7 +3,6 @@
 use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus, was_written};
 use super::{Mirror, MirrorError, Side};
-use crate::bookmarks::Bookmarks;
 use crate::cluster::Cluster;
 use crate::error::Error;
 use futures_util::future::try_join;
@@ -93,7 +92,7 @@ impl Mirror {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
-        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status, Bookmarks::default())).await?;
+        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status)).await?;
 
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
         let gap = pairs.iter().filter(|pair| !pair.is_new_copy()).flat_map(Pair::partitions).find_map(|it| {
@@ -109,14 +108,8 @@ impl Mirror {
         (bound(&self.source, &pair.source), bound(&self.destination, pair.existing_copy()))
     }
 
-    /// Checks that the source has the last record of the copy at the same offset. Adds the bookmark of the
-    /// source to `bookmarks`.
-    pub(super) async fn compare(
-        &self,
-        pair: &Pair,
-        status: &PartitionStatus,
-        bookmarks: Bookmarks,
-    ) -> Result<(), MirrorError> {
+    /// Checks that the source has the last record of the copy at the same offset.
+    pub(super) async fn compare(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
         let PartitionStatus { topic, partition, source, destination } = status.clone();
         let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
         if !source.contains(&offset) || destination.is_empty() {
@@ -124,7 +117,6 @@ impl Mirror {
         }
 
         let (from, to) = self.sides(pair, partition);
-        let from = from.with_bookmarks(bookmarks);
         let (original, copy) =
             try_join(content(from, Side::Source, offset), content(to, Side::Destination, offset)).await?;
         let (Some(original), Some(copy)) = (original, copy) else { return compare_ids(pair) };

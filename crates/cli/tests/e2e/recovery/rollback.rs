@@ -3,10 +3,11 @@
 
 use crate::fixtures::events::Events;
 use crate::fixtures::metrics::Metrics;
+use crate::fixtures::mirror::Mirror;
 use crate::fixtures::node::{Node, SOON, must, run, text};
 use crate::fixtures::ports::free_ports;
 use crate::fixtures::preloaded::{STALLED_DISK, compile};
-use crate::fixtures::process::{LogFile, Process};
+use crate::fixtures::process::{LogFile, Process, signal};
 use crate::fixtures::user::User;
 use crate::fixtures::wait::within;
 use futures_util::future::{join, join_all};
@@ -359,8 +360,39 @@ fn a_mirror_that_waits_for_its_destination_does_not_continue_in_another_history(
         std::fs::remove_file(&stalled).unwrap();
         copying.join().unwrap()
     });
-    assert!(!copied.status.success() && text(&copied.stderr).contains("have different records"), "{copied:?}");
+    assert!(!copied.status.success() && text(&copied.stderr).contains("source was rolled back"), "{copied:?}");
     assert!(!must(&["consume", "--addr", &to.rpc], b"").contains(&b'n'));
+}
+
+#[test]
+fn a_trim_does_not_hide_a_rollback_from_a_running_mirror() {
+    let dirs = Dirs::new();
+    let mut node = dirs.start("data");
+    let to = Node::start_with(&[]);
+    let source = User::of(&node.rpc);
+    let destination = User::of(&to.rpc);
+    let wait_for_copy = |records: &str| within(SOON, || (destination.must("consume") == records).then_some(()));
+    let Mirror(mut mirror) = Mirror::start(&node.rpc, &to.rpc);
+    source.must("produce -m a");
+    wait_for_copy("a\n");
+    assert_eq!(node.terminate(), Some(0));
+    dirs.copy();
+
+    // A restart that loses nothing does not stop the mirror.
+    let node = dirs.start("data");
+    source.must("produce -m old -m ok");
+    wait_for_copy("a\nold\nok\n");
+    let pid = mirror.child.id().to_string();
+    signal("-STOP", &pid);
+    node.kill();
+
+    let _node = dirs.start("copy");
+    source.must("produce -m new -m other -m later");
+    source.must("topic trim default 3 --yes");
+    signal("-CONT", &pid);
+    assert_eq!(within(SOON, || mirror.child.try_wait().unwrap()).code(), Some(1));
+    assert!(mirror.log.read().contains("the source was rolled back"));
+    assert_eq!(destination.must("consume"), "a\nold\nok\n");
 }
 
 #[test]
