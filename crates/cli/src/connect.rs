@@ -8,7 +8,7 @@ use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_client::{BadAddress, Client, Cluster, ClusterOptions, Dialer, GetServersResponse, Options, Server};
-use seedlog_runtime::clock;
+use seedlog_runtime::{Task, clock};
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -25,6 +25,8 @@ const SINGLE_NODE_RESPONSE_MAX: Duration = Duration::from_secs(60);
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long the command waits for the leader before it says why it waits. An election takes less time.
 const SILENT_WAIT_MAX: Duration = Duration::from_secs(3);
+/// The pause before the command asks starting nodes again.
+const STARTING_PAUSE: Duration = Duration::from_millis(200);
 
 /// How long the command waits for the other nodes at `--addr` after the first response. It does not notice a slower
 /// node of another cluster.
@@ -76,6 +78,12 @@ pub struct Found {
     pub members: GetServersResponse,
 }
 
+impl Found {
+    fn is_ready(&self) -> bool {
+        own_of(&self.members).is_some_and(|own| own.not_ready.is_empty())
+    }
+}
+
 /// A client of the node at `addr`. It connects at its first call.
 pub fn client(addr: &str, dialer: &Dialer) -> Result<Client, BadAddress> {
     Client::connect_with(addr, Options { dialer: dialer.clone(), ..Options::default() })
@@ -100,6 +108,37 @@ pub async fn node(connection: &Connection) -> Result<Found, Failure> {
     let mut found = responding(connection).await?;
     check_one_cluster(&found)?;
     Ok(found.remove(0))
+}
+
+/// As [`node`], but if the nodes are still starting, waits up to `timeout` for one to become ready. `None` is the
+/// default of `--timeout`.
+pub async fn started_node(connection: &Connection, timeout: Option<Age>) -> Result<Found, Failure> {
+    let deadline = clock::now() + timeout.map_or(TIMEOUT, |Age(ms)| Duration::from_millis(ms));
+    let starting = match node(connection).await {
+        Err(failure) if failure.is_starting() => failure,
+        result => return result,
+    };
+
+    let _warning = warn_if_slow(format!("waiting for a node to start; {starting}"));
+    loop {
+        clock::sleep(STARTING_PAUSE).await;
+        let result = node(connection).await;
+        let must_wait = match &result {
+            Ok(found) => !found.is_ready(),
+            Err(failure) => failure.is_starting() || failure.is_transient(),
+        };
+        if !must_wait || clock::now() >= deadline {
+            return result;
+        }
+    }
+}
+
+/// Prints `warning` after a few seconds, unless the returned task is dropped first.
+pub fn warn_if_slow(warning: String) -> Task<()> {
+    Task::spawn(async move {
+        clock::sleep(SILENT_WAIT_MAX).await;
+        tracing::warn!("{warning}");
+    })
 }
 
 /// As [`node`], but returns the node that has applied the most of the log.
@@ -140,7 +179,7 @@ pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> 
                 let others: Vec<_> = asked.take_until(clock::sleep(OTHER_RESPONSES_MAX)).collect().await;
                 let mut found = vec![first];
                 found.extend(others.into_iter().flatten());
-                found.sort_by_key(|one| own_of(&one.members).is_none_or(|own| !own.not_ready.is_empty()));
+                found.sort_by_key(|one| !one.is_ready());
                 return Ok(found);
             }
             Err(failure) => failures.push(failure),
@@ -150,10 +189,7 @@ pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> 
     if failures.len() == 1 {
         return Err(failures.remove(0));
     }
-
-    let listed: String = failures.iter().map(|failure| format!("\n  {failure}")).collect();
-    let all = Failure::new(format!("no node responded:{listed}"));
-    Err(if failures.iter().any(Failure::is_refusal) { all.refused() } else { all })
+    Err(Failure::of_all_nodes(&failures))
 }
 
 async fn ask_for_members(addr: String, client: Client) -> Result<Found, Failure> {
@@ -169,11 +205,11 @@ async fn ask_for_members(addr: String, client: Client) -> Result<Found, Failure>
 /// # Errors
 /// As [`node`], and if no node names a leader in time.
 pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
-    let found = node(&connection.servers).await?;
+    let found = started_node(&connection.servers, connection.timeout).await?;
     cluster_of(found, connection).await
 }
 
-/// As [`cluster`], when [`node`] has already found a node.
+/// As [`cluster`], when [`started_node`] has already found a node.
 pub async fn cluster_of(found: Found, connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
     let ClusterConnection { servers, timeout } = connection;
     let Found { addr, members, .. } = found;

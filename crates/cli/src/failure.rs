@@ -26,6 +26,7 @@ pub struct Failure {
     exit_code: u8,
     is_refusal: bool,
     is_transient: bool,
+    is_starting: bool,
 }
 
 impl Failure {
@@ -39,7 +40,7 @@ impl Failure {
     }
 
     pub fn with_exit_code(exit_code: u8, message: impl Display) -> Failure {
-        Failure { message: message.to_string(), exit_code, is_refusal: false, is_transient: false }
+        Failure { message: message.to_string(), exit_code, is_refusal: false, is_transient: false, is_starting: false }
     }
 
     /// A call to the node at `addr` failed.
@@ -82,7 +83,8 @@ impl Failure {
             }
             error => format!("{addr}: {error}"),
         });
-        Failure { is_refusal, is_transient: error.is_transient(), ..failure }
+        let is_starting = matches!(error, Error::Server(ApiError::Starting { .. }));
+        Failure { is_refusal, is_starting, is_transient: error.is_transient(), ..failure }
     }
 
     /// A request that changes state failed. Unless the node rejected it, the change may still take effect.
@@ -97,8 +99,25 @@ impl Failure {
         }
     }
 
-    pub fn refused(self) -> Failure {
-        Failure { is_refusal: true, ..self }
+    /// The same call failed at each of several nodes.
+    pub fn of_all_nodes(failures: &[Failure]) -> Failure {
+        let is_refusal = failures.iter().any(Failure::is_refusal);
+        let is_starting = failures.iter().any(Failure::is_starting);
+
+        let summary = if is_starting {
+            "no node is ready"
+        } else if is_refusal {
+            "no node accepted the request"
+        } else {
+            "no node responded"
+        };
+        let listed: String = failures.iter().map(|failure| format!("\n  {failure}")).collect();
+        Failure { is_refusal, is_starting, ..Failure::new(format!("{summary}:{listed}")) }
+    }
+
+    /// Whether a node has responded that it is still starting.
+    pub fn is_starting(&self) -> bool {
+        self.is_starting
     }
 
     /// Whether a node runs there and refuses this client.

@@ -34,7 +34,7 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
         return Err(Failure::usage("--output json cannot be used with --raw or --format"));
     }
 
-    let found = connect::node(&args.cluster.servers).await?;
+    let found = connect::started_node(&args.cluster.servers, args.cluster.timeout).await?;
     let stop = Stop { count: args.count, bytes: args.max_bytes.map(|size| size.0), has_printed: false };
     let shape = match &args.format {
         Some(format) => Shape::Format(format.clone()),

@@ -75,7 +75,7 @@ pub struct Delete {
 }
 
 pub async fn seek(args: Seek, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&args.connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let failed = |error| Failure::call(&addr, error);
     let names = topics_to_seek(&args, &client, &addr).await?;
 
@@ -150,7 +150,7 @@ async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64
 }
 
 pub async fn delete(args: Delete, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&args.connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let describe = async || {
         let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
         if !group.members.is_empty() {

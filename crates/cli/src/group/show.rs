@@ -34,7 +34,7 @@ pub struct Describe {
 }
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&connection, None).await?;
     let groups = client.list_groups().await.map_err(|error| Failure::call(&addr, error))?;
     if format == Output::Json {
         return output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), "");
@@ -51,7 +51,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
 }
 
 pub async fn describe(args: Describe, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&args.connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
     output::result(format, &as_json(&group), &as_text(&group))
 }

@@ -29,7 +29,7 @@ impl Named {
     /// # Errors
     /// If no node responds, or the topic does not exist.
     pub async fn open(&self) -> Result<Opened, Failure> {
-        let Found { addr, client, .. } = connect::node(&self.connection).await?;
+        let Found { addr, client, .. } = connect::started_node(&self.connection, None).await?;
         let client = client.topic(&self.name);
         let (topic, described) = describe(&client, &addr).await?;
         Ok(Opened { addr, client: client.topic_id(topic.id), topic, described })

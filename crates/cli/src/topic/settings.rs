@@ -181,7 +181,7 @@ impl<T: FromStr> FromStr for Limit<T> {
 pub async fn create(args: Create, format: Output) -> Exit {
     let settings = args.settings.change()?;
     let name = &args.topic.name;
-    let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
     let topic = client.topic(name).create_topic(settings).await.map_err(|error| Failure::change(&addr, error))?;
     let partitions = counted(topic.partitions.len() as u64, "partition");
     let mut text =
@@ -219,7 +219,7 @@ pub async fn set(args: Set, format: Output) -> Exit {
 }
 
 pub async fn fence(args: Fence, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&args.topic.connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
     let change =
         TopicChange { fencing_token: Some(args.token), token_required: args.required, ..TopicChange::default() };
     let topic =

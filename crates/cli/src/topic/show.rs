@@ -37,7 +37,7 @@ pub fn ignores_limits(cleanup_policy: &str) -> bool {
 }
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&connection).await?;
+    let Found { addr, client, .. } = connect::started_node(&connection, None).await?;
     let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
     let ListTopicsResponse { topics, segments, bytes: log_bytes, live_bytes, relocated_bytes, .. } = listed;
     let row = |topic: &Topic| {

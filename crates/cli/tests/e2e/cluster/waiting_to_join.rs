@@ -1,8 +1,11 @@
 //! `seedlog agent` without a cluster to join: the node is alive but not ready, says why, and stops on SIGTERM.
 
 use crate::fixtures::metrics::Metrics;
-use crate::fixtures::node::{HttpResponse, SOON, run, seedlog, text};
+use crate::fixtures::node::{HttpResponse, Node, SOON, run, seedlog, text};
+use crate::fixtures::ports::free_ports;
 use crate::fixtures::process::Process;
+use crate::fixtures::user::User;
+use crate::fixtures::wait::within;
 use seedlog_runtime::rpc::channel;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -101,4 +104,25 @@ async fn a_node_without_a_cluster_is_alive_and_not_ready_says_why_and_stops_when
 
     let (code, _node) = tokio::task::spawn_blocking(move || (node.terminate(), node)).await.unwrap();
     assert_eq!(code, Some(0), "a watcher of its health does not hold it");
+}
+
+#[test]
+fn commands_with_data_wait_for_starting_nodes() {
+    let starting = Waiting::start();
+    assert_eq!(starting.get("/livez").status, 200);
+    let port = free_ports().0.to_string();
+    let user = User::of(&format!("{},127.0.0.1:{port}", starting.rpc));
+    user.fails("status", 1, "no node is ready:");
+    user.fails("produce -m x --timeout 1s", 1, "no node is ready:");
+
+    let lines = ["produce -m x --timeout 1m", "consume --timeout 1m", "topic create t"];
+    let mut commands = lines.map(|line| Process::start("command", &mut user.command(line)));
+    for command in &commands {
+        within(SOON, || command.log.read().contains("waiting for a node to start").then_some(()));
+    }
+
+    let _node = Node::start_with(&["--rpc-port", &port]);
+    for command in &mut commands {
+        assert!(command.child.wait().unwrap().success(), "{}", command.log.read());
+    }
 }
