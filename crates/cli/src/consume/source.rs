@@ -32,6 +32,13 @@ enum Tails {
     Local(Box<Local>),
 }
 
+/// Where the command starts to read a partition.
+struct PartitionStart<'a> {
+    number: u32,
+    partition: &'a Partition,
+    start: Start,
+}
+
 impl Source {
     /// `cluster` addresses the topic `name`, and `addr` names its nodes in errors.
     ///
@@ -47,20 +54,15 @@ impl Source {
     ) -> Result<Source, Failure> {
         let failed = |error| Failure::call(addr, error);
         let cluster = cluster.with_bookmarks(Bookmarks::default());
-        let topic = match from {
-            // The id and the partitions of `default` never change, so this tail also works without a leader.
-            StartAt::Earliest | StartAt::Offset(_) if follow && name == DEFAULT_TOPIC => {
-                Topic { name: name.to_owned(), partitions: vec![Partition::default()], ..Topic::default() }
-            }
-            _ => cluster.info().await.map_err(failed)?,
-        };
+        // Only the topic `default` never gets more partitions.
+        let needs_partition = name != DEFAULT_TOPIC;
 
+        let topic = find_topic(&cluster, name, from, follow).await.map_err(failed)?;
         let cluster = cluster.topic_id(topic.id);
-        let chosen = chosen_partitions(&topic, partition)?;
 
         let now_ms = clock::wall_ms();
-        let mut starts = BTreeMap::new();
-        for &(number, partition) in &chosen {
+        let mut starts = Vec::new();
+        for (number, partition) in chosen_partitions(&topic, partition)? {
             let start = match from {
                 StartAt::Last(count) if topic.may_have_gaps() => {
                     let read = async |fetch| cluster.partition(number).fetch_page(fetch).await;
@@ -68,59 +70,26 @@ impl Source {
                 }
                 _ => start_in(partition, from, now_ms),
             };
-            starts.insert(number, start);
+            starts.push(PartitionStart { number, partition, start });
         }
 
-        // Only the topic `default` never gets more partitions.
-        let needs_partition = topic.name != DEFAULT_TOPIC;
-        let counted = |(&number, &start): (&u32, &Start)| match (from, start) {
-            (StartAt::Latest | StartAt::Last(_), Start::Offset(offset)) => Some((number, offset)),
-            _ => None,
-        };
-        let reached = starts.iter().filter_map(counted).collect();
-        let _warning = match from {
-            StartAt::Offset(asked @ 1..) if follow => {
-                Some(Task::spawn(warn_of_wait(cluster.clone(), partition, asked)))
-            }
-            _ => None,
+        let tails = if !follow {
+            read_to_ends(&cluster, addr, &starts).await?
+        } else if partition.is_none() && needs_partition {
+            follow_topic(&cluster, &starts, default_start(from, now_ms)).await.map_err(failed)?
+        } else {
+            follow_partition(&cluster, &starts[0])
         };
 
-        let source = |tails| Source { tails, addr: addr.to_owned(), needs_partition, reached, _warning };
-        if follow && partition.is_none() && needs_partition {
-            let any_partition = Partition { last_time_ms: i64::MAX, ..Partition::default() };
-            let mut tail = cluster.topic_tail(start_in(&any_partition, from, now_ms));
-            for (number, partition) in chosen {
-                let offset = match starts[&number] {
-                    // The partition's turn may come much later, and only a read at an offset notices a trim.
-                    Start::Time(ms) if ms <= partition.last_time_ms => {
-                        first_since(&cluster.partition(number), ms).await.map_err(failed)?
-                    }
-                    Start::Offset(offset) => Some(offset),
-                    _ => None,
-                };
-                if let Some(offset) = offset {
-                    tail.seek(number, offset);
-                }
-            }
-            return Ok(source(Tails::Together(Box::new(tail))));
-        }
-
-        let mut parts = VecDeque::new();
-        for (number, partition) in chosen {
-            let cluster = cluster.partition(number);
-            let end = partition.next_offset;
-            let start = match starts[&number] {
-                start if follow => start,
-                Start::Offset(asked) if asked > end => return Err(Failure::new(past_the_end(asked, number, end))),
-                Start::Earliest => Start::Offset(partition.first_offset),
-                Start::Time(ms) => Start::Offset(first_since(&cluster, ms).await.map_err(failed)?.unwrap_or(end)),
-                start => start,
-            };
-            let tail = cluster.tail(start);
-            let end = (!follow).then_some(end);
-            parts.push_back(Part { number, tail, end, seeks_earliest: from == StartAt::Earliest });
-        }
-        Ok(source(Tails::InTurn(InTurn::new(parts))))
+        let reached = match from {
+            StartAt::Latest | StartAt::Last(_) => start_offsets(&starts),
+            _ => BTreeMap::new(),
+        };
+        let warning = match from {
+            StartAt::Offset(asked @ 1..) if follow => Some(Task::spawn(warn_of_wait(cluster, partition, asked))),
+            _ => None,
+        };
+        Ok(Source { tails, addr: addr.to_owned(), needs_partition, reached, _warning: warning })
     }
 
     /// The records that the node of `client`, at `addr`, has applied now. Needs no leader.
@@ -202,6 +171,84 @@ impl Source {
             all => format!("one command for each partition continues from here: {}", all.join(", ")),
         };
         Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {hint}"))
+    }
+}
+
+/// Asks the leader for the topic, unless the command needs nothing from the response.
+async fn find_topic(cluster: &Cluster, name: &str, from: StartAt, follow: bool) -> Result<Topic, Error> {
+    let needs_offsets = !follow || !matches!(from, StartAt::Earliest | StartAt::Offset(_));
+    if name == DEFAULT_TOPIC && !needs_offsets {
+        // The id and the partitions of `default` never change, so this tail also works without a leader.
+        return Ok(Topic { name: name.to_owned(), partitions: vec![Partition::default()], ..Topic::default() });
+    }
+
+    cluster.info().await
+}
+
+/// Reads the partitions one after another, each up to its current end.
+async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_>]) -> Result<Tails, Failure> {
+    let mut parts = VecDeque::new();
+    for &PartitionStart { number, partition, start } in starts {
+        let reader = cluster.partition(number);
+        let end = partition.next_offset;
+        let offset = match start {
+            Start::Offset(asked) if asked > end => return Err(Failure::new(past_the_end(asked, number, end))),
+            Start::Offset(asked) => asked,
+            Start::Earliest => partition.first_offset,
+            Start::Latest => end,
+            Start::Time(ms) => {
+                let first = first_since(&reader, ms).await.map_err(|error| Failure::call(addr, error))?;
+                first.unwrap_or(end)
+            }
+        };
+
+        let tail = reader.tail(Start::Offset(offset));
+        parts.push_back(Part { number, tail, end: Some(end), seeks_earliest: start == Start::Earliest });
+    }
+    Ok(Tails::InTurn(InTurn::new(parts)))
+}
+
+/// Follows all partitions. Those without a known offset, such as future ones, start at `default`.
+async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default: Start) -> Result<Tails, Error> {
+    let mut tail = cluster.topic_tail(default);
+    for &PartitionStart { number, partition, start } in starts {
+        let offset = match start {
+            // The partition's turn may come much later, and only a read at an offset notices a trim.
+            Start::Time(ms) if ms <= partition.last_time_ms => first_since(&cluster.partition(number), ms).await?,
+            Start::Offset(offset) => Some(offset),
+            _ => None,
+        };
+        if let Some(offset) = offset {
+            tail.seek(number, offset);
+        }
+    }
+    Ok(Tails::Together(Box::new(tail)))
+}
+
+fn follow_partition(cluster: &Cluster, only: &PartitionStart<'_>) -> Tails {
+    let tail = cluster.partition(only.number).tail(only.start);
+    let part = Part { number: only.number, tail, end: None, seeks_earliest: only.start == Start::Earliest };
+    Tails::InTurn(InTurn::new(VecDeque::from([part])))
+}
+
+/// The starts that are offsets, by partition.
+fn start_offsets(starts: &[PartitionStart<'_>]) -> BTreeMap<u32, u64> {
+    let mut offsets = BTreeMap::new();
+    for chosen in starts {
+        if let Start::Offset(offset) = chosen.start {
+            offsets.insert(chosen.number, offset);
+        }
+    }
+    offsets
+}
+
+/// Translates `--from` for a partition that may not exist yet.
+fn default_start(from: StartAt, now_ms: u64) -> Start {
+    match from {
+        StartAt::Earliest => Start::Earliest,
+        StartAt::Latest | StartAt::Last(_) => Start::Offset(0),
+        StartAt::Offset(offset) => Start::Offset(offset),
+        StartAt::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
     }
 }
 
