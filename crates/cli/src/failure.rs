@@ -16,6 +16,10 @@ pub const UNKNOWN_OUTCOME: u8 = 3;
 /// The exit code that shells report for a command that Ctrl-C has ended.
 pub const INTERRUPTED: u8 = 130;
 
+/// The next step after `OTHER_HISTORY`.
+pub const AFTER_ROLLBACK: &str =
+    "check with `seedlog consume` which records the topic has now, then run the command again for those you need";
+
 /// How a command ends.
 pub type Exit = Result<ExitCode, Failure>;
 
@@ -81,6 +85,7 @@ impl Failure {
             Error::Status { code: Code::Cancelled, message } => {
                 format!("{}; if it needs TLS, see --tls-ca, --tls-cert and --tls-key", no_grpc(message))
             }
+            error if error.is_other_history() => format!("{addr}: {error}; {AFTER_ROLLBACK}"),
             error => format!("{addr}: {error}"),
         });
         let is_starting = matches!(error, Error::Server(ApiError::Starting { .. }));
@@ -144,5 +149,16 @@ impl From<BadAddress> for Failure {
 impl From<seedlog_agent::StartError> for Failure {
     fn from(error: seedlog_agent::StartError) -> Failure {
         Failure::new(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rollback_is_reported_with_the_next_step() {
+        let error = Error::Server(ApiError::OtherHistory { bookmark: String::new() });
+        assert!(Failure::call("node", error).to_string().ends_with(AFTER_ROLLBACK));
     }
 }

@@ -99,6 +99,9 @@ fn verdict(nodes: &[Member]) -> Verdict {
     let leader = listed.filter(|leader| leader.is_ready() || (leader.own.is_err() && leader.is_alive() && ready > 0));
     let leads = match (leader, listed) {
         (Some(leader), _) => format!("{} is the leader", leader.shown()),
+        (None, Some(elected)) if elected.own.as_ref().is_ok_and(|own| own.is_leader) => {
+            format!("{} is the leader but is not ready", elected.shown())
+        }
         (None, Some(last)) => format!("no leader (the last leader was {})", last.shown()),
         (None, None) => "no leader".to_owned(),
     };
@@ -522,6 +525,14 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
         assert_eq!(verdict(&members), Verdict { is_healthy: false, summary: wanted.to_owned() });
         let wanted = "The cluster has a problem: no leader, 1 of 1 node ready.";
         assert_eq!(verdict(&members[1..2]), Verdict { is_healthy: false, summary: wanted.to_owned() });
+    }
+
+    #[test]
+    fn a_leader_that_is_not_ready_is_still_called_the_leader() {
+        let founder = Server { not_ready: "waiting for the founders".to_owned(), ..own("1", Role::Leader, 1, 9) };
+        let members = combine(&[response(vec![founder], vec![])], &BTreeMap::new());
+        let summary = verdict(&members).summary;
+        assert!(summary.contains("has a problem: node-1 (1) is the leader but is not ready,"), "{summary}");
     }
 
     #[test]

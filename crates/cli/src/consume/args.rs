@@ -25,7 +25,8 @@ be missing unless you use --follow.
 
 If no leader is available within --timeout at the start, the command prints the committed records of the most
 up-to-date node at --addr. It cannot confirm the end of the topic, so it says so and exits with 1, even with -n or
---follow. --group always needs a leader.
+--follow. The exception is --follow on the topic `default` from its start or from an offset: this needs no confirmation,
+so it runs as usual while a node remembers the last leader. --group always needs a leader.
 
 With --group, the command shares the partitions with the other group members and resumes from the committed offsets;
 --from applies only if the group has no committed offset for the topic. The offsets of printed records are committed

@@ -5,7 +5,7 @@ use super::last::start_of_last;
 use super::local::Local;
 use super::start::StartAt;
 use crate::failure::Failure;
-use crate::topic;
+use crate::{connect, topic};
 use seedlog_client::{
     ApiError, Bookmarks, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic,
     TopicTail,
@@ -182,6 +182,7 @@ async fn find_topic(cluster: &Cluster, name: &str, from: StartAt, follow: bool) 
         return Ok(Topic { name: name.to_owned(), partitions: vec![Partition::default()], ..Topic::default() });
     }
 
+    let _warning = connect::warn_if_slow(format!("waiting for a leader to confirm the topic {name:?}"));
     cluster.info().await
 }
 

@@ -163,6 +163,7 @@ pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, *resumes))
         }
+        Why::Response(_) if is_lost => format!("{why}; {}", crate::failure::AFTER_ROLLBACK),
         Why::Response(Error::Server(ApiError::KeyRequired { .. })) => {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has no key, but the topic is compacted; use --key or --key-delimiter")

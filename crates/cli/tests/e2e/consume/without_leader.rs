@@ -2,8 +2,8 @@
 
 use crate::fixtures::agent::Agent;
 use crate::fixtures::cluster::Cluster;
-use crate::fixtures::node::{SOON, must, run, text};
-use crate::fixtures::process::{is_running, signal};
+use crate::fixtures::node::{SOON, must, run, seedlog, text};
+use crate::fixtures::process::{Process, is_running, signal};
 use crate::fixtures::wait::within;
 use serde_json::Value;
 use std::process::Output;
@@ -75,6 +75,9 @@ fn the_last_node_serves_its_committed_records_and_the_command_says_that_the_end_
     ] {
         assert_unconfirmed(&consume(addr, flags), records);
     }
+
+    let waiting = Process::start("consume", &mut seedlog(&["consume", "-t", "orders", "--addr", addr]));
+    within(SOON, || waiting.log.read().contains("waiting for a leader").then_some(()));
 
     let member = consume(addr, "-t orders --group workers");
     assert!(!member.status.success() && member.stdout.is_empty(), "{member:?}");
