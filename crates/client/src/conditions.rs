@@ -38,7 +38,7 @@ use seedlog_runtime::clock;
 pub struct Conditions {
     /// Exactly once: if the same records arrive again with the same sequence, the log does not append them, and the
     /// response is the first one. In each partition, a producer counts its records from 0. The log knows its last
-    /// [`IN_FLIGHT_MAX`](crate::IN_FLIGHT_MAX) requests there, so no more may be unanswered.
+    /// [`IN_FLIGHT_MAX`](crate::IN_FLIGHT_MAX) requests there, so no more may be outstanding.
     pub producer: Option<ProducerSequence>,
     /// Compare-and-append: append only if the first record gets this offset.
     pub expected_offset: Option<u64>,

@@ -69,7 +69,7 @@ impl Connection {
         self.writer.flush().await
     }
 
-    /// The response to the oldest unanswered request, which must be an `R`.
+    /// The response to the oldest outstanding request, which must be an `R`.
     ///
     /// # Errors
     /// If the connection ends, or if the bytes are not this response.

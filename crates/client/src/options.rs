@@ -11,7 +11,7 @@ pub struct Options {
     pub dialer: Dialer,
     /// How long the node may take to respond to a call. In a produce stream: how long after the previous response.
     pub response_timeout: Duration,
-    /// Maximum number of unanswered requests in a produce stream. They are kept in memory until they are sent.
+    /// Maximum number of outstanding requests in a produce stream. They are kept in memory until they are sent.
     pub in_flight_max: usize,
     /// A produce stream continues after a request that failed. Otherwise the stream ends there, and the node appends no
     /// later request: the log then has a prefix of the requests.

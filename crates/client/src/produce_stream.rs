@@ -52,7 +52,7 @@ pub struct ProduceResults {
     early: Option<Received>,
     /// Why no further response can come.
     failed: Option<Error>,
-    /// Why the stream ended while no request was unanswered.
+    /// Why the stream ended while no request was outstanding.
     ended_idle: Option<Error>,
 }
 
@@ -145,7 +145,7 @@ impl ProduceResults {
     /// Waits for the result of the next request. Dropping the future loses no result.
     ///
     /// Returns `None` after the last result if the sender was dropped. Also returns `None` once if the stream ends
-    /// while no request is unanswered: see [`ProduceResults::take_ended_idle`]. After the stream has failed, the
+    /// while no request is outstanding: see [`ProduceResults::take_ended_idle`]. After the stream has failed, the
     /// outcome of the remaining requests is unknown ([`Error::outcome`]).
     pub async fn next(&mut self) -> Option<Result<Produced, Error>> {
         let deadline = match &self.awaited {
@@ -163,7 +163,7 @@ impl ProduceResults {
         Some(result)
     }
 
-    /// Why the stream ended, if it ended while no request was unanswered. The sender accepts no more requests. A
+    /// Why the stream ended, if it ended while no request was outstanding. The sender accepts no more requests. A
     /// request that was sent at the same moment still gets a result.
     pub fn take_ended_idle(&mut self) -> Option<Error> {
         self.ended_idle.take()

@@ -47,7 +47,7 @@ impl Coordinator {
                         Ok(Ok(response)) => {
                             let (code, reason) = code(&response);
                             if !code.is_retriable() {
-                                self.cluster.resolver.answered(&address);
+                                self.cluster.resolver.responded(&address);
                                 self.connected = Some((address, connection));
                                 return Ok((response, sent));
                             }

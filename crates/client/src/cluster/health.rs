@@ -38,7 +38,7 @@ impl Health {
         self.failed.insert(address.to_owned(), Failure { at: now, avoided_for });
     }
 
-    pub fn answered(&mut self, address: &str) {
+    pub fn responded(&mut self, address: &str) {
         self.failed.remove(address);
     }
 
@@ -66,7 +66,7 @@ mod tests {
         assert_eq!(health.best(&all, start), Some(&all[1]));
         health.failed("b", start + Duration::from_millis(1));
         assert_eq!(health.best(&all, start + Duration::from_millis(1)), Some(&all[0]), "its failure is longer ago");
-        health.answered("a");
+        health.responded("a");
         assert_eq!(health.best(&all, start), Some(&all[0]));
         health.failed("a", start);
         assert_eq!(health.best(&all, start + AVOIDED_MIN * 2), Some(&all[0]));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_keeps_failing_is_avoided_longer_until_it_answers() {
+    async fn a_server_that_keeps_failing_is_avoided_longer_until_it_responds() {
         let mut health = Health::default();
         let all = ["a", "b"].map(str::to_owned);
         let mut now = clock::now();
@@ -91,7 +91,7 @@ mod tests {
             now += Duration::from_secs(10);
         }
         assert_eq!(waited, [500, 1000, 2000, 4000, 8000, 8000]);
-        health.answered("a");
+        health.responded("a");
         health.failed("a", now);
         assert_eq!(avoided_for(&health, now), 500);
     }

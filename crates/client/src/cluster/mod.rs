@@ -217,7 +217,7 @@ impl Cluster {
             let attempt = Box::pin(call(self.bound(picked.client)));
             let error = match tries.with_timeout(attempt).await {
                 Ok(response) => {
-                    self.resolver.answered(&picked.address);
+                    self.resolver.responded(&picked.address);
                     return Ok(response);
                 }
                 Err(error) => error,
@@ -366,7 +366,7 @@ impl Cluster {
             let attempt = Box::pin(call(self.bound(picked.client)));
             let error = match tries.with_timeout(attempt).await {
                 Ok(response) => {
-                    self.resolver.answered(&picked.address);
+                    self.resolver.responded(&picked.address);
                     return Ok(response);
                 }
                 Err(error) => error,

@@ -4,7 +4,7 @@ use seedlog_records::Compression;
 use seedlog_runtime::rpc::Dialer;
 use std::time::Duration;
 
-/// The maximum number of unanswered requests of a produce stream, for all partitions together.
+/// The maximum number of outstanding requests of a produce stream, for all partitions together.
 pub(super) const REQUESTS_MAX: usize = 128;
 pub(super) const BATCH_RECORDS_MAX: usize = 8192;
 

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// A batch that is not full is sent only while fewer than this many batches of its partition are unanswered. Otherwise
+/// A batch that is not full is sent only while fewer than this many batches of its partition are outstanding. Otherwise
 /// new records gather in it. The batches of records without a key count together, as if they had one partition.
 const PARTIAL_MAX: usize = 2;
 
@@ -45,7 +45,7 @@ pub(super) struct Pipeline {
     /// The partitions with batches to send, and the one whose turn is next.
     unsent: BTreeSet<u32>,
     turn: u32,
-    /// The unanswered requests of the stream, in their order.
+    /// The outstanding requests of the stream, in their order.
     in_flight: VecDeque<InFlight>,
     /// The log has refused a batch. Nothing is sent until all responses are there, so that no batch stays in doubt.
     is_draining: bool,
@@ -121,7 +121,7 @@ impl Pipeline {
         self.results.failure.take()
     }
 
-    /// No request is unanswered, so the producer may change to another stream.
+    /// No request is outstanding, so the producer may change to another stream.
     pub fn is_idle(&self) -> bool {
         self.in_flight.is_empty()
     }
@@ -209,11 +209,11 @@ impl Pipeline {
         }
     }
 
-    /// Takes the result of the oldest unanswered request.
+    /// Takes the result of the oldest outstanding request.
     ///
     /// # Errors
     /// If the producer must leave the stream. [`Pipeline::broken`] must follow.
-    pub fn answered(&mut self, response: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
+    pub fn handle_response(&mut self, response: Result<Produced, Error>, now: Instant) -> Result<(), Error> {
         let request = self.in_flight.pop_front().ok_or(Error::BadResponse { what: "a response without a request" })?;
         match self.queues[request.partition as usize].handle_response(response, request.was_first, &mut self.results) {
             Ok(()) => self.has_abandoned = self.has_abandoned && self.queues.iter().any(Queue::has_abandoned),

@@ -32,8 +32,8 @@ const REQUEST_BYTES: usize = 2048;
 /// ends when that topic is deleted, and with [`Error::is_other_history`] when the cluster was rolled back.
 ///
 /// Records that arrive while other batches are in flight are sent together as the next batch. A record never waits for
-/// more records to come. When a stream ends, the producer sends all unanswered records again with the same sequences. A
-/// record fails only if the log refuses it or if there is no result in time. [`ProducerOptions::continue_on_error`]
+/// more records to come. When a stream ends, the producer sends all outstanding records again with the same sequences.
+/// A record fails only if the log refuses it or if there is no result in time. [`ProducerOptions::continue_on_error`]
 /// decides whether the later records are still sent.
 ///
 /// Call [`Producer::close`] at the end, or wait for all deliveries. A dropped producer still sends the records that it

@@ -199,8 +199,8 @@ impl Resolver {
     }
 
     /// The node at this address has responded.
-    pub fn answered(&self, address: &str) {
-        self.shared.known().health.answered(address);
+    pub fn responded(&self, address: &str) {
+        self.shared.known().health.responded(address);
     }
 
     /// The node at this address has failed: avoid it for a while, and then use a new connection.
@@ -218,7 +218,7 @@ impl Resolver {
     pub fn noted<T>(&self, address: &str, result: Result<T, Error>) -> Result<T, Error> {
         match &result {
             Err(error) if error.is_transient() => self.failed(address),
-            _ => self.answered(address),
+            _ => self.responded(address),
         }
         result
     }

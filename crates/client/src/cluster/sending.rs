@@ -167,7 +167,7 @@ impl Sending {
         let receiving = async {
             while let Some(response) = results.next().await {
                 let is_written = response.is_ok();
-                shared.pipeline().answered(response, clock::now())?;
+                shared.pipeline().handle_response(response, clock::now())?;
                 *acked |= is_written;
                 // Another batch may be sent now, perhaps to another node.
                 shared.work.notify_one();

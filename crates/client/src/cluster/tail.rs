@@ -57,7 +57,7 @@ impl ClusterTail {
     /// Waits for the next record. Dropping the future loses no record.
     ///
     /// # Errors
-    /// If no node answers within [`ClusterOptions::call_timeout`](super::ClusterOptions::call_timeout), or if the log
+    /// If no node responds within [`ClusterOptions::call_timeout`](super::ClusterOptions::call_timeout), or if the log
     /// does not have the next offset ([`Error::out_of_range`]: the record was deleted, or the log was never that long).
     /// The caller may call `next` again: it continues at the same offset, or at the offset of [`ClusterTail::seek`].
     /// After [`Error::is_other_history`], only a new tail can continue.
@@ -66,8 +66,8 @@ impl ClusterTail {
         record.ok_or(Error::BadResponse { what: "a record at an impossible offset" })
     }
 
-    /// Like [`ClusterTail::next`], but returns `None` if no record is left before the offset `end`. Use it to read up to
-    /// a known end: compaction may have removed the record at `end - 1`.
+    /// Like [`ClusterTail::next`], but returns `None` if no record is left before the offset `end`. Use it to read up
+    /// to a known end: compaction may have removed the record at `end - 1`.
     ///
     /// # Errors
     /// As [`ClusterTail::next`].
@@ -186,7 +186,7 @@ impl ClusterTail {
         let opening = Box::pin(open_stream(client, &mut self.position));
         match tries.with_timeout(opening).await {
             Ok(responses) => {
-                self.cluster.resolver.answered(&picked.address);
+                self.cluster.resolver.responded(&picked.address);
                 Ok(Stream { address: picked.address, responses, received: Received::default(), idle_since: None })
             }
             Err(error) => {
@@ -210,7 +210,7 @@ impl ClusterTail {
         match error.out_of_range() {
             // The next record is the end of the log.
             Some(valid) if self.offset().is_none_or(|offset| offset == valid.end) => Ok(()),
-            // The record was appended between the read and the answer. The next stream returns it.
+            // The record was appended between the read and the response. The next stream returns it.
             Some(valid) if self.offset().is_some_and(|offset| valid.contains(&offset)) => {
                 Err(Error::Deadline { after: idle_timeout })
             }

@@ -1,7 +1,7 @@
 //! Reads all partitions of a topic, with a bounded number of calls.
 //!
 //! A stream for each partition would exceed the node's limit of streams, and unread streams would fill the window of
-//! their connection. So each read is a call, and a task receives its answer.
+//! their connection. So each read is a call, and a task receives its response.
 
 use super::position::Position;
 use super::{Cluster, Prefer};
@@ -36,7 +36,7 @@ pub struct TailError {
 }
 
 /// The records of all partitions of a topic, including future records and future partitions. Each record comes once,
-/// and those of one partition come in order. The tail keeps at most 17 answers, each of about 512 KiB or one batch.
+/// and those of one partition come in order. The tail keeps at most 17 responses, each of about 512 KiB or one batch.
 pub struct TopicTail {
     cluster: Cluster,
     /// Where a partition starts that the tail learns of.
@@ -49,7 +49,7 @@ pub struct TopicTail {
     is_described: bool,
     /// The tail reads only the partitions that the caller seeks in.
     is_selective: bool,
-    /// The answer from which the next records come, and its partition.
+    /// The response from which the next records come, and its partition.
     received: Received,
     current: u32,
 }
@@ -145,12 +145,12 @@ impl TopicTail {
                 return Ok(Step::Gap { partition: self.current, end });
             }
 
-            poll_fn(|context| self.poll_answer(context)).await?;
+            poll_fn(|context| self.poll_response(context)).await?;
             self.begin_reads();
         }
     }
 
-    /// Adds the records of the same answer that follow the last one, until `records` has `count_max`.
+    /// Adds the records of the same response that follow the last one, until `records` has `count_max`.
     pub(crate) fn add_received(&mut self, records: &mut Vec<Record>, count_max: usize) {
         records.reserve(self.received.count().min(count_max).min(seedlog_api::ELEMENTS_MAX));
         let received = std::iter::from_fn(|| self.received.pop()?.ok());
@@ -247,8 +247,8 @@ impl TopicTail {
         }
     }
 
-    /// Handles the next description or the next answer to a read.
-    fn poll_answer(&mut self, context: &mut Context<'_>) -> Poll<Result<(), TailError>> {
+    /// Handles the next description or the next response to a read.
+    fn poll_response(&mut self, context: &mut Context<'_>) -> Poll<Result<(), TailError>> {
         self.begin_reads();
         if !(self.is_selective && self.reads_wait())
             && let Poll::Ready(topic) = self.poll_description(context)

@@ -17,8 +17,8 @@ pub(crate) struct View {
     applied_index: u64,
     /// Addresses can change without a new log entry. Then the leader's response is newer than a follower's, and a later
     /// response of a node is newer than its earlier one.
-    answered_by_leader: bool,
-    answered_by: String,
+    reported_by_leader: bool,
+    reported_by: String,
 }
 
 impl View {
@@ -39,20 +39,20 @@ impl View {
             leader: Some(leader),
             others,
             applied_index: own.applied_index,
-            answered_by_leader: own.is_leader,
-            answered_by: own.id.clone(),
+            reported_by_leader: own.is_leader,
+            reported_by: own.id.clone(),
         })
     }
 
     fn rank(&self) -> (u64, u64, bool) {
-        (self.term, self.applied_index, self.answered_by_leader)
+        (self.term, self.applied_index, self.reported_by_leader)
     }
 
     /// Adopts a reported view if it is newer. Returns whether the leader or the members have changed. A leader that was
     /// cut off still claims to lead, so the higher term wins.
     pub fn learn(&mut self, reported: View) -> bool {
         let is_newer = reported.rank() > self.rank()
-            || (reported.rank() == self.rank() && reported.answered_by == self.answered_by);
+            || (reported.rank() == self.rank() && reported.reported_by == self.reported_by);
         if !is_newer {
             return false;
         }
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_leader_is_ignored() {
+    fn a_response_without_a_leader_is_ignored() {
         assert_eq!(reported("a", 3, "unknown", 7), None);
         assert_eq!(reported("unknown", 3, "a", 7), None);
     }
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_address_is_learnt_from_the_leader_and_from_the_server_that_answered_last() {
+    fn a_new_address_is_learnt_from_the_leader_and_from_the_server_that_responded_last() {
         let moved = |by: &str| {
             let mut view = reported(by, 3, "a", 7).unwrap();
             view.others[0] = "elsewhere:1".to_owned();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_news_changes_nothing() {
+    fn a_response_without_news_changes_nothing() {
         let mut view = reported("a", 3, "a", 7).unwrap();
         assert!(!view.learn(reported("b", 3, "a", 6).unwrap()), "it is behind");
         assert!(!view.learn(reported("a", 3, "a", 8).unwrap()), "it says the same");

@@ -70,19 +70,19 @@ impl Bench {
         shown.collect::<Vec<_>>().join(" ")
     }
 
-    pub fn answer(&mut self, answer: Result<Produced, Error>) {
-        self.pipeline.answered(answer, self.now).unwrap_or_else(|error| self.broken(&error));
+    pub fn respond(&mut self, response: Result<Produced, Error>) {
+        self.pipeline.handle_response(response, self.now).unwrap_or_else(|error| self.broken(&error));
     }
 
     pub fn ack(&mut self, first_offset: u64, count: u32) {
-        self.answer(Ok(Produced { first_offset, count, ..Produced::default() }));
+        self.respond(Ok(Produced { first_offset, count, ..Produced::default() }));
     }
 
     /// Refuses the oldest request. Each later one leaves a gap.
     pub fn refuse(&mut self, error: Error) {
-        self.answer(Err(error));
+        self.respond(Err(error));
         while !self.pipeline.is_idle() {
-            self.answer(Err(GAP));
+            self.respond(Err(GAP));
         }
     }
 

@@ -24,7 +24,7 @@ pub struct Queue {
     /// How many batches, from the front, were sent since the last [`Queue::rewind`].
     pub sent: usize,
     /// How many of these have a response, but stay queued because the first one failed.
-    answered: usize,
+    responses: usize,
     /// Why the log refused the first batch, if another attempt cannot help.
     pub refusal: Option<Error>,
 }
@@ -34,7 +34,7 @@ impl Queue {
         Queue { position, ..Queue::default() }
     }
 
-    /// Takes the response to the oldest unanswered batch. `was_first`: the log had all earlier batches when this one
+    /// Takes the response to the oldest outstanding batch. `was_first`: the log had all earlier batches when this one
     /// was sent.
     ///
     /// # Errors
@@ -45,7 +45,7 @@ impl Queue {
         was_first: bool,
         results: &mut Results,
     ) -> Result<(), Error> {
-        let batch = &mut self.batches[self.answered];
+        let batch = &mut self.batches[self.responses];
         let response = match response {
             Ok(produced) if produced.count != batch.count() => {
                 Err(Error::BadResponse { what: "a response for a different number of records" })
@@ -54,7 +54,7 @@ impl Queue {
         };
 
         match &response {
-            Ok(produced) if self.answered == 0 => {
+            Ok(produced) if self.responses == 0 => {
                 self.sent -= 1;
                 let written = self.pop_written();
                 results.written(written.callers, *produced);
@@ -63,14 +63,14 @@ impl Queue {
             // The batch may have reached the leader before the previous one.
             Err(Error::Server(ApiError::SequenceGap { .. } | ApiError::ExpectedOffset { .. })) if !was_first => {}
             Err(error) if error.outcome() == Outcome::NotWritten => {
-                if self.answered == 0 && !error.is_transient() {
+                if self.responses == 0 && !error.is_transient() {
                     self.refusal = Some(error.clone());
                 }
             }
             _ => batch.maybe_written = true,
         }
 
-        self.answered += 1;
+        self.responses += 1;
         response.map(|_| ())
     }
 
@@ -83,11 +83,11 @@ impl Queue {
 
     /// Makes the first batch the next one to send. No more responses may arrive.
     pub fn rewind(&mut self) {
-        for unanswered in self.batches.range_mut(self.answered..self.sent) {
-            unanswered.maybe_written = true;
+        for outstanding in self.batches.range_mut(self.responses..self.sent) {
+            outstanding.maybe_written = true;
         }
         self.sent = 0;
-        self.answered = 0;
+        self.responses = 0;
     }
 
     /// Stops adding records to the last batch.

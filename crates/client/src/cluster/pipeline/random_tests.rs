@@ -58,8 +58,8 @@ async fn no_record_is_written_twice_and_each_result_is_true() {
             match rng.random_range(0..100) {
                 0..20 => bench.push_with(&bench.receivers.len().to_string(), |_| {}),
                 20..50 => stream.extend(bench.pipeline.next(false)),
-                50..78 => stream.pop_front().into_iter().for_each(|request| bench.answer(model.append(&request))),
-                78..82 => stream.pop_front().into_iter().for_each(|_| bench.answer(Err(NO_LEADER))),
+                50..78 => stream.pop_front().into_iter().for_each(|request| bench.respond(model.append(&request))),
+                78..82 => stream.pop_front().into_iter().for_each(|_| bench.respond(Err(NO_LEADER))),
                 82..85 => bench.broken(&LOST),
                 85..90 => bench.wait(5),
                 90 if seed % 2 == 0 => model.forgotten_up_to = id,

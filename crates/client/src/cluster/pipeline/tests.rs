@@ -85,7 +85,7 @@ async fn a_refused_batch_is_halved_in_new_epochs_until_one_record_is_left_out() 
 async fn a_refusal_in_one_partition_leaves_the_others_in_their_epoch_and_without_doubt() {
     let mut bench = Bench::new(options(), 2, "abcd");
     assert_eq!(bench.sent(), "0.0:d 0.0:abc@1");
-    bench.answer(Err(TOO_LARGE));
+    bench.respond(Err(TOO_LARGE));
     bench.push("efghij");
     assert_eq!(bench.sent(), "");
     bench.ack(0, 3);
@@ -94,7 +94,7 @@ async fn a_refusal_in_one_partition_leaves_the_others_in_their_epoch_and_without
 }
 
 #[tokio::test]
-async fn a_refusal_after_a_lost_answer_ends_the_producer_and_leaves_the_outcome_open() {
+async fn a_refusal_after_a_lost_response_ends_the_producer_and_leaves_the_outcome_open() {
     let mut bench = Bench::with("ab");
     assert_eq!(bench.sent(), "0.0:ab");
     bench.broken(&LOST);
@@ -106,7 +106,7 @@ async fn a_refusal_after_a_lost_answer_ends_the_producer_and_leaves_the_outcome_
 }
 
 #[tokio::test]
-async fn a_forgotten_id_after_a_lost_answer_ends_the_producer_and_leaves_the_outcome_open() {
+async fn a_forgotten_id_after_a_lost_response_ends_the_producer_and_leaves_the_outcome_open() {
     let mut bench = Bench::with("ab");
     assert_eq!(bench.sent(), "0.0:ab");
     bench.broken(&LOST);
@@ -188,7 +188,7 @@ async fn a_gap_is_final_only_if_the_log_had_all_earlier_batches() {
 }
 
 #[tokio::test]
-async fn an_answer_that_does_not_fit_settles_nothing() {
+async fn a_response_that_does_not_fit_settles_nothing() {
     let mut bench = Bench::with("ab");
     bench.ack(0, 2);
     assert_eq!(bench.sent(), "0.0:ab");
