@@ -165,7 +165,7 @@ impl Compactor {
         let began = clock::now();
         let progress = self.step(pass).await;
         // A longer step has waited for a disk or a follower, which is no work.
-        let took = began.elapsed().min(check);
+        let took = began.elapsed().min(check / TIME_PARTS);
         let worked = worked + took;
         if !due.is_urgent {
             self.rested_at = self.rested_at.max(began) + TIME_PARTS * took;
@@ -178,7 +178,8 @@ impl Compactor {
                 tracing::debug!(partition_id, clean_end, "compacted a partition");
                 self.schedule.note_completed(&due, clean_end);
                 self.node.group.compaction.send_modify(|status| status.passes += 1);
-                if clean_end < due.cleanable_end {
+                let has_advanced = clean_end > due.partition.compaction.clean_end;
+                if has_advanced && clean_end < due.cleanable_end {
                     self.next_round_at = clock::now();
                 }
             }
