@@ -47,8 +47,9 @@ async fn readers_and_mirrors_reach_an_end_that_follows_a_gap() {
     let record = Record { key: Some("a".into()), value: "1".into(), ..Record::default() };
     let batch = seedlog_api::encode(&[record], 1, Compression::None).unwrap().bytes().clone();
     let gap_and_record = ProduceRequest { batch, ..gap.clone() };
-    log.produce(gap_and_record.clone()).await.unwrap();
-    log.produce(gap).await.unwrap();
+    let at = |offset, request: &ProduceRequest| ProduceRequest { expected_offset: Some(offset), ..request.clone() };
+    log.produce(at(0, &gap_and_record)).await.unwrap();
+    log.produce(at(4, &gap)).await.unwrap();
 
     let mut tail = topic.tail(Start::Offset(4));
     assert_eq!(tokio::time::timeout(SOON, tail.next_before(7)).await.unwrap(), Ok(None));
@@ -60,7 +61,7 @@ async fn readers_and_mirrors_reach_an_end_that_follows_a_gap() {
     let copy = User::of(&destination.rpc);
     let mirror = format!("mirror --once --from {}", node.rpc);
     assert_eq!(copy.json(&mirror)["copied"], 1);
-    log.produce(gap_and_record).await.unwrap();
+    log.produce(at(7, &gap_and_record)).await.unwrap();
     copy.must(&mirror);
     assert_eq!(consume(&copy, "t"), "3:a:1 10:a:1");
 
