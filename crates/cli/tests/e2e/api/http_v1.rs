@@ -168,7 +168,7 @@ fn a_topic_is_created_changed_used_and_deleted() {
     assert_eq!(refusal(get(&node, &format!("{records}?topic_id={id}"))), "404 TOPIC_DELETED");
     let cluster = node.ready["cluster_id"].as_str().unwrap();
     let resumed =
-        node.http(format!("GET {orders}/tail HTTP/1.0\r\nLast-Event-ID: 0@{cluster}/{id}/0\r\n\r\n").as_bytes());
+        node.http(format!("GET {orders}/tail HTTP/1.0\r\nLast-Event-ID: 0@{cluster}/{id}/\r\n\r\n").as_bytes());
     assert_eq!(resumed.error()["reason"], "TOPIC_DELETED");
 }
 
