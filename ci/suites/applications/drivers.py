@@ -5,7 +5,7 @@ A driver's arguments are BROKERS and one of the commands below. Each line of its
     produce TOPIC CODEC         sends each line, a list of {key, value}, and prints its length once it is acknowledged.
                                 If the library gives up, the driver sends the list again, as an application would
     consume TOPIC GROUP         prints {partition, offset, key, value} for each record before committing it, and leaves
-                                the group on SIGTERM. A new group starts at the earliest offset
+                                the group on SIGTERM. A new group starts at the earliest offset. A null value is ""
     list-brokers                prints their addresses
     create-topic TOPIC PARTITIONS SETTING VALUE
     alter-topic TOPIC SETTING VALUE

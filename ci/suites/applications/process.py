@@ -19,6 +19,9 @@ class Process:
     def write_line(self, line: str) -> None:
         self.child.stdin.write(f"{line}\n".encode())
 
+    def close_input(self) -> None:
+        self.child.stdin.close()
+
     def lines(self) -> list[str]:
         """The complete lines of the output so far."""
         return self.output_file.read_text().split("\n")[:-1]

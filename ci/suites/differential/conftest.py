@@ -19,6 +19,8 @@ KAFKA_SETTINGS = {
     "offsets.commit.timeout.ms": 60_000,
     # Retention must not delete records in the middle of a case.
     "log.initial.task.delay.ms": 86_400_000,
+    # Compaction begins sooner.
+    "log.cleaner.backoff.ms": 500,
     # New topics become usable sooner.
     "controller.quorum.append.linger.ms": 1,
     "replica.fetch.backoff.ms": 50,

@@ -1,5 +1,6 @@
 """Each alert fires on its real cause. The causes build on each other, and finally destroy the cluster."""
 
+import json
 import os
 import shutil
 from pathlib import Path
@@ -18,6 +19,7 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     prometheus.wait_for_alert("SeedlogGroupLagGrows", "idle")
 
     fill_partitions(cluster, prometheus)
+    overload_compaction(cluster, prometheus)
 
     third.kill()
     prometheus.wait_for_alert("SeedlogNodeDown", third)
@@ -25,7 +27,6 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     degrade(cluster, prometheus, second)
     lose_entries(cluster, prometheus, third)
     fill_disk(cluster, prometheus, leader, third)
-    block_compaction(cluster, prometheus, [second, leader])
     lose_quorum(prometheus, leader, second, third)
     damage_log(cluster, prometheus, leader)
 
@@ -47,6 +48,18 @@ def fill_partitions(cluster, prometheus) -> None:
 
     for topic in topics:
         cluster.seedlog("topic", "delete", topic, "--yes")
+
+
+def overload_compaction(cluster, prometheus) -> None:
+    """Each partition needs its own pass, which waits for slow disks."""
+    cluster.seedlog("topic", "create", "table", "--partitions=200", "--cleanup-policy=compact")
+    records = [json.dumps({"key_text": str(number), "value_text": "value"}) for number in range(500)]
+    cluster.seedlog("produce", "-t", "table", "--json", input="\n".join(records).encode())
+
+    with injected("slow", *cluster.nodes):
+        cluster.seedlog("topic", "set", "table", "--config=max.compaction.lag.ms=1", "--yes")
+        prometheus.wait_for_alert("SeedlogCompactionBehind", "seedlog")
+    cluster.seedlog("topic", "delete", "table", "--yes")
 
 
 def segments(node: Node) -> list[Path]:
@@ -94,20 +107,6 @@ def fill_disk(cluster, prometheus, leader: Node, node: Node) -> None:
     cluster.seedlog("bench", f"--addr={leader.address}", "--count=2000", "--size=10", "--warm-up=0")
     prometheus.wait_for_alert("SeedlogDiskFull", node)
     prometheus.wait_for_alert("SeedlogFollowerBehind", node)
-
-
-def block_compaction(cluster, prometheus, nodes: list[Node]) -> None:
-    """The disks of the remaining nodes have only their reserve left."""
-    cluster.seedlog("produce", "--topic=table", "--key=key", "--message=value")
-    ballast = [node.directory / "ballast" for node in nodes]
-    for path in ballast:
-        with path.open("wb") as file:
-            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(path).free - (48 << 20))
-
-    cluster.seedlog("topic", "set", "table", "--cleanup-policy=compact", "--yes")
-    prometheus.wait_for_alert("SeedlogCompactionBehind", "seedlog")
-    for path in ballast:
-        path.unlink()
 
 
 def lose_quorum(prometheus, leader: Node, second: Node, third: Node) -> None:

@@ -49,7 +49,8 @@ const commands = {
 
     await consumer.run({
       async eachMessage({ partition, message }) {
-        print({ partition, offset: Number(message.offset), key: String(message.key), value: String(message.value) });
+        const value = String(message.value ?? "");
+        print({ partition, offset: Number(message.offset), key: String(message.key), value });
       },
     });
 

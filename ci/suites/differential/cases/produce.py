@@ -153,10 +153,17 @@ def log_append_time(run):
     compare_log(run)
 
 
-@case("Produce", first_version=3)
+@case("Produce", first_version=3, short=True)
 def compacted_topic(run):
-    batches = {"tombstone": batch(Record(value=None)), "no key": batch(Record(key=None))}
+    batches = {
+        "no key in one record": batch(Record(), Record(key=None), Record()),
+        "no key in two records": batch(Record(key=None), Record(key=None)),
+        "no key, compressed": batch(Record(bytes(500), key=None), codec="gzip"),
+        "empty key": batch(Record(key=b"")),
+        "tombstone": batch(Record(value=None)),
+    }
     produce_separately(run, batches, {"cleanup.policy": "compact"})
+    compare_log(run)
 
 
 @case("Produce", first_version=3, short=True)
