@@ -75,7 +75,8 @@ impl Compacted {
         let first_offset = self.partition().next_offset + u64::from(gap);
         let mut builder = Builder::with_capacity(0);
         for (offset, update) in (first_offset..).zip(updates) {
-            let value = (!update.is_tombstone).then_some(&[update.key; 40][..]);
+            let bytes = [update.key; 40];
+            let value = (!update.is_tombstone).then_some(&bytes[..]);
             builder.push(0, Some(&[update.key]), value, std::iter::empty());
             self.written.insert(offset, *update);
         }
