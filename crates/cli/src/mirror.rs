@@ -169,6 +169,9 @@ fn failed(error: MirrorError) -> Failure {
             "; run `seedlog topic delete` for it at the destination, and start the mirror again. A higher \
              delete.retention.ms at the source allows longer pauses"
         }
+        MirrorError::OnlyCopyCompacted { .. } => {
+            "; run `seedlog topic set NAME --cleanup-policy delete` at the destination, and start the mirror again"
+        }
         MirrorError::SourceRolledBack => {
             "; compare the topics of both clusters before you start the mirror again, because it checks only the last \
              copied records"

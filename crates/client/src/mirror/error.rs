@@ -42,6 +42,10 @@ pub enum MirrorError {
     )]
     MissedDeletions { topic: String, partition: u32, position: u64, tombstones_end: u64 },
     #[error(
+        "the topic {topic:?} is compacted only at the destination, which would remove records that the source keeps"
+    )]
+    OnlyCopyCompacted { topic: String },
+    #[error(
         "the next offset of {topic:?}, partition {partition}, is {position} at the destination and only {source_end} \
          at the source: the source was restored, or has lost records"
     )]

@@ -115,6 +115,10 @@ impl Pair {
             _ => {}
         }
 
+        if copy.is_compacted() && !self.source.is_compacted() {
+            return Err(MirrorError::OnlyCopyCompacted { topic });
+        }
+
         let at_source = self.source.partitions.len();
         let at_destination = copy.partitions.len();
         if at_destination > at_source {

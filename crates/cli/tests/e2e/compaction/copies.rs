@@ -56,3 +56,23 @@ fn a_mirror_that_has_missed_a_tombstone_stops_until_its_copy_is_deleted() {
     copy.must(&mirror);
     assert_eq!(consume(&copy, "t"), "2:b:1");
 }
+
+#[test]
+fn a_mirror_stops_while_only_its_copy_is_compacted() {
+    let nodes = [Node::start_with(&[]), Node::start_with(&[])];
+    let [source, copy] = nodes.each_ref().map(|node| User::of(&node.rpc));
+    let mirror = format!("mirror --once --from {}", source.addr);
+    source.must(&format!("topic create t {COMPACT}"));
+    produce(&source, "t", &["a:1"]);
+    copy.must(&mirror);
+
+    source.must("topic set t --cleanup-policy delete");
+    produce(&source, "t", &["a:2 a:3"]);
+    copy.fails(&mirror, 1, "run `seedlog topic set NAME --cleanup-policy delete` at the destination");
+    copy.fails(&mirror.replace("--once", "--status"), 1, "compacted only at the destination");
+    assert_eq!(consume(&copy, "t"), "0:a:1");
+
+    copy.must("topic set t --cleanup-policy delete");
+    copy.must(&mirror);
+    assert_eq!(consume(&copy, "t"), "0:a:1 1:a:2 2:a:3");
+}
