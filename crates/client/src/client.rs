@@ -75,6 +75,8 @@ pub struct Page {
     pub records: Vec<Record>,
     /// Where the next read continues.
     pub next_offset: u64,
+    /// The end of the partition when it was read.
+    pub end_offset: u64,
 }
 
 impl Fetch {
@@ -294,11 +296,11 @@ impl Client {
     /// # Errors
     /// [`Error::out_of_range`] if the partition does not have the start within `fetch.wait`.
     pub async fn fetch_page(&self, fetch: Fetch) -> Result<Page, Error> {
-        let ConsumeResponse { records, next_offset, .. } = self.read(fetch.request()).await?;
+        let ConsumeResponse { records, next_offset, end_offset, .. } = self.read(fetch.request()).await?;
         if fetch.start.offset() >= Some(next_offset) {
             return Err(WRONG_NEXT_OFFSET);
         }
-        Ok(Page { records, next_offset })
+        Ok(Page { records, next_offset, end_offset })
     }
 
     /// Like [`Client::fetch_page`], but returns whole batches as the log stores them.

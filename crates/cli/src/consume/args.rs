@@ -20,8 +20,9 @@ With a time, --from starts at the first record appended at or after that time. G
 Without --follow, partitions are read one at a time, up to the end offsets they had when the command started. If a
 node goes down, the command fails over to another node and continues with the next record. It fails if records are
 deleted before it has read them; with --group, or at the start of a partition with --from earliest, it warns and
-continues instead. In a compacted topic, offsets have gaps, and a key that is overwritten while the command runs may
-be missing unless you use --follow.
+continues instead. In a compacted topic, offsets have gaps. After a gap, the command reads on to the end offset that
+the partition has at that time, so it misses no key that is overwritten meanwhile. If it is slower than the producers,
+it may never reach the end; -n and --max-bytes still apply.
 
 If no leader is available within --timeout at the start, the command prints the committed records of the most
 up-to-date node at --addr. It cannot confirm the end of the topic, so it says so and exits with 1, even with -n or

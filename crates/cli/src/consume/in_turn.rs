@@ -13,7 +13,7 @@ pub struct InTurn {
 pub struct Part {
     pub number: u32,
     pub tail: ClusterTail,
-    /// `None` with `--follow`.
+    /// `None` with `--follow`. It grows after a gap, because later records may have replaced the missing ones.
     pub end: Option<u64>,
     /// The user wants the earliest record, whichever this is when the partition's turn comes.
     pub seeks_earliest: bool,
@@ -31,7 +31,11 @@ impl InTurn {
     /// Those of a tail.
     pub async fn next(&mut self) -> Result<Option<Record>, TailError> {
         while let Some(part) = self.parts.front_mut() {
-            let error = match part.tail.next_before(part.end.unwrap_or(u64::MAX)).await {
+            let next = part.tail.next_before(part.end.unwrap_or(u64::MAX)).await;
+            part.end = part.end.map(|end| end.max(part.tail.replacements_end()));
+
+            let error = match next {
+                Ok(None) if part.tail.offset() < part.end => continue,
                 Ok(None) => {
                     self.parts.pop_front();
                     self.has_begun = false;

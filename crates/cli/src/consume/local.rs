@@ -71,6 +71,12 @@ impl Local {
             let fetched = self.client.partition(*number).fetch_page(fetch).await;
             let page = fetched.map_err(|error| TailError { partition: Some(*number), error })?;
 
+            let has_gap = (page.records.len() as u64) < page.next_offset - offsets.start;
+            if has_gap {
+                // Later records may have replaced the missing ones.
+                offsets.end = offsets.end.max(page.end_offset);
+            }
+
             offsets.start = page.next_offset;
             self.fetched = page.records.into();
             self.fetched.retain(|record| record.offset < offsets.end);

@@ -17,11 +17,14 @@ pub(super) struct Position {
     read_from: Start,
     /// The time of the start, which still applies when the position has become an offset.
     since_ms: Option<i64>,
+    /// The end of the partition in the last response.
+    partition_end: u64,
+    replacements_end: u64,
 }
 
 impl Position {
     pub fn new(start: Start) -> Position {
-        Position { next: start, read_from: start, since_ms: start.time_ms() }
+        Position { next: start, read_from: start, since_ms: start.time_ms(), partition_end: 0, replacements_end: 0 }
     }
 
     /// The offset at which the caller continues, if it is known.
@@ -31,6 +34,18 @@ impl Position {
 
     pub fn read_from(&self) -> Start {
         self.read_from
+    }
+
+    /// The end of the partition when the last gap was read, or 0. Any record before it may have replaced a skipped one.
+    pub fn replacements_end(&self) -> u64 {
+        self.replacements_end
+    }
+
+    /// Notes that the last response has no record between the position and `offset`.
+    pub fn note_gap_before(&mut self, offset: u64) {
+        if self.offset().is_none_or(|next| next < offset) {
+            self.replacements_end = self.replacements_end.max(self.partition_end);
+        }
     }
 
     /// Continues at `offset`, and keeps the time of the start.
@@ -66,6 +81,7 @@ impl Position {
     /// Makes the next read start after `fetched`.
     pub fn note_fetched(&mut self, fetched: &Fetched) {
         self.read_from = Start::Offset(fetched.next_offset);
+        self.partition_end = fetched.end_offset;
     }
 
     /// Moves past a gap at the end of a response, and returns the new offset if there is such a gap. The caller must
@@ -74,6 +90,7 @@ impl Position {
         if self.next == self.read_from {
             return None;
         }
+        self.note_gap_before(self.read_from.offset()?);
         self.next = self.read_from;
         self.offset()
     }
@@ -85,6 +102,7 @@ impl Position {
 
     /// Moves past a fetched record. Returns false if it is older than the start, so that the tail must drop it.
     pub fn advance(&mut self, record: &Record) -> bool {
+        self.note_gap_before(record.offset);
         self.next = Start::Offset(record.offset + 1);
         self.since_ms.is_none_or(|since_ms| since_ms <= record.append_time_ms)
     }
@@ -107,6 +125,21 @@ mod tests {
         assert!(!position.advance(&Record { offset: 5, append_time_ms: 99, ..Record::default() }));
         assert!(position.advance(&Record { offset: 6, append_time_ms: 100, ..Record::default() }));
         assert_eq!(position.offset(), Some(7));
+    }
+
+    #[test]
+    fn only_a_gap_makes_a_reader_continue_to_the_end_of_the_partition() {
+        for (offsets, wanted) in [(&[3, 4, 5][..], 0), (&[4, 5], 9), (&[3, 5], 9), (&[3, 4], 9), (&[], 9)] {
+            let mut position = Position::new(Start::Offset(3));
+            let fetched =
+                Fetched { batches: Vec::new(), next_offset: 6, end_offset: 9, clean_end: 0, tombstones_end: 0 };
+            position.note_fetched(&fetched);
+            for &offset in offsets {
+                position.advance(&Record { offset, ..Record::default() });
+            }
+            position.skip_gap();
+            assert_eq!(position.replacements_end(), wanted, "{offsets:?}");
+        }
     }
 
     #[test]

@@ -82,6 +82,7 @@ impl ClusterTail {
             let Some(record) = next else { continue };
 
             if record.offset >= end {
+                self.position.note_gap_before(record.offset);
                 self.position.move_to(record.offset);
                 self.stream = None;
                 break;
@@ -124,6 +125,12 @@ impl ClusterTail {
     /// The offset at which the tail continues, if it is known. After a gap, the next record has a later one.
     pub fn offset(&self) -> Option<u64> {
         self.position.offset()
+    }
+
+    /// The offset that the tail must reach to miss no key of a compacted partition: the records that have replaced
+    /// the skipped ones are before it. It is 0 if the tail has skipped nothing since it was given an offset.
+    pub fn replacements_end(&self) -> u64 {
+        self.position.replacements_end()
     }
 
     /// The id of the topic, once it is known. The tail never reads another topic with the same name: it fails with

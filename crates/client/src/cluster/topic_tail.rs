@@ -154,9 +154,12 @@ impl TopicTail {
     pub(crate) fn add_received(&mut self, records: &mut Vec<Record>, count_max: usize) {
         records.reserve(self.received.count().min(count_max).min(seedlog_api::ELEMENTS_MAX));
         let received = std::iter::from_fn(|| self.received.pop()?.ok());
-        records.extend(received.take(count_max.saturating_sub(records.len())));
-        if let Some(last) = records.last() {
-            self.place(self.current).position.advance(last);
+        let known_count = records.len();
+        records.extend(received.take(count_max.saturating_sub(known_count)));
+
+        let position = &mut self.place(self.current).position;
+        for record in &records[known_count..] {
+            position.advance(record);
         }
     }
 
@@ -189,6 +192,11 @@ impl TopicTail {
     /// The offset at which the tail continues in the partition, if it is known.
     pub fn offset(&self, partition: u32) -> Option<u64> {
         self.places.get(&partition)?.position.offset()
+    }
+
+    /// See [`ClusterTail::replacements_end`](super::ClusterTail::replacements_end).
+    pub(crate) fn replacements_end(&self, partition: u32) -> u64 {
+        self.places.get(&partition).map_or(0, |place| place.position.replacements_end())
     }
 
     /// The id of the topic, once it is known. The tail never reads another topic with the same name.

@@ -65,7 +65,7 @@ pub struct Consumer {
     /// The task's last transient error.
     transient_errors: mpsc::Receiver<Error>,
     tail: TopicTail,
-    /// The partitions of this member, and where each ended when the member got it.
+    /// The partitions of this member, and where each ended when the member got it or last read a gap in it.
     ends: BTreeMap<u32, u64>,
     /// The errors for committed offsets that were past the end of their partitions.
     past_the_end: Vec<TailError>,
@@ -145,10 +145,12 @@ impl Consumer {
             let first = match step {
                 Step::Record(first) => first,
                 Step::Gap { partition, end } => {
+                    self.extend_end(partition);
                     self.delivered = Some((partition, end));
                     return Ok(Vec::new());
                 }
             };
+            self.extend_end(first.partition);
 
             // The process may have been paused during the wait.
             if session_end.borrow().is_none_or(|end| clock::now() >= end) {
@@ -159,6 +161,7 @@ impl Consumer {
             let mut records = vec![first];
             self.tail.add_received(&mut records, records_max);
             let last = records.last().expect("there is a first one");
+            self.extend_end(last.partition);
             self.delivered = Some((last.partition, last.offset + 1));
             return Ok(records);
         }
@@ -177,7 +180,8 @@ impl Consumer {
         self.ends.keys().copied().collect()
     }
 
-    /// Whether the polls have returned all records that the member's partitions had when it got them.
+    /// Whether the polls have returned all records that the member's partitions had when it got them. If compaction
+    /// has removed some of these, the polls must also have returned the records that replaced them.
     pub fn is_at_end(&self) -> bool {
         self.is_assigned
             && self.past_the_end.is_empty()
@@ -220,6 +224,11 @@ impl Consumer {
             let _ = clock::timeout(session_timeout, session::leave(&mut coordinator, &shared.group, member_id)).await;
         }
         committed
+    }
+
+    fn extend_end(&mut self, partition: u32) {
+        let replacements_end = self.tail.replacements_end(partition);
+        self.ends.entry(partition).and_modify(|end| *end = replacements_end.max(*end));
     }
 
     fn note_processed(&mut self) {

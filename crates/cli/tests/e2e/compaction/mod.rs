@@ -3,3 +3,4 @@
 mod commands;
 mod copies;
 mod faults;
+mod slow_readers;
