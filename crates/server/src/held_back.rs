@@ -4,9 +4,6 @@ use crate::service::Service;
 use seedlog_api::v1::HeldBack;
 use seedlog_raft::Obstacle;
 
-const DELETE: &str =
-    "delete records of these topics with `seedlog topic trim`, and limit them with `seedlog topic set`";
-
 impl Service {
     /// Names only the topics that the caller may see.
     pub(crate) fn held_back(&self) -> Option<HeldBack> {
@@ -43,6 +40,51 @@ impl Service {
                 (format!("{dead}, because {why}"), "give all nodes more `memory`")
             }
         };
-        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{other_way}; or {DELETE}") })
+
+        let mut compacted = self.monitor().topics();
+        compacted.retain(|topic| topic.settings.cleanup().compacts);
+        let shrink = how_to_shrink(&topics, |name| compacted.iter().any(|topic| *topic.name == *name));
+        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{other_way}; or {shrink}") })
+    }
+}
+
+/// A trim is bad advice for a compacted topic, whose oldest records can be the only values of their keys.
+fn how_to_shrink(topics: &[String], is_compacted: impl Fn(&str) -> bool) -> String {
+    let trim = |names: &str| {
+        format!("delete records of {names} with `seedlog topic trim`, and limit them with `seedlog topic set`")
+    };
+    let (compacted, others): (Vec<&str>, Vec<&str>) =
+        topics.iter().map(String::as_str).partition(|name| is_compacted(name));
+    if compacted.is_empty() {
+        return trim("these topics");
+    }
+
+    let compact = format!(
+        "compact {} sooner with a lower min.cleanable.dirty.ratio or min.compaction.lag.ms, and delete unused keys with \
+         tombstones when writes are possible (do not trim a compacted topic: it would lose the keys that rarely change)",
+        compacted.join(", ")
+    );
+    if others.is_empty() { compact } else { format!("{}; or {compact}", trim(&others.join(", "))) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trim_is_advised_only_for_topics_that_are_not_compacted() {
+        let topics = ["events".to_owned(), "prices".to_owned()];
+
+        let plain = how_to_shrink(&topics, |_| false);
+        assert!(plain.contains("topic trim") && !plain.contains("compact"), "{plain}");
+
+        let mixed = how_to_shrink(&topics, |name| name == "prices");
+        assert!(
+            mixed.contains("of events with `seedlog topic trim`") && mixed.contains("compact prices sooner"),
+            "{mixed}"
+        );
+
+        let compacted = how_to_shrink(&topics, |_| true);
+        assert!(compacted.starts_with("compact events, prices") && !compacted.contains("topic trim"), "{compacted}");
     }
 }
