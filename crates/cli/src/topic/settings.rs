@@ -208,6 +208,14 @@ pub async fn set(args: Set, format: Output) -> Exit {
     }
 
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::change(&addr, error))?;
+    if change.partitions.is_some_and(|count| count > 1) && topic.is_compacted() && show::records(&topic) > 0 {
+        eprintln!(
+            "seedlog: warning: {:?} is compacted; if a key moves to an added partition, its old value stays in the old \
+             partition",
+            topic.name
+        );
+    }
+
     let has_retention = change.bytes_max.or(change.age_ms_max).is_some() || change.cleanup_policy.is_some();
     let lines = [
         change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),

@@ -1,7 +1,7 @@
 //! What the commands ask and print for a compacted topic.
 
 use crate::fixtures::compaction::{CHANGES, COMPACT, TABLE, consume, produce, wait_until_clean};
-use crate::fixtures::node::{Node, SOON};
+use crate::fixtures::node::{Node, SOON, text};
 use crate::fixtures::user::User;
 use seedlog_api::v1::ProduceRequest;
 use seedlog_api::v1::log_client::LogClient;
@@ -33,6 +33,22 @@ fn compaction_begins_only_after_a_confirmation_and_readers_skip_its_gaps() {
 
     user.write("input", "a:5\nb:5\nno key\n");
     user.fails("produce -t t -K : input", 1, "line 3 has no key, but the topic is compacted");
+}
+
+#[test]
+fn adding_partitions_warns_only_if_a_compacted_topic_has_records() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create empty --cleanup-policy compact");
+    user.must("topic create table --cleanup-policy compact");
+    produce(&user, "table", &["a:1"]);
+    produce(&user, "plain", &["a:1"]);
+
+    for topic in ["empty", "table", "plain"] {
+        let output = user.command(&format!("topic set {topic} --partitions 2")).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(text(&output.stderr).contains("its old value stays"), topic == "table", "{output:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
