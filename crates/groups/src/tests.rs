@@ -16,6 +16,7 @@ const LIMITS: StateLimits = StateLimits {
     groups: 2000,
     group_bytes: 2_000_000,
     extents: 0,
+    compaction_keys: 0,
 };
 
 /// A coordinator and its log, with the group `g`. The reply of a request is the id of its member.

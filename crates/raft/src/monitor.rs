@@ -1,5 +1,6 @@
 //! [`Monitor`]: the status of a node. `ready.rs` and `observe.rs` have further methods.
 
+use crate::compaction::CompactionStatus;
 use crate::measures::Measures;
 use crate::node::Node;
 use crate::repair::counters::RepairCounters;
@@ -27,6 +28,11 @@ impl Node {
 }
 
 impl Monitor {
+    /// The progress and the problems of this node's compaction passes.
+    pub fn compaction(&self) -> CompactionStatus {
+        self.node.group.compaction.borrow().clone()
+    }
+
     #[ref_cast_custom]
     fn of(node: &Node) -> &Monitor;
 

@@ -1,6 +1,5 @@
 //! What the leader reports about compaction.
 
-use crate::monitor::Monitor;
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,11 +33,5 @@ impl CompactionStatus {
     /// The longest time for which a partition has needed compaction without catching up. Zero on a follower.
     pub fn delay(&self) -> Duration {
         self.due_since.map_or(Duration::ZERO, |since| since.elapsed())
-    }
-}
-
-impl Monitor {
-    pub fn compaction(&self) -> CompactionStatus {
-        self.node.group.compaction.borrow().clone()
     }
 }
