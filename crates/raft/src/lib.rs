@@ -65,6 +65,7 @@ mod relocation;
 mod repair;
 mod responder;
 mod retention;
+mod rewriting;
 mod rt;
 mod run;
 mod settings;

@@ -5,12 +5,13 @@
 //! that was read before a compaction.
 
 use crate::admission::Draft;
-use crate::cleaner::{Disks, entry_bytes, step_bytes_max, wait_for_repair};
+use crate::compaction::{Backlog, Compactor};
 use crate::error::ProduceError;
 use crate::held_back::{HeldBack, Obstacle};
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::produce::Pending;
+use crate::rewriting::{Disks, entry_bytes, step_bytes_max, wait_for_repair};
 use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{
@@ -55,6 +56,16 @@ pub(crate) struct Relocator {
     /// Whether all nodes have closed their newest segment since the space became short.
     has_closed: bool,
     measured: Measured,
+    rotation: Rotation,
+}
+
+/// One drain of each segment. A second rotation would remove nothing unless there are further dirty records.
+#[derive(Default)]
+struct Rotation {
+    /// The index after the last entry when the rotation began.
+    end_index: u64,
+    /// The [`Backlog::ends`] at that time.
+    ends: BTreeMap<PartitionId, u64>,
 }
 
 /// The last count of the live bytes, which visits all partitions. They do not fall before records are deleted.
@@ -100,9 +111,9 @@ impl Facts {
         self.last.map_or(0, |last| last.index)
     }
 
-    /// Whether the dead bytes exceed the free space, and are worth the work.
-    fn is_short(&self, space: &Space) -> bool {
-        space.dead_bytes > self.disks.room_bytes.max(self.worth_min).max(space.live_bytes / LIVE_PER_DEAD_MAX)
+    /// Whether `bytes` exceed the free space, and are worth rewriting `live_bytes`.
+    fn is_worth_freeing(&self, bytes: u64, live_bytes: u64) -> bool {
+        bytes > self.disks.room_bytes.max(self.worth_min).max(live_bytes / LIVE_PER_DEAD_MAX)
     }
 
     /// `sizes` are the bytes of each partition that are in the way.
@@ -115,7 +126,13 @@ type StepError = Box<dyn Error + Send + Sync>;
 
 impl Relocator {
     pub fn new(node: Node) -> Relocator {
-        Relocator { node, trimmed: TrimmedBytes::default(), has_closed: false, measured: Measured::default() }
+        Relocator {
+            node,
+            trimmed: TrimmedBytes::default(),
+            has_closed: false,
+            measured: Measured::default(),
+            rotation: Rotation::default(),
+        }
     }
 
     /// Compaction may have lowered the live bytes.
@@ -123,8 +140,12 @@ impl Relocator {
         self.measured = Measured::default();
     }
 
-    pub async fn step(&mut self) -> Result<Step, StepError> {
+    pub async fn step(&mut self, compactor: &mut Compactor) -> Result<Step, StepError> {
         let facts = Facts::of(&self.node);
+        if let Some(backlog) = self.backlog_to_drain(&facts, compactor).await {
+            return self.drain(&facts, compactor, backlog).await;
+        }
+
         let is_forced = buggify!("early_relocation");
         if !is_forced && !self.may_be_due(&facts) {
             self.has_closed = false;
@@ -133,19 +154,49 @@ impl Relocator {
 
         let space = self.measure(&facts).await?;
         let Space { live_bytes, dead_bytes, .. } = space;
-        let is_short = facts.is_short(&space);
+        let is_short = facts.is_worth_freeing(dead_bytes, live_bytes);
         self.has_closed &= is_short;
 
         let is_forced = is_forced || self.frees_a_follower(live_bytes, facts.worth_min);
         let is_due = is_short || is_forced || dead_bytes > facts.dead_min.max(live_bytes);
         if is_due {
-            return self.relocate(&facts, space).await;
+            return self.relocate(&facts, space, is_short).await;
         }
         if facts.disks.is_full && live_bytes > dead_bytes {
             let sizes = facts.state.topics.partitions().map(|it| (it.id, self.trimmed.live_bytes(it)));
             return Ok(facts.held_back(Obstacle::AllLive, dead_bytes, sizes.collect()));
         }
         Ok(Step::Idle(None))
+    }
+
+    /// The dirty records, if a disk is nearly full, and compacting them may free enough of it.
+    async fn backlog_to_drain(&mut self, facts: &Facts, compactor: &mut Compactor) -> Option<Backlog> {
+        if facts.disks.room_bytes > self.node.disk_space().reserve_bytes() {
+            return None;
+        }
+        let backlog = compactor.backlog().await;
+        if !facts.is_worth_freeing(backlog.bytes(), self.node.monitor().live_bytes()) {
+            return None;
+        }
+
+        let has_new_records = backlog.ends().any(|(id, end)| Some(&end) > self.rotation.ends.get(&id));
+        if has_new_records {
+            self.rotation = Rotation { end_index: facts.index() + 1, ends: backlog.ends().collect() };
+        }
+        (self.node.log_store().reader().first_index() < self.rotation.end_index).then_some(backlog)
+    }
+
+    /// Compacts the records of the oldest segment, and relocates those that cannot be compacted.
+    async fn drain(&mut self, facts: &Facts, compactor: &mut Compactor, backlog: Backlog) -> Result<Step, StepError> {
+        let space = self.measure(facts).await?;
+        let begins_segment = space.oldest_end.is_none() || !self.has_closed;
+        if !compactor.drain(backlog, &space.needs, begins_segment).await {
+            return self.relocate(facts, space, true).await;
+        }
+
+        self.has_closed = true;
+        self.forget_live_bytes();
+        Ok(Step::Relocated)
     }
 
     /// Whether the log can have enough dead bytes. Unlike [`Relocator::measure`], this visits no partition.
@@ -178,8 +229,7 @@ impl Relocator {
     }
 
     /// Relocates the next live records of the oldest segment.
-    async fn relocate(&mut self, facts: &Facts, space: Space) -> Result<Step, StepError> {
-        let is_short = facts.is_short(&space);
+    async fn relocate(&mut self, facts: &Facts, space: Space, is_short: bool) -> Result<Step, StepError> {
         let Space { live_bytes, dead_bytes, oldest_end, needs } = space;
         // Without live records, the purge is about to remove the segment.
         if needs.is_empty() || (!is_short && self.is_needed_by_a_member(oldest_end)) {

@@ -23,8 +23,6 @@ const SKIPPED_EXTENTS_MAX: usize = 3;
 pub struct CompactionEntry {
     pub relocation: Relocation,
     pub body: Bytes,
-    /// The length of the replaced frames that are in the log's oldest segment.
-    pub oldest_bytes: u64,
 }
 
 /// What remains of a frame.
@@ -35,7 +33,6 @@ pub(super) struct Filtered {
     pub has_changed: bool,
     /// See [`Compacted::tombstones_end`].
     pub tombstones_end: u64,
-    pub is_in_oldest_segment: bool,
 }
 
 pub(super) struct Output {
@@ -44,7 +41,6 @@ pub(super) struct Output {
     /// The last replaced frame.
     last: FrameHeader,
     replaced_bytes: u64,
-    oldest_bytes: u64,
     has_changed: bool,
     tombstones_end: u64,
 
@@ -60,7 +56,6 @@ impl Output {
             bytes_before,
             last: first,
             replaced_bytes: 0,
-            oldest_bytes: 0,
             has_changed: false,
             tombstones_end: 0,
             frames: Vec::new(),
@@ -80,10 +75,8 @@ impl Output {
             self.close_gap();
         }
 
-        let old_bytes = next.header.frame_length() as u64;
         self.last = next.header;
-        self.replaced_bytes += old_bytes;
-        self.oldest_bytes += if next.is_in_oldest_segment { old_bytes } else { 0 };
+        self.replaced_bytes += next.header.frame_length() as u64;
         self.has_changed |= next.has_changed;
         self.tombstones_end = self.tombstones_end.max(next.tombstones_end);
 
@@ -115,7 +108,7 @@ impl Output {
         let removed_bytes = self.replaced_bytes.cast_signed() - relocation.bytes.cast_signed();
         relocation.revision = revision;
         relocation.compacted = Some(Compacted { removed_bytes, tombstones_end: self.tombstones_end, pass_end });
-        CompactionEntry { relocation, body, oldest_bytes: self.oldest_bytes }
+        CompactionEntry { relocation, body }
     }
 
     /// The offset after the new frames.

@@ -14,6 +14,7 @@ use crate::state::extents::Location;
 use crate::state::partition::{BytePosition, PartitionId, PartitionState};
 use crate::state::topics::Topics;
 use seedlog_records::{BadBatch, Record};
+use std::ops::Range;
 
 /// The least and the most bytes that one step reads.
 const STEP_BYTES_MIN: usize = 4 << 10;
@@ -53,9 +54,11 @@ pub struct Pass {
     plan: PassPlan,
     newest: KeyMap,
     /// The map has the dirty records before this offset.
-    end: u64,
+    map_end: u64,
     is_map_complete: bool,
 
+    /// Where a [partial](Pass::partial) pass ends.
+    partial_end: Option<u64>,
     /// The next offset to rewrite.
     next_offset: u64,
     /// Its position, if an output has ended there.
@@ -83,8 +86,9 @@ impl Pass {
             revision: partition.compaction.revision,
             plan,
             newest: KeyMap::new(plan.secret, capacity as usize),
-            end: dirty_start,
+            map_end: dirty_start,
             is_map_complete: false,
+            partial_end: None,
             next_offset: partition.first_offset,
             next_position: None,
             output: None,
@@ -92,8 +96,26 @@ impl Pass {
         }
     }
 
+    /// A pass that rewrites exactly the frames with `offsets`, even if nothing changes, so that their segment can be
+    /// purged. It removes only overwritten records, which is safe in any order, and does not move the clean end.
+    pub fn partial(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> Pass {
+        let whole = Pass::new(partition, PassPlan { expired_end: 0, ..plan });
+        let map_start = whole.map_end.max(offsets.start).min(plan.cleanable_end);
+        Pass { map_end: map_start, partial_end: Some(offsets.end), next_offset: offsets.start, ..whole }
+    }
+
+    /// Where the rewrite ends. Final once the pass has returned an entry.
+    pub fn end(&self) -> u64 {
+        self.partial_end.unwrap_or(self.map_end)
+    }
+
+    /// Whether the pass has returned its last entry.
+    pub fn is_complete(&self) -> bool {
+        self.is_map_complete && self.next_offset >= self.end()
+    }
+
     /// Reads the next frames. `topics` is the state after a committed and durable entry. If this returns an entry, the
-    /// pass may continue only after [`Pass::applied`]. The last entry has a [`PassEnd`].
+    /// pass may continue only after [`Pass::applied`].
     ///
     /// # Errors
     /// All errors except [`PassError::Read`] end the pass.
@@ -105,12 +127,12 @@ impl Pass {
 
         let location = topics.location(self.partition);
         if !self.is_map_complete {
-            self.end = self.end.max(partition.first_offset);
+            self.map_end = self.map_end.max(partition.first_offset);
             self.is_map_complete = self.map_keys(reader, &location)?;
             return Ok(None);
         }
 
-        if partition.first_offset >= self.end {
+        if partition.first_offset >= self.end() {
             return Err(PassError::Outdated);
         }
         if partition.first_offset >= self.next_offset {
@@ -133,7 +155,7 @@ impl Pass {
 
     /// Adds the next dirty batches to the map, and returns whether it is complete.
     fn map_keys(&mut self, reader: &Reader, location: &Location) -> Result<bool, PassError> {
-        let offsets = self.end..self.plan.cleanable_end;
+        let offsets = self.map_end..self.plan.cleanable_end;
         for frame in reader.record_frames(location, offsets, self.step_bytes(), STEP_SEGMENTS_MAX)? {
             let stored = StoredBatch::from_frame(&frame);
             let keys = self.newest.len();
@@ -150,9 +172,9 @@ impl Pass {
                     self.newest.insert(key, stored.first_offset + u64::from(record.offset_delta));
                 }
             }
-            self.end = stored.next_offset();
+            self.map_end = stored.next_offset();
         }
-        Ok(self.end >= self.plan.cleanable_end)
+        Ok(self.map_end >= self.plan.cleanable_end)
     }
 
     fn rewrite(
@@ -162,7 +184,7 @@ impl Pass {
         location: &Location,
     ) -> Result<Option<CompactionEntry>, PassError> {
         let frames =
-            reader.record_frames(location, self.next_offset..self.end, self.step_bytes(), STEP_SEGMENTS_MAX)?;
+            reader.record_frames(location, self.next_offset..self.end(), self.step_bytes(), STEP_SEGMENTS_MAX)?;
         let mut output = match (self.output.take(), self.next_position) {
             (Some(output), _) => output,
             (None, Some(position)) => Output::new(frames[0].header, position),
@@ -171,34 +193,30 @@ impl Pass {
             }
         };
 
-        let oldest_end = reader.segments.table().segments.get(1).map_or(u64::MAX, |second| second.first_index);
         for frame in &frames {
-            let extent = location.extents.as_ref().and_then(|extents| extents.find(self.next_offset));
-            let stored_in = extent.map_or(frame.header.id.index, |(extent, _)| extent.index());
-            let filtered = self.filter(frame, partition.first_offset, stored_in < oldest_end)?;
-
+            let filtered = self.filter(frame, partition.first_offset)?;
             if !output.has_room_for(&filtered, self.plan.entry_bytes_max) {
                 self.next_position = Some(output.bytes_after());
-                let is_needed = !output.is_redundant(location);
+                let is_needed = self.partial_end.is_some() || !output.is_redundant(location);
                 return Ok(is_needed.then(|| output.finish(self.revision, None)));
             }
             output.add(filtered);
             self.next_offset = frame.header.placement.next_offset();
         }
 
-        if self.next_offset < self.end {
+        if !self.is_complete() {
             self.output = Some(output);
             return Ok(None);
         }
         let pass_end = PassEnd {
-            clean_end: self.end,
+            clean_end: self.map_end,
             has_expired_tombstones: self.plan.expired_end > 0,
             has_kept_tombstones: self.has_kept_tombstones,
         };
-        Ok(Some(output.finish(self.revision, Some(pass_end))))
+        Ok(Some(output.finish(self.revision, self.partial_end.is_none().then_some(pass_end))))
     }
 
-    fn filter(&mut self, frame: &Frame, first_offset: u64, is_in_oldest_segment: bool) -> Result<Filtered, PassError> {
+    fn filter(&mut self, frame: &Frame, first_offset: u64) -> Result<Filtered, PassError> {
         let StoredBatch { first_offset: base_offset, batch: old, .. } = StoredBatch::from_frame(frame);
         let mut tombstones_end = 0;
         let keep = |record: &Record<'_>| {
@@ -214,7 +232,7 @@ impl Pass {
         let batch =
             old.filter(PAYLOAD_BYTES_MAX, keep).map_err(|error| PassError::Batch { offset: base_offset, error })?;
         let has_changed = batch.count() != old.count();
-        Ok(Filtered { header: frame.header, base_offset, batch, has_changed, tombstones_end, is_in_oldest_segment })
+        Ok(Filtered { header: frame.header, base_offset, batch, has_changed, tombstones_end })
     }
 
     fn verdict(&self, record: &Record<'_>, offset: u64) -> Verdict {
@@ -224,7 +242,7 @@ impl Pass {
         }
 
         // The last record stays even if it is a tombstone, so that Kafka consumers reach the end of the partition.
-        if record.value.is_some() || offset + 1 >= self.end {
+        if record.value.is_some() || offset + 1 >= self.map_end {
             return Verdict::Kept;
         }
         if offset < self.plan.expired_end { Verdict::ExpiredTombstone } else { Verdict::KeptTombstone }

@@ -89,11 +89,23 @@ impl Compacted {
         self.command(Command::CountTime { term: 1, ms: 1 });
     }
 
-    fn begin(&self, keys_max: usize, entry_bytes_max: usize) -> Pass {
+    fn plan(&self, keys_max: usize, entry_bytes_max: usize) -> PassPlan {
         let partition = self.partition();
         let expired_end = partition.compaction.expired_end(&self.log.writer.state().ages, RETENTION_MS);
-        let cleanable_end = partition.next_offset;
-        Pass::new(&partition, PassPlan { cleanable_end, expired_end, keys_max, entry_bytes_max, secret: [7; 16] })
+        PassPlan { cleanable_end: partition.next_offset, expired_end, keys_max, entry_bytes_max, secret: [7; 16] }
+    }
+
+    fn begin(&self, keys_max: usize, entry_bytes_max: usize) -> Pass {
+        Pass::new(&self.partition(), self.plan(keys_max, entry_bytes_max))
+    }
+
+    /// Compacts the last records that keep the oldest segment.
+    fn drain(&mut self, entry_bytes_max: usize) {
+        let index = self.log.reader.next_index() - 1;
+        let space = self.log.reader.space(&self.log.writer.state().topics, index, 1000, &mut Default::default());
+        let Some(need) = space.unwrap().needs.pop() else { return };
+        let mut pass = Pass::partial(&self.partition(), self.plan(5, entry_bytes_max), need.offsets);
+        while self.step(&mut pass) {}
     }
 
     /// Returns whether the pass continues.
@@ -104,12 +116,11 @@ impl Compacted {
         }
         let Some(entry) = built.unwrap() else { return true };
 
-        let is_last = entry.relocation.compacted.unwrap().pass_end.is_some();
         let outcome = self.write(Kind::Command, entry.relocation.payload(&entry.body));
         let Outcome::Relocated { revision, .. } = outcome else { panic!("{outcome:?}") };
         pass.applied(revision);
         assert!(self.partition().kept_bytes >= self.frame_bytes());
-        !is_last
+        !pass.is_complete()
     }
 
     fn compact(&mut self, entry_bytes_max: usize) {
@@ -255,6 +266,9 @@ enum Action {
         bytes_max: usize,
     },
     WriteCopy,
+    Drain {
+        entry_bytes_max: usize,
+    },
     CountTime,
     Trim {
         records: usize,
@@ -271,6 +285,7 @@ fn action() -> impl Strategy<Value = Action> {
             .prop_map(|(leader, count, entry_bytes_max)| Action::Steps { leader, count, entry_bytes_max }),
         2 => (1..900usize).prop_map(|bytes_max| Action::ReadCopy { bytes_max }),
         2 => Just(Action::WriteCopy),
+        2 => (1..1200usize).prop_map(|entry_bytes_max| Action::Drain { entry_bytes_max }),
         4 => Just(Action::CountTime),
         1 => (0..6usize).prop_map(|records| Action::Trim { records }),
         1 => Just(Action::Purge),
@@ -298,6 +313,7 @@ proptest! {
                 }
                 Action::ReadCopy { bytes_max } => copies.push(topic.copy(bytes_max).0),
                 Action::WriteCopy => drop(copies.pop().map(|copy| topic.write(Kind::Command, copy))),
+                Action::Drain { entry_bytes_max } => topic.drain(entry_bytes_max),
                 Action::CountTime => topic.count_time(),
                 Action::Trim { records } => {
                     let offset = topic.written.keys().nth(records).copied().unwrap_or(0);

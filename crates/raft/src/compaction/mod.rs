@@ -3,16 +3,18 @@
 //! Each entry is applied before the next one is built. Any failure ends the pass, and a later pass or leader begins
 //! again. That loses nothing, because every prefix of a pass leaves the last value of each key.
 
+mod drain;
 mod schedule;
 mod status;
 
+pub(crate) use drain::Backlog;
 pub(crate) use schedule::shortest_awaited_age_ms;
 pub use status::{CompactionProblem, CompactionStatus};
 
 use crate::admission::Draft;
-use crate::cleaner::{Disks, entry_bytes, wait_for_repair};
 use crate::error::{ProduceError, ReadError};
 use crate::node::Node;
+use crate::rewriting::{Disks, entry_bytes, wait_for_repair};
 use rand::RngExt as _;
 use schedule::{Due, Schedule, Survey, compacted_partitions};
 use seedlog_log::{self as log, Command, CompactionEntry, Kind, Outcome, Pass, PassError, PassPlan, State};
@@ -44,6 +46,14 @@ struct Running {
     due: Due,
     pass: Box<Pass>,
     worked: Duration,
+}
+
+enum Mode<'a> {
+    Ordinary,
+    /// See `drain.rs`. The first entry takes `begins_segment`.
+    Drain {
+        begins_segment: &'a mut bool,
+    },
 }
 
 enum Progress {
@@ -121,17 +131,23 @@ impl Compactor {
         has_worked
     }
 
-    async fn plan_round(&mut self) {
-        let check = self.node.config().retention_check;
-        self.next_round_at = clock::now() + check;
+    /// `None` if there is nothing to compact.
+    async fn survey(&mut self) -> Option<Survey> {
         if compacted_partitions(&self.node.monitor().state()).next().is_none() {
             self.schedule = Schedule::default();
-            return;
+            return None;
         }
-        let Ok(state) = self.durable_state().await else { return };
 
+        let state = self.durable_state().await.ok()?;
         let reader = self.node.log_store().reader().clone();
-        let survey = Survey { reader, state, now: clock::now(), patience: PATIENCE_CHECKS * check };
+        let patience = PATIENCE_CHECKS * self.node.config().retention_check;
+        Some(Survey { reader, state, now: clock::now(), patience })
+    }
+
+    async fn plan_round(&mut self) {
+        self.next_round_at = clock::now() + self.node.config().retention_check;
+        let Some(survey) = self.survey().await else { return };
+
         let mut schedule = std::mem::take(&mut self.schedule);
         (self.round, self.schedule) = blocking(move || (schedule.round(&survey), schedule)).await;
         self.live_bytes = self.node.monitor().live_bytes();
@@ -148,22 +164,27 @@ impl Compactor {
             return None;
         }
 
+        let plan = self.plan(due.cleanable_end, due.expired_end);
+        Some(Running { pass: Pass::new(&due.partition, plan).into(), due, worked: Duration::ZERO })
+    }
+
+    fn plan(&self, cleanable_end: u64, expired_end: u64) -> PassPlan {
+        let config = self.node.config();
         let extents = self.node.applied().state.topics.extents();
         let bytes_max = if buggify!("small_compaction") { 1 } else { entry_bytes(config, extents, self.live_bytes) };
-        let plan = PassPlan {
-            cleanable_end: due.cleanable_end,
-            expired_end: due.expired_end,
+        PassPlan {
+            cleanable_end,
+            expired_end,
             keys_max: config.limits.compaction_keys,
             entry_bytes_max: bytes_max as usize,
             secret: seedlog_runtime::rng("compaction secret").random(),
-        };
-        Some(Running { pass: Pass::new(&due.partition, plan).into(), due, worked: Duration::ZERO })
+        }
     }
 
     async fn advance(&mut self, Running { due, pass, worked }: Running) {
         let check = self.node.config().retention_check;
         let began = clock::now();
-        let progress = self.step(pass).await;
+        let progress = self.step(pass, Mode::Ordinary).await;
         // A longer step has waited for a disk or a follower, which is no work.
         let took = began.elapsed().min(check / TIME_PARTS);
         let worked = worked + took;
@@ -197,25 +218,30 @@ impl Compactor {
         let is_new = self.schedule.note_failed(due.partition.id, problem, clock::now() + pause);
 
         let topics = self.node.monitor().state().topics;
-        let topic = topics.get(due.partition.topic).map(|topic| &*topic.name);
+        let topic = topics.get(due.partition.topic);
+        let partition = topic.and_then(|topic| topic.partitions.iter().position(|id| *id == due.partition.id));
+        let topic = topic.map(|topic| &*topic.name);
         if is_new && problem.is_some() {
-            tracing::warn!(topic, %failure, "cannot compact a partition; trying again later");
+            tracing::warn!(topic, partition, %failure, "cannot compact a partition; trying again later");
         } else {
-            tracing::debug!(topic, %failure, "a compaction pass has ended early");
+            tracing::debug!(topic, partition, %failure, "a compaction pass has ended early");
         }
     }
 
-    async fn step(&mut self, mut pass: Box<Pass>) -> Result<Progress, Failure> {
+    async fn step(&mut self, mut pass: Box<Pass>, mode: Mode<'_>) -> Result<Progress, Failure> {
         let topics = self.durable_state().await?.topics;
         let reader = self.node.log_store().reader().clone();
         let (built, mut pass) = blocking(move || (pass.step(&reader, &topics), pass)).await;
         if let Err(PassError::Read(error)) = &built {
             wait_for_repair(&self.node, error).await;
         }
-        let Some(entry) = built? else { return Ok(Progress::Continues(pass)) };
+        let Some(mut entry) = built? else { return Ok(Progress::Continues(pass)) };
 
         let compacted = entry.relocation.compacted.unwrap_or_default();
-        self.check_limits(&entry)?;
+        self.check_limits(&entry, &mode)?;
+        if let Mode::Drain { begins_segment } = mode {
+            entry.relocation.begins_segment = std::mem::take(begins_segment);
+        }
         if buggify!("late_compaction") {
             clock::sleep(Duration::from_millis(400)).await;
         }
@@ -230,24 +256,21 @@ impl Compactor {
 
         let removed_bytes = u64::try_from(compacted.removed_bytes).unwrap_or(0);
         self.node.group.compaction.send_modify(|status| status.removed_bytes += removed_bytes);
-        Ok(match compacted.pass_end {
-            Some(end) => Progress::Completed { clean_end: end.clean_end },
-            None => Progress::Continues(pass),
-        })
+        Ok(if pass.is_complete() { Progress::Completed { clean_end: pass.end() } } else { Progress::Continues(pass) })
     }
 
-    /// Leaves relocation the disk space and the extents that it needs to free the disk.
-    fn check_limits(&self, entry: &CompactionEntry) -> Result<(), CompactionProblem> {
+    /// An ordinary pass leaves the reserve and a quarter of the extents to the entries that free the disk.
+    fn check_limits(&self, entry: &CompactionEntry, mode: &Mode<'_>) -> Result<(), CompactionProblem> {
+        let is_drain = matches!(mode, Mode::Drain { .. });
         let disks = Disks::of(&self.node);
-        let bytes = entry.relocation.bytes;
-        // Space comes back only when the oldest segment goes, so only an entry that drains it may use the reserve.
-        let room_bytes = if entry.oldest_bytes >= bytes { disks.freeing_room_bytes } else { disks.room_bytes };
-        if bytes > room_bytes {
+        let room_bytes = if is_drain { disks.freeing_room_bytes } else { disks.room_bytes };
+        if entry.relocation.bytes > room_bytes {
             return Err(CompactionProblem::NoRoom);
         }
 
         let mut state = self.node.monitor().state();
-        let extents_max = (self.node.config().limits.extents * 3 / 4).max(state.topics.extents());
+        let quarters = if is_drain { 4 } else { 3 };
+        let extents_max = (self.node.config().limits.extents * quarters / 4).max(state.topics.extents());
         let is_accepted = state.dry_run(Command::Relocate(entry.relocation.clone())).is_ok();
         if is_accepted && state.topics.extents() > extents_max {
             return Err(CompactionProblem::Extents);

@@ -84,6 +84,21 @@ impl Schedule {
         round.into()
     }
 
+    /// The partitions with dirty records that are old enough, whether a pass is due or not. Blocking.
+    pub fn cleanable(&mut self, survey: &Survey) -> Vec<(PartitionState, Cleanable)> {
+        let mut found = Vec::new();
+        for (partition, settings) in compacted_partitions(&survey.state) {
+            let watched = self.0.entry(partition.id).or_default();
+            if watched.problem != Some(CompactionProblem::Damage)
+                && let Ok(cleanable) = watched.cache.cleanable(survey, partition, settings.lag_ms_min)
+                && cleanable.bytes > 0
+            {
+                found.push((*partition, cleanable));
+            }
+        }
+        found
+    }
+
     /// The pass has compacted the partition up to `clean_end`.
     pub fn note_completed(&mut self, due: &Due, clean_end: u64) {
         let watched = self.0.entry(due.partition.id).or_default();
@@ -132,10 +147,6 @@ impl Watched {
         settings: CompactionSettings,
     ) -> Result<Option<Due>, ReadError> {
         let PartitionState { first_offset, compaction, .. } = *partition;
-        if self.cache.revision != compaction.revision || self.cache.first_offset != first_offset {
-            self.cache = Cache { revision: compaction.revision, first_offset, ..Cache::default() };
-        }
-
         let cleanable = self.cache.cleanable(survey, partition, settings.lag_ms_min)?;
         let has_dirty = cleanable.end > partition.dirty_offsets().start;
         let dirty_ratio = cleanable.bytes as f64 / cleanable.bytes.saturating_add(compaction.clean_bytes).max(1) as f64;
@@ -172,6 +183,10 @@ impl Cache {
         partition: &PartitionState,
         lag_ms_min: u64,
     ) -> Result<Cleanable, ReadError> {
+        let PartitionState { first_offset, compaction, .. } = *partition;
+        if self.revision != compaction.revision || self.first_offset != first_offset {
+            *self = Cache { revision: compaction.revision, first_offset, ..Cache::default() };
+        }
         if lag_ms_min == 0 || partition.dirty_offsets().is_empty() {
             return Ok(Cleanable::all(partition));
         }

@@ -55,7 +55,7 @@ fn each_node_has_the_same_table_and_the_next_leader_continues_to_compact() {
 }
 
 #[test]
-fn a_topic_without_room_on_the_disk_loses_nothing_and_does_not_delay_another() {
+fn a_full_disk_frees_the_segments_of_overwritten_records() {
     let dir = tempfile::tempdir().unwrap();
     let library = compile(dir.path(), NEARLY_FULL);
     let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
@@ -64,26 +64,27 @@ fn a_topic_without_room_on_the_disk_loses_nothing_and_does_not_delay_another() {
         Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], &environment);
     let user = User::of(&node.rpc);
 
-    // Only the records of the oldest segment may be rewritten into the reserve.
-    produce(&user, "old", &CHANGES);
+    produce(&user, "small", &CHANGES);
     let large = format!("k:{}", "x".repeat(600_000));
-    produce(&user, "filler", &[&large, &large, &large]);
-    produce(&user, "new", &CHANGES);
-    let before = consume(&user, "new");
+    produce(&user, "large", &[large.as_str(); 8]);
+    produce(&user, "large", &["k:last"]);
+    let before = consume(&user, "small");
 
     let full = dir.path().join(node.pid().to_string());
     fs::write(&full, "").unwrap();
     within(SOON, || (node.curl("POST", "/", r#"{"record":{"value":""}}"#).status == 507).then_some(()));
-    user.must(&format!("topic set new {COMPACT} --yes"));
+    // A few bytes are no reason to use the reserve.
+    user.must(&format!("topic set small {COMPACT} --yes"));
     wait_for_failed_pass(&node);
-    assert_eq!(consume(&user, "new"), before);
-    user.must(&format!("topic set old {COMPACT} --yes"));
-    wait_until_clean(&user, "old");
-    assert_eq!(consume(&user, "old"), TABLE);
+    assert_eq!(consume(&user, "small"), before);
+
+    user.must(&format!("topic set large {COMPACT} --yes"));
+    within(SOON, || (!data.join("raft/0/00000000000000000000.store").exists()).then_some(()));
+    assert_eq!(consume(&user, "small"), TABLE);
 
     fs::remove_file(full).unwrap();
-    wait_until_clean(&user, "new");
-    assert_eq!(consume(&user, "new"), TABLE);
+    wait_until_clean(&user, "large");
+    assert_eq!(consume(&user, "large"), "8:k:last");
 }
 
 #[test]

@@ -2,9 +2,12 @@
 
 use crate::fixtures::mount::{DISK_BYTES, Mount};
 use crate::fixtures::node::{Node, must, run, text};
+use crate::fixtures::user::User;
+use crate::fixtures::wait::within;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{Seek as _, Write as _};
+use std::time::Duration;
 
 const OTHERS_BYTES: usize = 40 << 20;
 const BATCH: usize = 24;
@@ -141,4 +144,26 @@ fn a_node_starts_and_trims_on_a_disk_that_another_program_has_filled_to_the_last
     );
     has_all(&node, kept, full);
     must(&["produce", "--addr", &node.rpc], b"a\n");
+}
+
+#[test]
+#[ignore = "mounts a small file system: ci/nightly runs it, as root"]
+fn a_disk_that_overwritten_records_of_many_partitions_have_filled_accepts_records_again() {
+    const KEYS: usize = 500;
+    let mount = Mount::new();
+    let data = mount.dir.join("data");
+    let node = Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], &[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create t --partitions 100");
+    user.write("input", &(0..KEYS).map(|key| format!("{key}:{key:10000}\n")).collect::<String>());
+    let produce = || user.command("produce -t t -K : input").output().unwrap().status.success();
+    let accepted = (0..).take_while(|_| produce()).count();
+    assert!(accepted > 3, "{accepted}");
+
+    user.must("topic set t --cleanup-policy compact --yes");
+    for _ in 0..accepted {
+        within(Duration::from_secs(60), || produce().then_some(()));
+    }
+    let keys = user.must("consume -t t --format %k\\n");
+    assert_eq!(keys.lines().collect::<std::collections::BTreeSet<_>>().len(), KEYS);
 }
