@@ -259,11 +259,12 @@ impl Compactor {
         Ok(if pass.is_complete() { Progress::Completed { clean_end: pass.end() } } else { Progress::Continues(pass) })
     }
 
-    /// An ordinary pass leaves the reserve and a quarter of the extents to the entries that free the disk.
+    /// An ordinary pass leaves most of the reserve and a quarter of the extents to the entries that free the disk.
     fn check_limits(&self, entry: &CompactionEntry, mode: &Mode<'_>) -> Result<(), CompactionProblem> {
         let is_drain = matches!(mode, Mode::Drain { .. });
-        let disks = Disks::of(&self.node);
-        let room_bytes = if is_drain { disks.freeing_room_bytes } else { disks.room_bytes };
+        // An eighth of the reserve is for ordinary passes. Otherwise producers would take all space that is freed.
+        let kept_bytes = if is_drain { 0 } else { self.node.disk_space().reserve_bytes() / 8 * 5 };
+        let room_bytes = Disks::of(&self.node).freeing_room_bytes.saturating_sub(kept_bytes);
         if entry.relocation.bytes > room_bytes {
             return Err(CompactionProblem::NoRoom);
         }
