@@ -19,6 +19,9 @@ use std::time::Duration;
 const COUNT_EVERY: Duration = Duration::from_secs(60);
 /// The number of time counts in a short age limit.
 const COUNTS_PER_LIMIT: u64 = 16;
+/// The time that a commit takes is not counted. So the next time count covers this multiple of it, or a whole interval
+/// between two checks.
+const COUNTED_PER_LOST: u32 = 16;
 /// A group with neither members nor offsets is deleted after this time.
 const UNUSED_GROUP_MS: u64 = 10 * 60_000;
 /// The most partitions in one trim, and the most bytes that each of them takes there.
@@ -29,6 +32,8 @@ const TRIM_PARTITION_BYTES: usize = 40;
 struct Uncounted {
     term: u64,
     since: Instant,
+    /// The next time count covers at least this time.
+    length_min: Duration,
 }
 
 /// Applies the retention limits until the node stops.
@@ -55,7 +60,7 @@ pub async fn run(node: Node) {
             // Another leader may have counted the time before this node's election.
             let uncounted = match &mut uncounted {
                 Some(uncounted) if uncounted.term == term => uncounted,
-                other => other.insert(Uncounted { term, since: clock::now() }),
+                other => other.insert(Uncounted { term, since: clock::now(), length_min: Duration::ZERO }),
             };
             count(&node, uncounted).await;
             expire_groups(&node).await;
@@ -66,11 +71,14 @@ pub async fn run(node: Node) {
             }
         }
 
+        // A check that came too early for a time count must not postpone it.
+        let until_count = uncounted.as_ref().map(|uncounted| every.saturating_sub(uncounted.since.elapsed()));
+        let pause = until_count.filter(|left| !left.is_zero()).unwrap_or(every);
         select! {
             _ = node.stopped() => return,
             // Also after each new segment: a fast producer would fill many of them within a second.
             _ = freed.changed() => {}
-            () = clock::sleep(every) => {}
+            () = clock::sleep(pause) => {}
         }
     }
 }
@@ -82,7 +90,7 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
         shortest_age_limit_ms(node).into_iter().chain(shortest_awaited_age_ms(&node.monitor().state())).min();
     let every = shortest.map_or(COUNT_EVERY, count_every).min(count_every(idle_ms_min(node)));
     let ran = uncounted.since.elapsed();
-    if ran < every || (shortest.is_none() && node.monitor().is_disk_full()) {
+    if ran < every.max(uncounted.length_min) || (shortest.is_none() && node.monitor().is_disk_full()) {
         return;
     }
 
@@ -90,12 +98,14 @@ async fn count(node: &Node, uncounted: &mut Uncounted) {
     // Without an append time, the last append time of the log stays that of the last record or command. This node does
     // not forward the command, because only the leader may count.
     let proposal = Proposal::new(true, 0, command.encode().into());
+    let proposed_at = clock::now();
     let counted = clock::timeout(node.config().response_timeout, node.raft().client_write(proposal)).await;
     if !matches!(counted, Ok(Ok(_))) {
         tracing::debug!(?counted, "a time count may be missing in the log: some records stay a little longer");
     }
     // Also after an error, because the log may have taken this time count. The next one must not begin before.
     uncounted.since = clock::now();
+    uncounted.length_min = node.config().retention_check.min(proposed_at.elapsed() * COUNTED_PER_LOST);
 }
 
 /// Among the topics that have records.
