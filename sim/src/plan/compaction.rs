@@ -55,17 +55,26 @@ impl Compaction {
 
 /// The mirror is not killed for this long after its pause begins.
 const MIRROR_PAUSE_MS: u64 = 8_000;
+/// A plan with a calm start has no fault for this long.
+const CALM_MS: u64 = 10_000;
 
 impl Plan {
     /// Two of five seeds have a compacted topic, and none of them has a focus. The policies take turns, so that any 25
     /// seeds in a row have all of them.
-    pub(super) fn sometimes_compacted(mut self) -> Plan {
-        // The responses of the last release cannot describe a gap.
-        let has_last_release = !self.previous_version.is_empty() && !self.to_next_version;
-        if self.seed % 5 >= 2 || has_last_release {
+    pub(super) fn sometimes_compacted(self) -> Plan {
+        if self.seed % 5 >= 2 {
             return self;
         }
 
+        let turn = (self.seed / 5 * 2 + self.seed % 5) % 10;
+        let plan = if matches!(turn, 1 | 4) { self.with_calm_start() } else { self.with_compaction(turn) };
+
+        // The responses of the last release cannot describe a gap.
+        let has_last_release = !plan.previous_version.is_empty() && !plan.to_next_version;
+        Plan { compaction: plan.compaction.filter(|_| !has_last_release), ..plan }
+    }
+
+    fn with_compaction(mut self, turn: u64) -> Plan {
         let mut rng = keyed(self.seed, &["plan".into(), "compaction".into()]);
         let partitions = if rng.random_bool(0.7) { 1 } else { 2 };
         let mut compaction = Compaction {
@@ -78,8 +87,8 @@ impl Plan {
             changes_settings: rng.random_bool(0.7),
             ..Compaction::default()
         };
-        match (self.seed / 5 * 2 + self.seed % 5) % 10 {
-            1 | 4 | 7 => compaction.retention_bytes = rng.random_range(2 << 10..7 << 10),
+        match turn {
+            6 | 7 => compaction.retention_bytes = rng.random_range(2 << 10..7 << 10),
             2 | 9 => compaction.retention_age_ms = rng.random_range(2_000..6_000),
             5 => compaction.trims = true,
             _ => {}
@@ -93,8 +102,7 @@ impl Plan {
         ];
         for (point, per_mille) in points {
             if rng.random_bool(0.8) {
-                self.buggify.retain(|it| it.point != point);
-                self.buggify.push(Buggified { point: point.to_owned(), per_mille });
+                self.set_point(point, per_mille);
             }
         }
 
@@ -108,6 +116,49 @@ impl Plan {
             }
         }
         Plan { compaction: Some(compaction), ..self }
+    }
+
+    /// Postpones all faults, so that many passes keep up with a fast producer. The partition stays far below its size
+    /// limit, although the segments hold more than that. A suspended mirror finds all its keys overwritten.
+    fn with_calm_start(mut self) -> Plan {
+        let mut compaction = Compaction {
+            tombstone_retention_ms: 300,
+            retention_bytes: 15_000,
+            pause_ms_mean: 50,
+            has_readers: true,
+            ..Compaction::default()
+        };
+        self.postpone_faults(CALM_MS);
+
+        // Nothing holds back a pass, or purges the segments that it has compacted.
+        self.limits.extents = 0;
+        self.workload.trim_ms_mean = 0;
+        self.workload.retention_ms_mean = 0;
+        self.buggify.retain(|it| !["late_compaction", "stale_compaction", "early_relocation"].contains(&&*it.point));
+        self.set_point("eager_compaction", 1_000);
+
+        if let Some(mirroring) = &mut self.mirror {
+            mirroring.destination.postpone_faults(CALM_MS);
+            for crash in &mut mirroring.crashes {
+                crash.at_ms += CALM_MS;
+            }
+            compaction.mirror_pause_at_ms = Some(CALM_MS - MIRROR_PAUSE_MS);
+            // An expired tombstone would stop the single run.
+            compaction.tombstone_retention_ms = MIRROR_PAUSE_MS;
+        }
+        Plan { compaction: Some(compaction), ..self }
+    }
+
+    fn postpone_faults(&mut self, by_ms: u64) {
+        self.trouble_ms += by_ms;
+        for planned in &mut self.faults {
+            planned.at_ms += by_ms;
+        }
+    }
+
+    fn set_point(&mut self, point: &str, per_mille: u32) {
+        self.buggify.retain(|it| it.point != point);
+        self.buggify.push(Buggified { point: point.to_owned(), per_mille });
     }
 
     pub fn compacted_partitions(&self) -> u32 {

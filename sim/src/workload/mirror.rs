@@ -163,13 +163,13 @@ impl Here {
         self.copy().await;
     }
 
-    /// Falls behind, and then copies the compacted topic once, in small reads.
+    /// Falls behind, and then copies the compacted topic once, in reads so small that none has all keys in use.
     async fn pause(&self) {
         self.world.event("the mirror pauses");
         clock::sleep(Duration::from_millis(1_500)).await;
 
         let topics = vec![CHANGELOG.to_owned()];
-        let options = MirrorOptions { topics, ends_at_end: true, buffer_bytes_max: 1 << 10, ..self.options.clone() };
+        let options = MirrorOptions { topics, ends_at_end: true, buffer_bytes_max: 256, ..self.options.clone() };
         let (source, destination) = self.clusters();
         let once = changelog::copies::mirror_once(Mirror::new(source, destination, options), &self.world, &self.there);
         _ = clock::timeout(4 * PATIENCE, once).await;
