@@ -47,6 +47,9 @@ fn each_node_has_the_same_table_and_the_next_leader_continues_to_compact() {
         wait_for_table(node, table);
     }
 
+    // A node without a leader does not serve a compacted topic, but it serves one that has gaps from earlier.
+    user.must("topic set t --cleanup-policy delete --yes");
+    assert!(!cluster.nodes[0].curl("GET", "/v1/topics/t", "").body.contains("\"compact\""));
     cluster.nodes.truncate(1);
     for (from, keys) in [("-1h", "cdba"), ("-3", "dba")] {
         let output = user.command(&format!("consume -t t --format %k --timeout 1s --from {from}")).output().unwrap();
