@@ -63,8 +63,9 @@ fn a_full_disk_frees_the_segments_of_overwritten_records() {
     let library = compile(dir.path(), NEARLY_FULL);
     let environment = [("LD_PRELOAD", library.to_str().unwrap()), ("CHOSEN", dir.path().to_str().unwrap())];
     let data = dir.path().join("data");
-    let node =
-        Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], &environment);
+    let flags =
+        ["--bootstrap", "--segment-bytes-max=1MiB", "--reserve-bytes=128MiB", "--data-dir", data.to_str().unwrap()];
+    let node = Node::agent(&flags, &environment);
     let user = User::of(&node.rpc);
 
     produce(&user, "small", &CHANGES);

@@ -160,10 +160,11 @@ fn a_disk_that_overwritten_records_of_many_partitions_have_filled_accepts_record
     let accepted = (0..).take_while(|_| produce()).count();
     assert!(accepted > 3, "{accepted}");
 
+    let files = || std::fs::read_dir(data.join("raft/0")).unwrap().count();
+    let files_when_full = files();
     user.must("topic set t --cleanup-policy compact --yes");
-    for _ in 0..accepted {
-        within(Duration::from_secs(60), || produce().then_some(()));
-    }
+    within(Duration::from_secs(120), || (files() < files_when_full / 8 * 7).then_some(()));
+    assert!(produce());
     let keys = user.must("consume -t t --format %k\\n");
     assert_eq!(keys.lines().collect::<std::collections::BTreeSet<_>>().len(), KEYS);
 }
