@@ -47,6 +47,7 @@ impl Batch {
     ///
     /// # Errors
     /// If the version is not 2, or if the length or the two counts do not fit.
+    #[inline]
     pub fn span_of(bytes: &[u8]) -> Result<u32, BadBatch> {
         if bytes.len() < HEADER_BYTES {
             return Err(BadBatch::Short { bytes: bytes.len() });
@@ -74,6 +75,7 @@ impl Batch {
     }
 
     /// The number of offsets from the base offset through the last record.
+    #[inline]
     pub fn span(&self) -> u32 {
         u32::from_be_bytes(get(&self.0, LAST_OFFSET_DELTA)).wrapping_add(1)
     }
@@ -84,15 +86,18 @@ impl Batch {
     }
 
     /// The number of records.
+    #[inline]
     pub fn count(&self) -> u32 {
         u32::from_be_bytes(get(&self.0, COUNT))
     }
 
+    #[inline]
     pub fn producer(&self) -> Option<ProducerSequence> {
         Batch::producer_of(&self.0)
     }
 
     /// The producer in the header. `None` if the id is negative, or if the header is not complete.
+    #[inline]
     pub fn producer_of(bytes: &[u8]) -> Option<ProducerSequence> {
         let header = bytes.get(..HEADER_BYTES)?;
         Some(ProducerSequence {
@@ -103,6 +108,7 @@ impl Batch {
     }
 
     /// The largest timestamp according to the header, in milliseconds since 1970. -1 if the header is not complete.
+    #[inline]
     pub fn timestamp_ms_max_of(bytes: &[u8]) -> i64 {
         bytes.get(..HEADER_BYTES).map_or(-1, |header| i64::from_be_bytes(get(header, MAX_TIMESTAMP)))
     }

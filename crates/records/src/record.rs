@@ -87,7 +87,7 @@ struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     /// Moves past the next record. Returns it unless it comes before `first_delta`.
-    #[inline]
+    #[inline(always)]
     fn decode(&mut self, first_delta: u32) -> Result<Option<Record<'a>>, BadBatch> {
         let index = self.index;
         let bad = |field| BadBatch::Record { index, field };

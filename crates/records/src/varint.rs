@@ -21,7 +21,7 @@ pub fn put(out: &mut Vec<u8>, number: i64) {
 }
 
 /// Takes a number of at most `BITS` bits. Kafka clients fail at a longer form.
-#[inline]
+#[inline(always)]
 pub fn take<const BITS: u32>(bytes: &mut &[u8]) -> Option<i64> {
     let mut number = 0;
     let mut shift = 0;
@@ -51,7 +51,7 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
 }
 
 /// `Some(None)` is null.
-#[inline]
+#[inline(always)]
 pub fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take::<32>(bytes)? {
         -1 => Some(None),

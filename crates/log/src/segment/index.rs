@@ -67,6 +67,7 @@ impl Index {
 
     /// # Panics
     /// If `row` is not below [`Index::rows`].
+    #[inline]
     pub fn get(&self, row: u32) -> Row {
         let mut bytes = [0; ROW_BYTES];
         self.map.read(row as usize * ROW_BYTES, &mut bytes);

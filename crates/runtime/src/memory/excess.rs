@@ -88,10 +88,11 @@ fn measure(budget: usize, least: &mut usize, bytes: impl Fn() -> usize, return_f
 mod process {
     /// The resident memory without the pages of files.
     pub fn bytes() -> usize {
-        // Not `statm`, which counts pages: `procfs::page_size` crashes under Valgrind, in which `ci/bench --quick` runs.
-        let status = procfs::process::Process::myself().and_then(|process| process.status());
-        let kib = status.ok().and_then(|status| status.rssanon).unwrap_or(0);
-        kib as usize * 1024
+        // `procfs` would parse all fields of this file, and its `page_size` for `statm` crashes under Valgrind.
+        let file = procfs::process::Process::myself().and_then(|process| process.open_relative("status"));
+        let status = file.ok().and_then(|file| std::io::read_to_string(file).ok()).unwrap_or_default();
+        let kib = status.split_once("RssAnon:").and_then(|(_, rest)| rest.split_whitespace().next()?.parse().ok());
+        kib.unwrap_or(0_usize) * 1024
     }
 
     pub fn return_free_pages() {
