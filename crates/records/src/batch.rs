@@ -249,10 +249,12 @@ impl Batch {
     }
 }
 
+#[inline]
 fn expect(field: &'static str, found: i64, expected: i64) -> Result<(), BadBatch> {
     if found == expected { Ok(()) } else { Err(BadBatch::Field { field, found, expected }) }
 }
 
+#[inline]
 fn get<const N: usize>(batch: &[u8], at: usize) -> [u8; N] {
     *batch[at..].first_chunk().expect("the header is complete")
 }

@@ -1,6 +1,6 @@
 //! The size limit of messages, and their encoding in the simulation.
 
-use futures_util::{Stream, StreamExt};
+use futures_util::Stream;
 use prost::Message;
 use tonic::Status;
 
@@ -64,7 +64,9 @@ fn encoded<M: Message + Default>(message: M, max: usize) -> Result<M, Status> {
 pub fn wire_stream<M: Message + Default>(
     messages: impl Stream<Item = Result<M, Status>>,
 ) -> impl Stream<Item = Result<M, Status>> {
-    messages.map(|message| message.and_then(wire))
+    #[cfg(madsim)]
+    let messages = futures_util::StreamExt::map(messages, |message| message.and_then(wire));
+    messages
 }
 
 #[cfg(all(test, madsim))]
