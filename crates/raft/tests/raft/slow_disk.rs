@@ -246,6 +246,7 @@ async fn trims_that_are_not_committed_have_a_limit_of_memory_too() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
+    node.default_partition().produce(vec!["first".into()]).await.unwrap();
     let trim = seedlog_log::Command::Trim(vec![(node.default_partition().id(), u64::MAX); 20_000]);
     let _stalled = stall(&disk.syncs).await;
     let calls = (0..8).map(|_| Box::pin(node.submit_command(trim.clone())));
