@@ -83,9 +83,11 @@ def degrade(cluster, prometheus, node: Node) -> None:
 def lose_entries(cluster, prometheus, node: Node) -> None:
     """The node is down. It starts, acknowledges entries, and restarts with its old data."""
     old_data = shutil.copytree(node.data_directory, cluster.directory / "old")
-    newest = segments(node)[-1]
     node.start()
-    until("the node has new records", lambda: reports_ready(node) and segments(node)[-1] > newest)
+    # The first new segment may come from a checkpoint, before the node has acknowledged any entry.
+    for _ in range(3):
+        newest = max(segments(node), default=node.data_directory)
+        until("the node has new records", lambda: reports_ready(node) and any(it > newest for it in segments(node)))
 
     node.kill()
     shutil.rmtree(node.data_directory)
