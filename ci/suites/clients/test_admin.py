@@ -33,7 +33,7 @@ def assert_missing(cluster, topic: str):
 
 @contextlib.contextmanager
 def trims_before_offset_2(cluster, topic: str):
-    native.write_http(cluster, topic, [Record()] * 3)
+    native.write_http(cluster, topic, [Record(key=key, value=b"v") for key in (b"a", b"b", b"c")])
     yield
     assert list(confluent.read(cluster.brokers, topic, 1)) == [2]
 
