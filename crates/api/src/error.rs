@@ -18,7 +18,7 @@ errors! {
     OffsetOutOfRange { asked: u64, first: u64, next: u64, bookmark: Option<Bookmark> }
         = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
     /// A read of one record. `next` is where to continue: the offset of the next record, unless the gap is very long.
-    #[error("compaction has removed the record at offset {asked}; continue at offset {next}")]
+    #[error("the record at offset {asked} was removed by compaction, or its transaction was aborted; continue at offset {next}")]
     RecordRemoved { asked: u64, next: u64 } = "RECORD_REMOVED", NotFound, 404;
     #[error("record {index} has no key, but the topic is compacted (cleanup.policy=compact), so each record needs one")]
     KeyRequired { index: usize } = "KEY_REQUIRED", InvalidArgument, 400;
@@ -71,6 +71,12 @@ errors! {
     /// The group has continued without the member that sent the commit.
     #[error("the group {name:?} refused the commit: {what}")]
     StaleMember { name: String, what: String } = "STALE_MEMBER", Aborted, 409;
+    /// The transactional id is unknown, or the transaction has ended.
+    #[error("{what}")]
+    UnknownTransaction { what: String } = "UNKNOWN_TRANSACTION", NotFound, 404;
+    /// A batch or a request does not fit the state of its transaction. Only Kafka clients can write transactions.
+    #[error("{what}")]
+    TransactionRefused { what: String } = "TRANSACTION_REFUSED", FailedPrecondition, 412;
     #[error("expected offset {expected}, the next offset is {next}")]
     ExpectedOffset { expected: u64, next: u64 } = "EXPECTED_OFFSET", Aborted, 409;
     #[error("{}", fenced(*given, *current))]
@@ -127,6 +133,9 @@ errors! {
     /// Nothing was written. There is room again when other producers have been idle for 16 minutes.
     #[error("the state of all idempotent producers would take {bytes} bytes, the limit for the leader's `memory` is {max}")]
     ProducerLimit { bytes: usize, max: usize } = "PRODUCER_LIMIT", ResourceExhausted, 507;
+    /// Nothing was written. There is room again when transactions have ended, and the leader has cleaned up after them.
+    #[error("{what}")]
+    TransactionLimit { what: String } = "TRANSACTION_LIMIT", ResourceExhausted, 507;
     /// The text does not have the form of a node's id.
     #[error("{id:?} is not a node id: expected 16 hex digits, such as 00c0ffee00c0ffee")]
     BadServerId { id: String } = "BAD_SERVER_ID", InvalidArgument, 400;

@@ -5,11 +5,12 @@ use std::fmt;
 /// The third value of a policy's rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Action {
-    /// Append records.
+    /// Append records. For a transactional id: write transactions with it.
     Produce,
     /// Read records. For a group: join it, and read and commit its offsets.
     Consume,
-    /// Create, change, trim or delete a topic, or delete a group. For the cluster: backups, membership and diagnosis.
+    /// Create, change, trim or delete a topic, delete a group, or abort a transaction. For the cluster: backups,
+    /// membership and diagnosis.
     Admin,
     /// Take part in Raft as a node of the cluster.
     Peer,

@@ -29,5 +29,5 @@ pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;
 pub use model::MODEL;
-pub use object::{ANY_TOPIC, CLUSTER, group};
+pub use object::{ANY_TOPIC, CLUSTER, group, transaction};
 pub use rules::BadPolicy;

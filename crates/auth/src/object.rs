@@ -8,10 +8,16 @@ pub const CLUSTER: &str = "";
 pub const ANY_TOPIC: &str = "any topic";
 
 const GROUP: &str = "group:";
+const TRANSACTION: &str = "transaction:";
 
 /// The object of a consumer group.
 pub fn group(name: &str) -> String {
     format!("{GROUP}{name}")
+}
+
+/// The object of a transactional id.
+pub fn transaction(id: &str) -> String {
+    format!("{TRANSACTION}{id}")
 }
 
 /// The object in a sentence.
@@ -19,7 +25,7 @@ pub fn shown(object: &str) -> String {
     match object {
         CLUSTER => "the cluster".to_owned(),
         ANY_TOPIC => object.to_owned(),
-        group if group.starts_with(GROUP) => format!("the object {group:?}"),
+        other if other.starts_with(GROUP) || other.starts_with(TRANSACTION) => format!("the object {other:?}"),
         topic => format!("the topic {topic:?}"),
     }
 }

@@ -40,6 +40,8 @@ pub struct Restored {
     /// The log ends before a gap of the backup, and so earlier than [`Until::Deletion`] asks. The deleted topic has all
     /// of its records.
     pub ends_early: bool,
+    /// The transactional ids whose transactions were open at this moment. The restore has aborted them.
+    pub aborted: Vec<String>,
     /// The append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
 }
@@ -91,6 +93,11 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         break (first, start, lacking);
     };
 
+    let aborted = last.after.state.transactions.open().map(|(name, ..)| name.to_owned()).collect();
+    if let Some(reset) = last.after.reset_of_transactions() {
+        last.after.apply(&reset).expect("an encoded command decodes");
+        last.entries.push(reset);
+    }
     if let Some(trim) = last.after.trim_of_lacking(&start) {
         last.after.apply(&trim).expect("an encoded command decodes");
         last.entries.push(trim);
@@ -102,8 +109,14 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         return Err(until.not_covered("that log would have no records".to_owned()));
     }
 
-    let restored =
-        Restored { cluster_id, topics: end.topics.infos(), lacking, ends_early: at < asked_at, time_ms: end.time_ms };
+    let restored = Restored {
+        cluster_id,
+        topics: end.topics.infos(),
+        lacking,
+        ends_early: at < asked_at,
+        aborted,
+        time_ms: end.time_ms,
+    };
     Ok(Plan { target, chunks: chunks[first..at].to_vec(), last, restored })
 }
 

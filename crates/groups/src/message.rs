@@ -196,7 +196,7 @@ pub fn code_of(refusal: BadGroup) -> ErrorCode {
         BadGroup::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
         BadGroup::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
         BadGroup::Rebalancing => ErrorCode::REBALANCE_IN_PROGRESS,
-        BadGroup::HasMembers { .. } => ErrorCode::NON_EMPTY_GROUP,
+        BadGroup::HasMembers { .. } | BadGroup::PendingOffsets => ErrorCode::NON_EMPTY_GROUP,
         BadGroup::Metadata { .. } => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         BadGroup::TooManyGroups { .. }
         | BadGroup::TooManyMembers { .. }

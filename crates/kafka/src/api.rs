@@ -37,6 +37,10 @@ macro_rules! with_apis {
             DeleteTopics = 20, 0..=6, 4, DeleteTopicsRequest, DeleteTopicsResponse;
             DeleteRecords = 21, 0..=2, 2, DeleteRecordsRequest, DeleteRecordsResponse;
             InitProducerId = 22, 0..=4, 2, InitProducerIdRequest, InitProducerIdResponse;
+            AddPartitionsToTxn = 24, 0..=3, 3, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
+            AddOffsetsToTxn = 25, 0..=3, 3, AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
+            EndTxn = 26, 0..=3, 3, EndTxnRequest, EndTxnResponse;
+            TxnOffsetCommit = 28, 0..=3, 3, TxnOffsetCommitRequest, TxnOffsetCommitResponse;
             DescribeConfigs = 32, 0..=4, 4, DescribeConfigsRequest, DescribeConfigsResponse;
             AlterConfigs = 33, 0..=2, 2, AlterConfigsRequest, AlterConfigsResponse;
             DescribeLogDirs = 35, 0..=2, 2, DescribeLogDirsRequest, DescribeLogDirsResponse;
@@ -47,6 +51,9 @@ macro_rules! with_apis {
                 ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
             OffsetDelete = 47, 0..=0, NEVER, OffsetDeleteRequest, OffsetDeleteResponse;
             DescribeCluster = 60, 0..=2, 0, DescribeClusterRequest, DescribeClusterResponse;
+            DescribeProducers = 61, 0..=0, 0, DescribeProducersRequest, DescribeProducersResponse;
+            DescribeTransactions = 65, 0..=0, 0, DescribeTransactionsRequest, DescribeTransactionsResponse;
+            ListTransactions = 66, 0..=1, 0, ListTransactionsRequest, ListTransactionsResponse;
         }
     };
 }

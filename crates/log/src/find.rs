@@ -26,6 +26,8 @@ const SEGMENTS_MIN: usize = 16;
 
 /// How often a read continues because gaps have left it with too few records.
 const ROUNDS_MAX: usize = 1000;
+/// A read ends when it has left out this many bytes of aborted transactions.
+const ABORTED_BYTES_MAX: usize = 1 << 20;
 
 /// A batch as its producer wrote it or as compaction left it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +77,7 @@ pub struct Batches {
 
 impl Reader {
     /// The whole batches with the first `records_max` records of `offsets`, but about `bytes_max` bytes at most. Steps
-    /// over gaps. The first batch is returned even if it is larger.
+    /// over gaps and aborted transactions. The first batch is returned even if it is larger.
     ///
     /// # Errors
     /// As [`Reader::batches`].
@@ -89,6 +91,7 @@ impl Reader {
         let mut found = Batches { list: Vec::new(), next_offset: offsets.start };
         let mut records_left = records_max.max(1) as u64;
         let mut bytes_left = bytes_max;
+        let mut aborted_bytes = 0;
         // Without gaps, the first window has exactly the wanted records.
         let mut window = records_left;
 
@@ -104,7 +107,9 @@ impl Reader {
 
                 let records = u64::from(stored.batch.count()).min(stored.next_offset() - found.next_offset);
                 found.next_offset = stored.next_offset();
-                if records > 0 {
+                if location.is_aborted(&stored.batch, stored.first_offset) {
+                    aborted_bytes += bytes;
+                } else if records > 0 {
                     records_left = records_left.saturating_sub(records);
                     bytes_left = bytes_left.saturating_sub(bytes);
                     found.list.push(stored);
@@ -112,7 +117,8 @@ impl Reader {
             }
 
             let is_full = records_left == 0 || bytes_left == 0 || found.next_offset < end;
-            if found.next_offset >= offsets.end || (is_full && !found.list.is_empty()) {
+            let has_enough = (is_full && !found.list.is_empty()) || aborted_bytes >= ABORTED_BYTES_MAX;
+            if found.next_offset >= offsets.end || has_enough {
                 break;
             }
             window = window.saturating_mul(8);

@@ -44,7 +44,7 @@ mod writer;
 pub use by_time::Stretch;
 pub use change_owner::change_owner;
 pub use check::Torn;
-pub use compact::{Cleanable, CompactionEntry, Pass, PassError, PassPlan};
+pub use compact::{AbortedStretch, Cleanable, CompactionEntry, Pass, PassError, PassPlan};
 pub use compare::{Comparison, Difference, compare};
 pub use config::{CHECKPOINTS_PER_SEGMENT, Config};
 pub use data_dir::DataDir;
@@ -79,11 +79,14 @@ pub use state::groups::{
 pub use state::history::{Bookmark, History};
 pub use state::level::FeatureLevel;
 pub use state::limits::{GROUP_BYTES_MAX, Growth, StateLimits};
-pub use state::partition::{BytePosition, DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
+pub use state::partition::{
+    BytePosition, DEFAULT_PARTITION, Isolation, PartitionId, PartitionState, Placement, TopicId,
+};
 pub use state::payload::{Decoded, Unreadable};
 pub use state::pieces::{BadPiece, Pieces, ReceivedPieces};
 pub use state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES, Producers};
-pub use state::refusal::{BadGroup, BadTopic, Refusal};
+pub use state::ranges::{Ranges, Start};
+pub use state::refusal::{BadGroup, BadTopic, BadTransaction, Refusal};
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 pub use state::settings::{
     CONFIG_BYTES_MAX, CleanupPolicy, CompactionSettings, ConfigChange, ConfigDefinition, ConfigKey, Fence,
@@ -91,6 +94,10 @@ pub use state::settings::{
 };
 pub use state::state_machine::{Outcome, State, Step};
 pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};
+pub use state::transactions::{
+    Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionOffsets, TransactionProgress,
+    TransactionStatus, Transactional, Transactions, Turns,
+};
 pub use state::usage::{Limit, Usage, User};
 pub use values::{Value, values};
 pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir, verify_small_files};

@@ -141,6 +141,11 @@ impl Writer {
         &self.checkpoint.state
     }
 
+    /// See [`Checkpoint::reset_of_transactions`].
+    pub fn reset_of_transactions(&self) -> Option<Entry> {
+        self.checkpoint.reset_of_transactions()
+    }
+
     /// See [`Checkpoint::trim_of_lacking`].
     pub fn trim_of_lacking(&self) -> Option<Entry> {
         self.checkpoint.trim_of_lacking(&self.segments.table().first)

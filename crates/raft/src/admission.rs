@@ -23,6 +23,13 @@ impl Draft {
     pub fn admission(&self) -> Admission {
         Admission::of(&self.decoded)
     }
+
+    /// The transactional id, if this is a command of a transaction.
+    pub fn transactional_id(&self) -> Option<&str> {
+        let Decoded::Command(command) = &self.decoded else { return None };
+        let Command::Transaction { name, .. } = &**command else { return None };
+        Some(name)
+    }
 }
 
 impl From<Command> for Draft {
@@ -49,6 +56,9 @@ impl Admission {
                 Command::CreateTopic { .. } | Command::RegisterProducer { .. } | Command::Group { .. } => {
                     Some(Purpose::Records)
                 }
+                // Otherwise a transaction would hold back the trims that could free a full disk.
+                Command::Transaction { change, .. } if change.may_end() => Some(Purpose::Trim),
+                Command::Transaction { .. } => Some(Purpose::Records),
                 Command::Relocate(_) => Some(Purpose::Freeing),
                 Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(Purpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.
@@ -59,6 +69,8 @@ impl Admission {
                 | Command::ExpireGroups { .. }
                 | Command::ApplyRetention(_)
                 | Command::ForgetProducers { .. }
+                | Command::ForgetTransactionalIds { .. }
+                | Command::ResetTransactions
                 | Command::NewRun { .. } => None,
                 #[cfg(feature = "next_version")]
                 Command::Next => None,
@@ -68,7 +80,8 @@ impl Admission {
     }
 
     /// Whether the entry needs neither the memory of records nor free disk space. The reserve of the disk exists so
-    /// that an operator can delete records on a full disk. Nothing that a producer or a consumer causes may use it.
+    /// that an operator can delete records on a full disk. Of all that producers and consumers cause, only the end
+    /// of a transaction may use it.
     pub fn may_use_reserve(self) -> bool {
         !matches!(self.purpose, Some(Purpose::Records | Purpose::Freeing))
     }

@@ -48,6 +48,8 @@ pub fn found_cluster(
     let config = Config { create: false, salt, owner: founder, ..Config::default() };
     let mut log = seedlog_log::open(disk.clone(), dir, config)?.writer;
 
+    log.write(log.reset_of_transactions().as_slice())?;
+    log.sync()?;
     // The node may have got the start of its log from the leader, and not yet the relocations that this start relies
     // on.
     log.write(log.trim_of_lacking().as_slice())?;

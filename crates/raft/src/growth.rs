@@ -19,7 +19,7 @@ impl Node {
         match self.try_admit(entry) {
             Ok(admitted) => Ok(admitted),
             // Producers try again.
-            Err(refusal @ Refusal::ProducerLimit { .. }) => Err(refusal.into()),
+            Err(refusal) if refusal.is_producer_limit() => Err(refusal.into()),
             Err(_) => Box::pin(self.admit_confirmed(entry)).await,
         }
     }
@@ -62,6 +62,11 @@ impl Monitor {
     /// As [`Monitor::state`], with the id of that entry.
     pub fn checkpoint(&self) -> Checkpoint {
         self.node.applied().clone()
+    }
+
+    /// The index of the last applied entry. 0 before the first one.
+    pub fn applied_index(&self) -> u64 {
+        self.node.progress().now().last.map_or(0, |last| last.index)
     }
 
     /// About the size of the next checkpoint on the disk.

@@ -1,6 +1,6 @@
 //! Replicates the log with openraft. The Raft log is the log itself; all other state is computed from its entries by
 //! the state machine. The other crates start a [`Node`] and use its handles: [`Topics`], [`Partition`], [`Group`],
-//! [`Membership`] and [`Monitor`].
+//! [`Transaction`], [`Membership`] and [`Monitor`].
 //!
 //! ```text
 //! produce.rs ─> openraft ─> storage/log_store.rs ─> storage/writer.rs ─> seedlog_log::Writer ─> disk
@@ -21,6 +21,7 @@
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
 //! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` responds to them on the leader.
+//! - `transactions.rs` proposes the commands of transactions, and `transaction_expiry.rs` enforces their timeouts.
 //! - `backup.rs` reads the committed entries for a backup.
 //! - `append_time.rs` chooses the time of new entries.
 //! - `journal/`: the recent steps of the node with their times, and the spans of traced calls.
@@ -75,6 +76,8 @@ mod stop;
 mod stopped_node;
 mod storage;
 mod topics;
+mod transaction_expiry;
+mod transactions;
 mod trim;
 mod trim_points;
 mod types;
@@ -111,4 +114,5 @@ pub use stopped_node::StoppedNode;
 pub use storage::small_files::check_small_files;
 pub use storage::sync_latency::SyncLatency;
 pub use topics::{Topic, Topics};
+pub use transactions::Transaction;
 pub use types::Peer;

@@ -2,7 +2,7 @@
 
 use crate::error::ReadError;
 use crate::node::Node;
-use seedlog_log::{DEFAULT_PARTITION, PartitionId, PartitionState, ProducerSequence, WriteLimits};
+use seedlog_log::{DEFAULT_PARTITION, Isolation, PartitionId, PartitionState, ProducerSequence, WriteLimits};
 use seedlog_runtime::select;
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
@@ -12,16 +12,27 @@ use seedlog_runtime::select;
 pub struct Partition {
     pub(crate) node: Node,
     pub(crate) id: PartitionId,
+    pub(crate) isolation: Isolation,
 }
 
 impl Node {
     /// The only partition of the topic `default`.
     pub fn default_partition(&self) -> Partition {
-        Partition { node: self.clone(), id: DEFAULT_PARTITION }
+        Partition::new(self, DEFAULT_PARTITION)
     }
 }
 
 impl Partition {
+    pub(crate) fn new(node: &Node, id: PartitionId) -> Partition {
+        Partition { node: node.clone(), id, isolation: Isolation::Committed }
+    }
+
+    /// The same partition for a reader with this isolation level. A new handle reads only committed records.
+    #[must_use]
+    pub fn with_isolation(self, isolation: Isolation) -> Partition {
+        Partition { isolation, ..self }
+    }
+
     pub fn id(&self) -> PartitionId {
         self.id
     }
@@ -29,12 +40,12 @@ impl Partition {
     /// Whether the applied state of this node has no next sequence for the producer with this id. See
     /// [`seedlog_log::Conditions::any_start`].
     pub fn is_untracked(&self, producer: u64) -> bool {
-        self.node.applied().state.producers.is_untracked(producer, self.id)
+        self.node.applied().state.sequences_of(producer).is_untracked(producer, self.id)
     }
 
     /// The epoch and the next sequence of the producer with this id, in the applied state of this node.
     pub fn position_of(&self, producer: u64) -> Option<ProducerSequence> {
-        self.node.applied().state.producers.position(producer, self.id)
+        self.node.applied().state.sequences_of(producer).position(producer, self.id)
     }
 
     /// [`seedlog_log::Settings::shows_append_time`] in the applied state of this node.
@@ -51,7 +62,7 @@ impl Partition {
 
     /// Whether the applied state of this node has this batch of `count` records among the producer's last ones.
     pub fn has_appended(&self, producer: ProducerSequence, count: u32) -> bool {
-        matches!(self.node.applied().state.producers.check(producer, self.id, count), Ok(Some(_)))
+        matches!(self.node.applied().state.sequences_of(producer.id).check(producer, self.id, count), Ok(Some(_)))
     }
 
     /// The partition in the applied state of this node.

@@ -307,7 +307,7 @@ impl Node {
         let growth = self.admit_growth(&draft.decoded).await?;
         let payload = draft.payload.clone();
         let disk_bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
-        let disk_space = match draft.admission().purpose {
+        let disk_space = match self.disk_purpose(draft) {
             Some(purpose) => Some(self.reserve_disk(purpose, disk_bytes).await?),
             None => None,
         };
@@ -325,6 +325,16 @@ impl Node {
             Ok(()) => Ok(self.pending(Response::Local(response), reserved)),
             // openraft did not accept the proposal.
             Err(fatal) => Err(ProduceError::Stopped(self.stopped_by(&fatal))),
+        }
+    }
+
+    /// A client can repeat the end of a transaction without end. So it may use the reserve only while there is
+    /// something to end.
+    fn disk_purpose(&self, draft: &Draft) -> Option<Purpose> {
+        let is_open = |name| self.applied().state.transactions.get(name).is_some_and(|it| it.open().is_some());
+        match draft.transactional_id() {
+            Some(name) if !is_open(name) => Some(Purpose::Records),
+            _ => draft.admission().purpose,
         }
     }
 

@@ -11,7 +11,7 @@ use crate::storage::applied::Applied;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
-use seedlog_log::{self as log, EntryId, Location, PartitionState, Reader, StoredBatch, Stretch};
+use seedlog_log::{self as log, EntryId, Isolation, Location, PartitionState, Reader, StoredBatch, Stretch};
 use seedlog_runtime::{buggify, clock, select};
 use std::ops::Range;
 use std::time::Duration;
@@ -40,21 +40,23 @@ impl Partition {
     /// bytes at most. The first batch is returned even if it is larger.
     ///
     /// # Errors
-    /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record.
+    /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record. An offset that an open
+    /// transaction holds back counts as the end of the partition.
     pub async fn read(&self, from_offset: u64, records_max: usize, bytes_max: usize) -> Result<Read, ReadError> {
-        if from_offset >= self.state()?.next_offset || self.may_have_deleted_values() {
+        if from_offset >= self.readable_offsets()?.end || self.may_have_deleted_values() {
             self.node.linearize().await?;
         }
         let plan = |partition: &PartitionState, location: Location| {
             let first = partition.first_offset;
-            let next = partition.next_offset;
-            if !(first..next).contains(&from_offset) {
+            let end = partition.readable_end(self.isolation);
+            if !(first..end).contains(&from_offset) {
+                let next = from_offset.clamp(end, partition.next_offset);
                 return Err(ReadError::OutOfRange { asked: from_offset, first, next });
             }
 
             let partition = *partition;
             Ok(move |reader: &Reader| {
-                let found = reader.read(&location, from_offset..next, records_max, bytes_max)?;
+                let found = reader.read(&location, from_offset..end, records_max, bytes_max)?;
                 Ok(Read { batches: found.list, next_offset: found.next_offset, partition })
             })
         };
@@ -113,7 +115,11 @@ impl Partition {
         let applied = self.node.applied();
         let topics = &applied.state.topics;
         let partition = *topics.partition(self.id).ok_or(ReadError::Deleted)?;
-        Ok(Located { partition, location: topics.location(self.id), last: applied.last })
+        let location = match self.isolation {
+            Isolation::Committed => topics.location(self.id),
+            Isolation::Uncommitted => topics.location(self.id).with_aborted(),
+        };
+        Ok(Located { partition, location, last: applied.last })
     }
 
     /// Reads the log. If the read meets damage, waits for the live repair for up to `leader_wait_max`, and reads again.
@@ -145,9 +151,18 @@ impl Partition {
         }
     }
 
-    /// Returns when the record at `offset` is applied here, the topic is deleted, or the node stops.
+    /// Returns when this node can read at `offset`, the topic is deleted, or the node stops.
     pub async fn wait_for(&self, offset: u64) {
-        self.wait_until(|partition| partition.next_offset > offset).await;
+        self.wait_until(|partition| partition.readable_end(self.isolation) > offset).await;
+    }
+
+    /// The offsets at which this node can read now. For committed records, they end at the stable end.
+    ///
+    /// # Errors
+    /// If the topic was deleted.
+    pub fn readable_offsets(&self) -> Result<Range<u64>, ReadError> {
+        let applied = self.state()?;
+        Ok(applied.first_offset..applied.readable_end(self.isolation))
     }
 
     /// The first offset in the applied state of this node, and the offset after the last one. Both are 0 if the topic
@@ -175,8 +190,8 @@ impl Partition {
         self.local_range()
     }
 
-    /// The offsets from the first record appended at or after `time_ms` (milliseconds since 1970) to the end of the
-    /// log. The range is empty if there is no such record. It includes all records that were acknowledged before this
+    /// The offsets from the first record appended at or after `time_ms` (milliseconds since 1970) to the readable
+    /// end. The range is empty if there is no such record yet. It includes all records that were acknowledged before this
     /// call.
     ///
     /// # Errors
@@ -186,9 +201,10 @@ impl Partition {
 
         let plan = |partition: &PartitionState, location: Location| {
             let PartitionState { first_offset, next_offset, .. } = *partition;
+            let end = partition.readable_end(self.isolation);
             let search = move |reader: &Reader| {
                 let found = reader.offset_at(location.clone(), first_offset..next_offset, time_ms)?;
-                Ok(found..next_offset)
+                Ok(found..end.max(found))
             };
             Ok(search)
         };
@@ -226,7 +242,7 @@ impl Partition {
             if partition.last_time_ms < time_ms {
                 offset = offset.max(partition.next_offset);
             }
-            partition.next_offset > offset
+            partition.readable_end(self.isolation) > offset
         })
         .await;
         offset

@@ -1,12 +1,13 @@
-//! Retention: the leader regularly trims each partition that exceeds the limits of its topic, deletes idle groups, and
-//! forgets idle producers if their space is needed. The limits of topics are part of the log's state, and so is the age
-//! of the records: the leader counts the time.
+//! Retention: the leader regularly trims each partition that exceeds the limits of its topic, deletes idle groups,
+//! enforces the timeouts of transactions, and forgets idle producers if their space is needed. The limits of topics are
+//! part of the log's state, and so is the age of the records: the leader counts the time.
 
 use crate::compaction::shortest_awaited_age_ms;
 use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
 use crate::status::Role;
 use crate::storage::applied::Applied;
+use crate::transaction_expiry::TransactionExpiry;
 use crate::trim_points::TrimPoints;
 use crate::types::Proposal;
 use seedlog_log::{Command, Outcome};
@@ -41,10 +42,12 @@ pub async fn run(node: Node) {
     let every = node.config().retention_check;
     let mut uncounted: Option<Uncounted> = None;
     let mut trim_points = TrimPoints::default();
+    let mut transactions = TransactionExpiry::default();
     let mut freed = node.group.freed.subscribe();
     let has_work = |applied: &Applied| {
         applied.kept_records > 0
             || applied.has_groups
+            || applied.has_transactional_ids
             || applied.producer_bytes > node.config().limits.producer_bytes / 4
     };
 
@@ -63,6 +66,7 @@ pub async fn run(node: Node) {
                 other => other.insert(Uncounted { term, since: clock::now(), length_min: Duration::ZERO }),
             };
             count(&node, uncounted).await;
+            transactions.check(&node, term).await;
             expire_groups(&node).await;
             forget_producers(&node).await;
             if let Err(error) = apply(&node, &mut trim_points).await {

@@ -48,6 +48,11 @@ impl Node {
     }
 }
 
+/// Producer ids are random, so that a restored or new cluster does not hand out an id that a client still uses.
+pub(crate) fn random_producer_id() -> u64 {
+    (seedlog_runtime::rng("producer id").next_u64() >> 1).max(1)
+}
+
 fn topic_of(outcome: Outcome) -> Result<TopicInfo, ProduceError> {
     match outcome {
         Outcome::Topic(topic) => Ok(*topic),
@@ -100,14 +105,13 @@ impl Topics {
         topic_of(state.dry_run(command)?)
     }
 
-    /// Registers a new producer id, from 1 to 2^63 - 1. The id is random, so that a restored or new cluster does not
-    /// hand out an id that a client still uses.
+    /// Registers a new producer id, from 1 to 2^63 - 1.
     ///
     /// # Errors
     /// As [`Partition::produce`].
     pub async fn register_producer(&self) -> Result<u64, ProduceError> {
         loop {
-            let id = (seedlog_runtime::rng("producer id").next_u64() >> 1).max(1);
+            let id = random_producer_id();
             match self.node.submit_command(Command::RegisterProducer { id }).await {
                 Err(ProduceError::Refused(Refusal::ProducerExists)) => {}
                 registered => return registered.map(|_| id),
@@ -127,7 +131,7 @@ impl Topic {
     }
 
     pub fn partition(&self, number: u32) -> Option<Partition> {
-        Some(Partition { node: self.node.clone(), id: *self.partitions.get(number as usize)? })
+        Some(Partition::new(&self.node, *self.partitions.get(number as usize)?))
     }
 
     /// The topic in the applied state of this node. `None` if it was deleted.

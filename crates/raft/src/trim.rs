@@ -8,7 +8,7 @@ use seedlog_runtime::select;
 
 impl Partition {
     /// Deletes the records before `first_offset`, and returns the new first offset. It can be smaller than
-    /// `first_offset`, because it never passes the end of the partition. When this function returns, this node has
+    /// `first_offset`, because it never passes the stable end. When this function returns, this node has
     /// freed the segments that no partition needs.
     ///
     /// # Errors

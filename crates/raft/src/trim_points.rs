@@ -71,7 +71,8 @@ impl TrimPoints {
                 let location = state.topics.location(id);
                 let limited = Limited { partition, location, bytes_max: retention.bytes_max, aged_index };
                 let known = self.known.entry(id).or_insert(Known { first_offset, ..Known::default() });
-                match limited.point(reader, index, known) {
+                // The end of a transaction is an entry, so the search runs again after it.
+                match limited.point(reader, index, known).map(|point| point.min(partition.stable_end())) {
                     Ok(point) if point <= first_offset => continue,
                     Ok(point) => found.points.push((id, point, retention)),
                     // A relocation has moved the records, and the next search finds them.

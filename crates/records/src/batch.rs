@@ -26,8 +26,10 @@ pub(crate) const PRODUCER_ID: usize = 43;
 const PRODUCER_EPOCH: usize = 51;
 const BASE_SEQUENCE: usize = 53;
 pub(crate) const COUNT: usize = 57;
-/// A bit in the second byte of the attributes.
+/// Bits in the second byte of the attributes.
 const APPEND_TIME: u8 = 8;
+const TRANSACTIONAL: u8 = 16;
+const CONTROL: u8 = 32;
 
 /// The bytes of exactly one batch, whose header is consistent. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,6 +72,19 @@ impl Batch {
         Builder::with_capacity(0).finish(Compression::None)
     }
 
+    /// A control batch with one offset, which says that a transaction of the producer 0 has committed. Kafka clients
+    /// move past it, and do not deliver it. A log does not accept such a batch.
+    pub fn commit_marker() -> Batch {
+        // Key: version 0, type 1 (commit). Value: version 0, coordinator epoch 0.
+        let mut builder = Builder::with_capacity(0);
+        builder.push(0, Some(&[0, 0, 0, 1]), Some(&[0; 6]), std::iter::empty());
+
+        let mut bytes = Vec::from(builder.finish(Compression::None).0);
+        bytes[ATTRIBUTES + 1] = TRANSACTIONAL | CONTROL;
+        bytes[PRODUCER_ID..BASE_SEQUENCE].fill(0);
+        Batch(sealed(bytes))
+    }
+
     pub fn bytes(&self) -> &Bytes {
         &self.0
     }
@@ -107,6 +122,23 @@ impl Batch {
         })
     }
 
+    /// Whether the batch belongs to a transaction of its producer.
+    #[inline]
+    pub fn is_transactional(&self) -> bool {
+        Batch::is_transactional_of(&self.0)
+    }
+
+    /// As [`Batch::is_transactional`]. False if the header is not complete.
+    #[inline]
+    pub fn is_transactional_of(bytes: &[u8]) -> bool {
+        bytes.get(..HEADER_BYTES).is_some_and(|header| header[ATTRIBUTES + 1] & TRANSACTIONAL != 0)
+    }
+
+    /// Whether the batch is a marker, and has no records for applications.
+    pub fn is_control(&self) -> bool {
+        self.0[ATTRIBUTES + 1] & CONTROL != 0
+    }
+
     /// The largest timestamp according to the header, in milliseconds since 1970. -1 if the header is not complete.
     #[inline]
     pub fn timestamp_ms_max_of(bytes: &[u8]) -> i64 {
@@ -122,12 +154,14 @@ impl Batch {
         Batch(sealed(bytes))
     }
 
-    /// The same records from another producer, with a new checksum. Copies the bytes only if they are shared.
+    /// The same records from another producer and outside a transaction, with a new checksum. Copies the bytes only if
+    /// they are shared.
     pub fn with_producer(self, producer: Option<ProducerSequence>) -> Batch {
-        if self.producer() == producer {
+        if self.producer() == producer && !self.is_transactional() {
             return self;
         }
         let mut bytes = Vec::from(self.0);
+        bytes[ATTRIBUTES + 1] &= !TRANSACTIONAL;
         bytes[PRODUCER_ID..COUNT].fill(0xff);
         if let Some(ProducerSequence { id, epoch, sequence }) = producer {
             set(&mut bytes, PRODUCER_ID, &id.to_be_bytes());
@@ -137,11 +171,19 @@ impl Batch {
         Batch(sealed(bytes))
     }
 
+    /// The same records in a transaction of `producer`.
+    pub fn in_transaction(self, producer: ProducerSequence) -> Batch {
+        let mut bytes = Vec::from(self.with_producer(Some(producer)).0);
+        bytes[ATTRIBUTES + 1] |= TRANSACTIONAL;
+        Batch(sealed(bytes))
+    }
+
     /// # Errors
-    /// If the attributes have anything but a known codec.
+    /// If the attributes have anything but a known codec and the transactional bit.
     pub fn compression(&self) -> Result<Compression, BadBatch> {
         let found = u16::from_be_bytes(get(&self.0, ATTRIBUTES));
-        Compression::ALL.get(usize::from(found)).copied().ok_or(BadBatch::Attributes { found })
+        let codec = found & !u16::from(TRANSACTIONAL);
+        Compression::ALL.get(usize::from(codec)).copied().ok_or(BadBatch::Attributes { found })
     }
 
     /// Decompresses the records. Without a codec, nothing is copied and `bytes_max` does not apply.
@@ -214,7 +256,7 @@ impl Batch {
     }
 
     /// The batch with only the records for which `keep` is true. They keep their offset deltas, and the batch ends with
-    /// the last of them. It keeps its codec unless that makes it larger.
+    /// the last of them. It keeps its codec unless that makes it larger. A changed batch belongs to no transaction.
     ///
     /// # Errors
     /// If the records do not decode. `bytes_max` is that of [`Batch::records`].

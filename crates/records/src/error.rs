@@ -15,8 +15,8 @@ pub enum BadBatch {
     #[error("the checksum of the batch is {found:#010x}, but the computed checksum is {computed:#010x}")]
     Checksum { found: u32, computed: u32 },
     #[error(
-        "the attributes of the batch are {found:#06x}, expected only a codec from 0 to 4: transactions, control \
-         batches and append times are not supported"
+        "the attributes of the batch are {found:#06x}, expected only a codec from 0 to 4 and the transactional \
+         bit: clients cannot write control batches or append times"
     )]
     Attributes { found: u16 },
     #[error("cannot decompress the records with {codec}: {what}")]

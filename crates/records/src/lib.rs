@@ -24,4 +24,5 @@ pub use compression::Compression;
 pub use error::BadBatch;
 pub use producer::{IN_FLIGHT_MAX, ProducerSequence};
 pub use record::{Header, Headers, Record, Records};
-pub use topic::{BadGroupName, BadTopicName, DEFAULT_TOPIC, check_group_name, check_topic_name, partition_of_key};
+pub use topic::{BadGroupName, BadTopicName, BadTransactionalId, DEFAULT_TOPIC};
+pub use topic::{check_group_name, check_topic_name, check_transactional_id, partition_of_key};

@@ -1,9 +1,11 @@
-//! The names of topics and groups, and the partition of a key. They follow Kafka's rules.
+//! The names of topics, groups and transactional producers, and the partition of a key. They follow Kafka's rules.
 
 /// This topic always exists, and has one partition. A request without a topic means this one.
 pub const DEFAULT_TOPIC: &str = "default";
 
 const NAME_BYTES_MAX: usize = 249;
+/// Applications build transactional ids from several names.
+const TRANSACTIONAL_ID_BYTES_MAX: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadTopicName {
@@ -42,6 +44,26 @@ pub fn check_group_name(name: &str) -> Result<(), BadGroupName> {
         return Ok(());
     }
     Err(BadGroupName { start: name.chars().take(40).collect(), bytes: name.len() })
+}
+
+/// Has at most the first 40 characters of the id.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{start:?} ({bytes} bytes) is not a valid transactional id: use 1 to {TRANSACTIONAL_ID_BYTES_MAX} bytes, no \
+     control characters"
+)]
+pub struct BadTransactionalId {
+    start: String,
+    bytes: usize,
+}
+
+/// # Errors
+/// If no producer can have this transactional id.
+pub fn check_transactional_id(id: &str) -> Result<(), BadTransactionalId> {
+    if (1..=TRANSACTIONAL_ID_BYTES_MAX).contains(&id.len()) && !id.chars().any(char::is_control) {
+        return Ok(());
+    }
+    Err(BadTransactionalId { start: id.chars().take(40).collect(), bytes: id.len() })
 }
 
 /// The partition that Kafka's Java client chooses for `key`, in `0..partitions`.

@@ -88,6 +88,8 @@ methods!(
     DeleteTopic,
     Trim,
     ContinueAt,
+    ListTransactions,
+    AbortTransaction,
     GetOffsets,
     CommitOffsets,
     ListGroups,

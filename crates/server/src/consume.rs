@@ -190,7 +190,7 @@ impl Reader {
         if shape.field == Field::Record {
             response.record = response.records.pop();
         } else {
-            response.end_offset = read.partition.next_offset;
+            response.end_offset = read.partition.stable_end();
             response.clean_end = read.partition.compaction.clean_end;
             response.tombstones_end = read.partition.compaction.tombstones_end;
         }

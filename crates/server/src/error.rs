@@ -5,7 +5,7 @@ use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;
-use seedlog_log::{BadGroup, BadTopic, Refusal};
+use seedlog_log::{BadGroup, BadTopic, BadTransaction, Refusal};
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
 use std::ops::Range;
 
@@ -18,7 +18,9 @@ impl Service {
         {
             tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
         }
-        if let ProduceError::Refused(refusal @ Refusal::ProducerLimit { .. }) = error {
+        if let ProduceError::Refused(refusal) = error
+            && refusal.is_producer_limit()
+        {
             self.limit_warnings().log_refusal(refusal);
         }
         self.explained(produce(error, name_or_default(topic)))
@@ -147,6 +149,23 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
             | BadGroup::Rebalancing),
         ) => ApiError::StaleMember { name, what: bad.to_string() },
         Refusal::Group(bad) => ApiError::GroupRefused { name, what: bad.to_string() },
+        Refusal::Transaction(bad) => refused_transaction(bad),
+    }
+}
+
+fn refused_transaction(bad: BadTransaction) -> ApiError {
+    let what = bad.to_string();
+    match bad {
+        BadTransaction::UnknownProducer => ApiError::UnknownTransaction { what },
+        BadTransaction::Fenced { epoch, current } => {
+            ApiError::EpochTooOld { epoch: epoch.into(), current: current.into() }
+        }
+        BadTransaction::DefaultTopic => ApiError::TopicRefused { what },
+        BadTransaction::NotOpen
+        | BadTransaction::PlainBatch
+        | BadTransaction::OutOfTurn { .. }
+        | BadTransaction::LateInit { .. } => ApiError::TransactionRefused { what },
+        BadTransaction::IdLimit { .. } | BadTransaction::RangeLimit { .. } => ApiError::TransactionLimit { what },
     }
 }
 

@@ -214,6 +214,14 @@ impl Admin for Grpc {
         self.hinted(Method::DeleteTopic, request, Service::delete_topic).await
     }
 
+    async fn list_transactions(&self, request: Request<ListTransactionsRequest>) -> Reply<ListTransactionsResponse> {
+        self.hinted(Method::ListTransactions, request, Service::list_transactions).await
+    }
+
+    async fn abort_transaction(&self, request: Request<AbortTransactionRequest>) -> Reply<AbortTransactionResponse> {
+        self.hinted(Method::AbortTransaction, request, Service::abort_transaction).await
+    }
+
     async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
         self.hinted(Method::RemoveServer, request, Service::remove_server).await
     }

@@ -54,6 +54,7 @@ mod testing;
 mod topic_configs;
 mod topics;
 mod traffic;
+mod transactions;
 mod valid_batch;
 mod write;
 

@@ -65,11 +65,16 @@ impl NearLimit {
             Limit::GroupBytes => format!("consumer groups take {used} bytes, and new ones are refused at {max}"),
             Limit::LargestGroupBytes => format!("a consumer group takes {used} bytes, and the limit for one is {max}"),
             Limit::Extents => format!("relocated records take {used} extents, and the limit is {max}"),
+            Limit::TransactionBytes => format!("open transactions take {used} bytes, and new ids are refused at {max}"),
+            Limit::TransactionRanges => {
+                format!("the partitions have {used} open or aborted transactions, and new ones are refused at {max}")
+            }
         };
         let largest = self.largest.iter().filter(|(user, _)| may_see(user)).map(|(user, amount)| match user {
             User::Topic(name) => format!("topic {name:?} ({amount})"),
             User::Group(name) => format!("group {name:?} ({amount})"),
             User::Producer(id) => format!("producer {id} ({amount})"),
+            User::TransactionalId(id) => format!("transactional id {id:?} ({amount})"),
         });
         let largest: Vec<_> = largest.collect();
         if !largest.is_empty() {
@@ -84,6 +89,8 @@ impl NearLimit {
             }
             Limit::LargestGroupBytes => "split the group",
             Limit::Extents => "trim these topics",
+            Limit::TransactionBytes => "end transactions with `seedlog transaction abort`",
+            Limit::TransactionRanges => "find out why the producers of these topics abort, or trim the topics",
         };
         let advice = format!("give all nodes more `memory`, or {other_way}");
         LimitWarning { limit: limit.to_string(), used: used as u64, max: max as u64, what, advice }

@@ -28,11 +28,20 @@ pub struct Limits {
     pub in_flight_max: usize,
     /// The longest time that a `Consume` waits. A larger `wait_ms` is reduced to it.
     pub wait_ms_max: u32,
+    /// The longest `transaction.timeout.ms` that a Kafka producer may ask for.
+    pub transaction_timeout_ms_max: u32,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { record_bytes_max: 1 << 20, batch_bytes_max: 4 << 20, in_flight_max: 256, wait_ms_max: 60_000 }
+        Limits {
+            record_bytes_max: 1 << 20,
+            batch_bytes_max: 4 << 20,
+            in_flight_max: 256,
+            wait_ms_max: 60_000,
+            // Flink asks for an hour by default.
+            transaction_timeout_ms_max: 3_600_000,
+        }
     }
 }
 
@@ -78,7 +87,8 @@ impl Limits {
         check_range("batch_bytes_max", self.batch_bytes_max, 1 << 10, BATCH_BYTES_CEILING)?;
         check_range("record_bytes_max", self.record_bytes_max, 1, self.batch_bytes_max - RECORD_FRAMING_BYTES)?;
         check_range("in_flight_max", self.in_flight_max, 1, 1 << 16)?;
-        check_range("wait_ms_max", self.wait_ms_max as usize, 1, 3_600_000)
+        check_range("wait_ms_max", self.wait_ms_max as usize, 1, 3_600_000)?;
+        check_range("transaction_timeout_max", self.transaction_timeout_ms_max as usize, 1, i32::MAX as usize)
     }
 }
 

@@ -12,10 +12,13 @@ use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, Action, CLUSTER, Identity};
 use seedlog_log::{TopicChange, TopicId, TopicInfo, User, is_reserved};
-use seedlog_raft::{Group, Monitor, Node, Partition, Topic};
+use seedlog_raft::{Group, Monitor, Node, Partition, Topic, Transaction};
+use seedlog_records::check_transactional_id;
 
 /// A caller who may do any of these with a group may list and describe it.
 pub(crate) const TO_DESCRIBE_A_GROUP: [Action; 2] = [Action::Consume, Action::Admin];
+/// The same for a transactional id.
+pub(crate) const TO_DESCRIBE_A_TRANSACTION: [Action; 2] = [Action::Produce, Action::Admin];
 
 impl Service {
     /// Opens the name `topic` for `action`.
@@ -50,6 +53,17 @@ impl Service {
         self.may(&TO_DESCRIBE_A_GROUP, &seedlog_auth::group(name))
     }
 
+    /// Opens a transactional id for a caller who may do one of the `actions` with it. The id need not exist.
+    pub(crate) fn open_transaction<'a>(&'a self, actions: &[Action], id: &'a str) -> Result<Transaction<'a>, ApiError> {
+        check_transactional_id(id).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
+        Ok(self.check(actions, &seedlog_auth::transaction(id))?.transaction(id))
+    }
+
+    /// Whether the caller may learn that the transactional id exists. A denial does not count as a refused call.
+    pub(crate) fn may_see_transaction(&self, id: &str) -> bool {
+        self.may(&TO_DESCRIBE_A_TRANSACTION, &seedlog_auth::transaction(id))
+    }
+
     /// Opens the whole node, with all topics, for an administrator of the cluster.
     pub(crate) fn open_cluster(&self) -> Result<&Node, ApiError> {
         self.check(&[Action::Admin], CLUSTER)
@@ -72,6 +86,7 @@ impl Service {
         match user {
             User::Topic(name) => self.may_see(name),
             User::Group(name) => self.may_see_group(name),
+            User::TransactionalId(id) => self.may_see_transaction(id),
             User::Producer(_) => self.may(&[Action::Admin], CLUSTER),
         }
     }

@@ -186,6 +186,10 @@ fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
         (_, _, true) => return Err(ApiError::RecordAndRecords),
         (_, _, false) => return Err(malformed("the request has a batch and records: set one of them")),
     };
+    // Only the Kafka handler checks the permission for a transactional id.
+    if batch.is_transactional() {
+        return Err(malformed("the batch belongs to a transaction, which only Kafka clients can write"));
+    }
     // The handle of the partition fills in its id.
     Ok(Append {
         partition: 0,

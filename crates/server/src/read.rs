@@ -9,7 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_api::ApiError;
 use seedlog_auth::Action;
-use seedlog_log::{StoredBatch, TopicId};
+use seedlog_log::{Isolation, PartitionState, StoredBatch, TopicId};
 use seedlog_raft::{Partition, Read, ReadError};
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{buggify, select};
@@ -51,6 +51,11 @@ impl Reader {
         Reader { service, topic: topic.to_owned(), topic_id, partition, number }
     }
 
+    /// A new reader gets only committed records.
+    pub fn with_isolation(self, isolation: Isolation) -> Reader {
+        Reader { partition: self.partition.with_isolation(isolation), ..self }
+    }
+
     /// Checks the caller's permission, reads the batches from the offset `from` on, and adds their memory to `charge`.
     /// `memory_of` says how much memory the protocol needs for a batch of a given length.
     ///
@@ -80,13 +85,20 @@ impl Reader {
         Ok(())
     }
 
-    /// The offsets that this node has applied.
+    /// The offsets that this reader can read on this node. For committed records, they end at the stable end.
     ///
     /// # Errors
     /// If the topic was deleted.
     pub fn offsets(&self) -> Result<Range<u64>, ApiError> {
-        let (first, end) = self.partition.local_range().map_err(|error| self.api_error(error))?;
-        Ok(first..end)
+        self.partition.readable_offsets().map_err(|error| self.api_error(error))
+    }
+
+    /// The partition in the applied state of this node.
+    ///
+    /// # Errors
+    /// If the topic was deleted.
+    pub fn state(&self) -> Result<PartitionState, ApiError> {
+        self.partition.state().map_err(|error| self.api_error(error))
     }
 
     /// The first offset on this node. 0 if the topic was deleted, which the next read reports.
@@ -95,16 +107,15 @@ impl Reader {
         first
     }
 
-    /// The offset after the last record that this node has applied. 0 if the topic was deleted.
+    /// The end of [`Reader::offsets`]. 0 if the topic was deleted.
     pub fn end(&self) -> u64 {
-        let (_, end) = self.partition.range();
-        end
+        self.offsets().map_or(0, |offsets| offsets.end)
     }
 
     /// The end after all writes that were acknowledged before this call. Asks the leader.
     pub async fn confirmed_end(&self) -> Result<u64, ApiError> {
-        let (_, end) = self.partition.confirmed_range().await.map_err(|error| self.api_error(error))?;
-        Ok(end)
+        self.partition.confirmed_range().await.map_err(|error| self.api_error(error))?;
+        Ok(self.offsets()?.end)
     }
 
     /// The offsets of all records that were appended at or after `time_ms`. Asks the leader.
@@ -113,7 +124,7 @@ impl Reader {
         self.partition.offsets_since(time_ms).await.map_err(|error| self.api_error(error))
     }
 
-    /// Waits until this node has applied the record at `offset`, or the topic is deleted. Does not ask the leader.
+    /// Waits until this node can read at `offset`, or the topic is deleted. Does not ask the leader.
     ///
     /// # Errors
     /// As [`while_serving`].

@@ -90,6 +90,7 @@ impl Service {
         let limits = self.limits().of_topic(info.settings.write_limits());
         Ok(DescribeTopicResponse {
             configs: self.describe_configs(&info.settings),
+            blocking_transactions: self.blocking_transactions(info.id),
             topic: Some(shown(info)),
             producer: positions.collect(),
             record_bytes_max: limits.record_bytes_max as u64,
@@ -239,6 +240,7 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         dirty_bytes: if is_compacted { partition.dirty_bytes() } else { 0 },
         tombstones_end: partition.compaction.tombstones_end,
         source_clean_end: partition.compaction.source_clean_end,
+        first_open_offset: partition.first_open_offset,
     });
     Topic {
         name,

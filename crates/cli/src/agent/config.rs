@@ -66,6 +66,7 @@ impl Settings {
 
         config.limits.record_bytes_max = bytes(&self.record_bytes_max);
         config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
+        config.limits.transaction_timeout_ms_max = self.transaction_timeout_max.value.0.try_into().unwrap_or(u32::MAX);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
         config.log.memory_bytes = self.memory.value.0;
         config.state_limits = StateLimits::of(self.budget()?);

@@ -45,6 +45,8 @@ settings! {
         kafka_partitions: Set<u32> = defaults().kafka_partitions, same;
         /// Delete a consumer group and its offsets after this long with no members and no commits
         group_retention: Set<Age> = Age(defaults().group_retention.as_millis() as u64), same;
+        /// Longest transaction.timeout.ms that a Kafka producer may request (Kafka's transaction.max.timeout.ms)
+        transaction_timeout_max: Set<Age> = Age(defaults().limits.transaction_timeout_ms_max.into()), same;
     }
     "Network" {
         /// Address to listen on for gossip (UDP); gRPC uses the same host

@@ -9,6 +9,7 @@ mod group_admin;
 mod groups;
 mod produce;
 mod topics;
+mod transactions;
 
 pub use by_topic::*;
 pub use cluster::*;
@@ -18,3 +19,4 @@ pub use group_admin::*;
 pub use groups::*;
 pub use produce::*;
 pub use topics::*;
+pub use transactions::*;

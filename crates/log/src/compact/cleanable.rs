@@ -14,8 +14,13 @@ pub struct Cleanable {
 }
 
 impl Cleanable {
+    /// All dirty records before the stable end. A value of an open transaction must not replace a committed one.
     pub fn all(partition: &PartitionState) -> Cleanable {
-        Cleanable { end: partition.next_offset, bytes: partition.dirty_bytes() }
+        let dirty = partition.dirty_offsets();
+        let end = partition.stable_end();
+        let stable_offsets = u128::from(end.saturating_sub(dirty.start));
+        let bytes = u128::from(partition.dirty_bytes()) * stable_offsets / u128::from(dirty.end - dirty.start).max(1);
+        Cleanable { end, bytes: bytes as u64 }
     }
 }
 
@@ -35,7 +40,7 @@ impl Reader {
         if end <= dirty.start {
             return Ok(Cleanable { end: dirty.start, bytes: 0 });
         }
-        if end >= dirty.end {
+        if end >= partition.stable_end() {
             return Ok(Cleanable::all(partition));
         }
 

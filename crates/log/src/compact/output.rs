@@ -99,7 +99,8 @@ impl Output {
         !self.has_changed && overlapping.count() <= SKIPPED_EXTENTS_MAX
     }
 
-    pub fn finish(mut self, revision: u64, pass_end: Option<PassEnd>) -> CompactionEntry {
+    /// `aborted_end` and `pass_end` are those of [`Compacted`].
+    pub fn finish(mut self, revision: u64, aborted_end: u64, pass_end: Option<PassEnd>) -> CompactionEntry {
         self.close_gap();
         let (mut relocation, body) = Relocation::of(&self.frames, self.bytes_before);
         let replaced = self.from..self.last.placement.next_offset();
@@ -107,7 +108,8 @@ impl Output {
 
         let removed_bytes = self.replaced_bytes.cast_signed() - relocation.bytes.cast_signed();
         relocation.revision = revision;
-        relocation.compacted = Some(Compacted { removed_bytes, tombstones_end: self.tombstones_end, pass_end });
+        let tombstones_end = self.tombstones_end;
+        relocation.compacted = Some(Compacted { removed_bytes, tombstones_end, aborted_end, pass_end });
         CompactionEntry { relocation, body }
     }
 

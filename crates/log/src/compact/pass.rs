@@ -1,7 +1,8 @@
 //! One compaction pass over a partition, in small steps.
 //!
 //! The pass first reads the dirty records into a map from key to newest offset. It then rewrites the partition from its
-//! first offset, strictly in order: if it skipped a part, removing a tombstone could revive an older value.
+//! first offset, strictly in order: if it skipped a part, removing a tombstone could revive an older value. Each pass
+//! also removes the batches of aborted transactions.
 
 use super::key_map::KeyMap;
 use super::output::{CompactionEntry, Filtered, Output};
@@ -13,7 +14,7 @@ use crate::state::compaction::PassEnd;
 use crate::state::extents::Location;
 use crate::state::partition::{BytePosition, PartitionId, PartitionState};
 use crate::state::topics::Topics;
-use seedlog_records::{BadBatch, Record};
+use seedlog_records::{BadBatch, Batch, Record};
 use std::ops::Range;
 
 /// The least and the most bytes that one step reads.
@@ -25,7 +26,7 @@ const STEP_SEGMENTS_MAX: usize = 64;
 /// What a pass may remove, and its limits.
 #[derive(Debug, Clone, Copy)]
 pub struct PassPlan {
-    /// The pass ends at this offset, or earlier if its key map is full.
+    /// The pass ends at this offset, or earlier if its key map is full. It must not exceed the stable end.
     pub cleanable_end: u64,
     /// Tombstones before this offset are removed. See [`CompactionState::expired_end`](crate::CompactionState::expired_end).
     pub expired_end: u64,
@@ -57,14 +58,24 @@ pub struct Pass {
     map_end: u64,
     is_map_complete: bool,
 
-    /// Where a [partial](Pass::partial) pass ends.
-    partial_end: Option<u64>,
+    scope: Scope,
     /// The next offset to rewrite.
     next_offset: u64,
     /// Its position, if an output has ended there.
     next_position: Option<BytePosition>,
     output: Option<Output>,
     has_kept_tombstones: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Whole,
+    /// See [`Pass::partial`].
+    Partial {
+        end: u64,
+    },
+    /// See [`Pass::without_keys`].
+    WithoutKeys,
 }
 
 /// What happens to a record.
@@ -88,7 +99,7 @@ impl Pass {
             newest: KeyMap::new(plan.secret, capacity as usize),
             map_end: dirty_start,
             is_map_complete: false,
-            partial_end: None,
+            scope: Scope::Whole,
             next_offset: partition.first_offset,
             next_position: None,
             output: None,
@@ -101,12 +112,28 @@ impl Pass {
     pub fn partial(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> Pass {
         let whole = Pass::new(partition, PassPlan { expired_end: 0, ..plan });
         let map_start = whole.map_end.max(offsets.start).min(plan.cleanable_end);
-        Pass { map_end: map_start, partial_end: Some(offsets.end), next_offset: offsets.start, ..whole }
+        Pass { map_end: map_start, scope: Scope::Partial { end: offsets.end }, next_offset: offsets.start, ..whole }
+    }
+
+    /// A pass over a partition of any topic that removes only the batches of aborted transactions, so that the state
+    /// machine can drop their ranges. `offsets` are those of an [`AbortedStretch`](crate::AbortedStretch).
+    pub fn without_keys(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> Pass {
+        let whole = Pass::new(partition, PassPlan { expired_end: 0, keys_max: 0, ..plan });
+        Pass {
+            map_end: offsets.end,
+            is_map_complete: true,
+            scope: Scope::WithoutKeys,
+            next_offset: offsets.start,
+            ..whole
+        }
     }
 
     /// Where the rewrite ends. Final once the pass has returned an entry.
     pub fn end(&self) -> u64 {
-        self.partial_end.unwrap_or(self.map_end)
+        match self.scope {
+            Scope::Partial { end } => end,
+            Scope::Whole | Scope::WithoutKeys => self.map_end,
+        }
     }
 
     /// Whether the pass has returned its last entry.
@@ -164,6 +191,11 @@ impl Pass {
                 return Ok(true);
             }
 
+            if location.is_aborted(&stored.batch, stored.first_offset) {
+                self.map_end = stored.next_offset();
+                continue;
+            }
+
             let invalid = |error| PassError::Batch { offset: stored.first_offset, error };
             let records = stored.batch.records(PAYLOAD_BYTES_MAX).map_err(invalid)?;
             for record in records.from(0) {
@@ -194,11 +226,11 @@ impl Pass {
         };
 
         for frame in &frames {
-            let filtered = self.filter(frame, partition.first_offset)?;
+            let filtered = self.filter(frame, location, partition.first_offset)?;
             if !output.has_room_for(&filtered, self.plan.entry_bytes_max) {
                 self.next_position = Some(output.bytes_after());
-                let is_needed = self.partial_end.is_some() || !output.is_redundant(location);
-                return Ok(is_needed.then(|| output.finish(self.revision, None)));
+                let is_needed = matches!(self.scope, Scope::Partial { .. }) || !output.is_redundant(location);
+                return Ok(is_needed.then(|| output.finish(self.revision, 0, None)));
             }
             output.add(filtered);
             self.next_offset = frame.header.placement.next_offset();
@@ -213,11 +245,23 @@ impl Pass {
             has_expired_tombstones: self.plan.expired_end > 0,
             has_kept_tombstones: self.has_kept_tombstones,
         };
-        Ok(Some(output.finish(self.revision, self.partial_end.is_none().then_some(pass_end))))
+        Ok(Some(match self.scope {
+            Scope::Whole => output.finish(self.revision, self.map_end, Some(pass_end)),
+            Scope::WithoutKeys => output.finish(self.revision, self.map_end, None),
+            Scope::Partial { .. } => output.finish(self.revision, 0, None),
+        }))
     }
 
-    fn filter(&mut self, frame: &Frame, first_offset: u64) -> Result<Filtered, PassError> {
+    fn filter(&mut self, frame: &Frame, location: &Location, first_offset: u64) -> Result<Filtered, PassError> {
         let StoredBatch { first_offset: base_offset, batch: old, .. } = StoredBatch::from_frame(frame);
+        let header = frame.header;
+        if location.is_aborted(&old, base_offset) {
+            return Ok(Filtered { header, base_offset, batch: Batch::empty(), has_changed: true, tombstones_end: 0 });
+        }
+        if self.scope == Scope::WithoutKeys {
+            return Ok(Filtered { header, base_offset, batch: old, has_changed: false, tombstones_end: 0 });
+        }
+
         let mut tombstones_end = 0;
         let keep = |record: &Record<'_>| {
             let offset = base_offset + u64::from(record.offset_delta);
@@ -232,7 +276,7 @@ impl Pass {
         let batch =
             old.filter(PAYLOAD_BYTES_MAX, keep).map_err(|error| PassError::Batch { offset: base_offset, error })?;
         let has_changed = batch.count() != old.count();
-        Ok(Filtered { header: frame.header, base_offset, batch, has_changed, tombstones_end })
+        Ok(Filtered { header, base_offset, batch, has_changed, tombstones_end })
     }
 
     fn verdict(&self, record: &Record<'_>, offset: u64) -> Verdict {

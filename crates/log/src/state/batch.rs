@@ -44,6 +44,7 @@ pub struct AppendHeader {
     pub partition: PartitionId,
     pub conditions: Conditions,
     pub producer: Option<ProducerSequence>,
+    pub is_transactional: bool,
     /// The number of offsets: the gap and the span of the batch.
     pub count: u32,
     /// The length of the batch with its header.
@@ -110,6 +111,7 @@ impl Append {
             partition,
             conditions,
             producer: Batch::producer_of(batch),
+            is_transactional: Batch::is_transactional_of(batch),
             count,
             batch_bytes: batch.len(),
             timestamp_ms_max,

@@ -11,6 +11,7 @@ use crate::state::producers::Producers;
 use crate::state::sections::{self, Tag};
 use crate::state::state_machine::{Outcome, State, Step};
 use crate::state::topics::Topics;
+use crate::state::transactions::Transactions;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -72,11 +73,23 @@ impl Checkpoint {
         if trims.is_empty() {
             return None;
         }
+        self.next_entry(&Command::Trim(trims))
+    }
 
+    /// The next entry, which aborts all transactions and forgets all transactional ids. A new cluster begins with it:
+    /// its log may end inside a transaction, and a surviving client could commit that half. The entry must precede
+    /// [`Checkpoint::trim_of_lacking`], because a trim stops at an open transaction.
+    pub fn reset_of_transactions(&self) -> Option<Entry> {
+        if self.state.transactions.is_empty() {
+            return None;
+        }
+        self.next_entry(&Command::ResetTransactions)
+    }
+
+    fn next_entry(&self, command: &Command) -> Option<Entry> {
         let last = self.last?;
         let id = EntryId { index: last.index + 1, ..last };
-        let payload = Command::Trim(trims).encode().into();
-        Some(Entry { id, kind: Kind::Command, time_ms: self.state.time_ms, payload })
+        Some(Entry { id, kind: Kind::Command, time_ms: self.state.time_ms, payload: command.encode().into() })
     }
 
     /// Index of the next entry to apply.
@@ -85,7 +98,8 @@ impl Checkpoint {
     }
 
     /// ```text
-    /// | version u8 | feature level u32, little endian | sections: head, ages, topics, producers, groups, history |
+    /// | version u8 | feature level u32, little endian |
+    /// | sections: head, ages, topics, producers, groups, history, transactions |
     /// ```
     /// `sections.rs` has the format of a section. Any version can read the level, to say that it is too old.
     pub fn encode(&self) -> Bytes {
@@ -109,6 +123,7 @@ impl Checkpoint {
         sections::put(&mut out, Tag::Producers, &state.producers);
         sections::put(&mut out, Tag::Groups, &state.groups);
         sections::put(&mut out, Tag::History, &state.history);
+        sections::put(&mut out, Tag::Transactions, &state.transactions);
         out.into()
     }
 
@@ -140,6 +155,7 @@ impl Checkpoint {
             producers: sections::take::<Producers>(&mut rest, Tag::Producers)?.with_derived().into(),
             groups: sections::take::<Groups>(&mut rest, Tag::Groups)?.with_derived()?.into(),
             history: sections::take(&mut rest, Tag::History)?,
+            transactions: sections::take::<Transactions>(&mut rest, Tag::Transactions)?.with_derived()?.into(),
         };
         let Head { last, membership, membership_id, .. } = head;
         rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
@@ -161,7 +177,7 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 10;
+const VERSION: u8 = 11;
 /// The version and the feature level.
 const PREFIX_BYTES: usize = 5;
 

@@ -7,6 +7,7 @@ use crate::state::level::FeatureLevel;
 use crate::state::partition::{PartitionId, TopicId};
 use crate::state::relocation::Relocation;
 use crate::state::settings::{Retention, TopicChange};
+use crate::state::transactions::TransactionChange;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +26,7 @@ pub enum Command {
     DeleteTopic {
         topic: TopicId,
     },
-    /// Deletes the records of each partition before its offset.
+    /// Deletes the records of each partition before its offset, but none from its stable end on.
     Trim(Vec<(PartitionId, u64)>),
     /// Moves the end of a mirrored partition forward, and deletes its records.
     ContinueAt {
@@ -77,6 +78,19 @@ pub enum Command {
     NewRun {
         run_id: u64,
     },
+    Transaction {
+        /// The transactional id.
+        name: String,
+        change: TransactionChange,
+    },
+    /// Forgets the transactional ids of these producers, unless they have an open transaction or have changed after
+    /// the entry `seen_index`.
+    ForgetTransactionalIds {
+        producer_ids: Vec<u64>,
+        seen_index: u64,
+    },
+    /// See [`Checkpoint::reset_of_transactions`](crate::Checkpoint::reset_of_transactions).
+    ResetTransactions,
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -84,7 +98,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 15 } else { 14 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 18 } else { 17 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -110,7 +124,10 @@ impl Command {
             | Command::Relocate(_)
             | Command::ApplyRetention(_)
             | Command::ForgetProducers { .. }
-            | Command::NewRun { .. } => FeatureLevel::FIRST,
+            | Command::NewRun { .. }
+            | Command::Transaction { .. }
+            | Command::ForgetTransactionalIds { .. }
+            | Command::ResetTransactions => FeatureLevel::FIRST,
         }
     }
 
@@ -121,7 +138,9 @@ impl Command {
             | Command::SetTopic { .. }
             | Command::DeleteTopic { .. }
             | Command::ContinueAt { .. }
-            | Command::ApplyRetention(_) => true,
+            | Command::ApplyRetention(_)
+            | Command::ResetTransactions => true,
+            Command::Transaction { change, .. } => change.may_end(),
             Command::Trim(points) => !points.is_empty(),
             Command::Group { change, .. } => matches!(change, GroupChange::CommitOffsets { .. } | GroupChange::Delete),
             Command::RegisterProducer { .. }
@@ -130,6 +149,7 @@ impl Command {
             | Command::ExpireGroups { .. }
             | Command::Relocate(_)
             | Command::ForgetProducers { .. }
+            | Command::ForgetTransactionalIds { .. }
             | Command::NewRun { .. } => false,
             #[cfg(feature = "next_version")]
             Command::Next => false,

@@ -37,7 +37,9 @@ pub struct Compacted {
     pub removed_bytes: i64,
     /// The offset after the last expired tombstone, or 0.
     pub tombstones_end: u64,
-    /// Set in the last entry of a pass.
+    /// The pass has removed all batches of aborted transactions before this offset. 0 except in its last entry.
+    pub aborted_end: u64,
+    /// Set in the last entry of a pass that has read the keys.
     pub pass_end: Option<PassEnd>,
 }
 

@@ -1,7 +1,9 @@
 //! Where the relocated records of a partition are.
 
 use crate::state::partition::{BytePosition, PartitionId, PartitionState};
+use crate::state::ranges::Ranges;
 use crate::state::relocation::Relocation;
+use seedlog_records::Batch;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
@@ -65,16 +67,30 @@ pub(crate) struct Extents {
 pub struct Location {
     pub(crate) partition: PartitionId,
     pub(crate) extents: Option<Arc<Extents>>,
+    /// From the same state as the extents, because the entry that drops a range also replaces its batches.
+    pub(crate) ranges: Option<Arc<Ranges>>,
 }
 
-/// A partition without relocated records.
+/// A partition without relocated records and transactions.
 impl From<PartitionId> for Location {
     fn from(partition: PartitionId) -> Location {
-        Location { partition, extents: None }
+        Location { partition, extents: None, ranges: None }
     }
 }
 
 impl Location {
+    /// A read from this location also returns the batches of aborted transactions.
+    #[must_use]
+    pub fn with_aborted(self) -> Location {
+        Location { ranges: None, ..self }
+    }
+
+    /// Whether the batch with this base offset belongs to an aborted transaction.
+    pub(crate) fn is_aborted(&self, batch: &Batch, base_offset: u64) -> bool {
+        let Some(ranges) = &self.ranges else { return false };
+        batch.is_transactional() && batch.producer().is_some_and(|it| ranges.is_aborted(it.id, base_offset))
+    }
+
     /// The extents, unless the record is in the entry that appended it.
     pub(crate) fn relocated(&self, offset: u64) -> Option<&Extents> {
         self.extents.as_deref().filter(|extents| offset < extents.end_offset)

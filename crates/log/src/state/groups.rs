@@ -1,6 +1,8 @@
 //! The consumer groups of the log: their generations and their committed offsets. The state machine itself refuses the
 //! commit of a member that was replaced, so no leader has to remember anything for that.
 
+mod pending;
+
 use crate::state::codec;
 use crate::state::generation::{Generation, GroupMember};
 use crate::state::partition::{PartitionId, TopicId};
@@ -33,6 +35,7 @@ pub struct Groups {
 pub struct Group {
     members: Members,
     pub offsets: BTreeMap<PartitionId, Committed>,
+    pending: BTreeMap<pending::Key, pending::Pending>,
     /// The append times of the last generations that followed one with members, in milliseconds since 1970.
     pub rebalances_ms: Vec<u64>,
     /// The largest size that the group has had or expected. It keeps this space while it has members, so no other
@@ -43,7 +46,7 @@ pub struct Group {
     pub topics_end: TopicId,
     /// The sum of the time counts at the last change.
     changed_ms: u64,
-    /// The sum of [`Committed::bytes`].
+    /// What the committed and the pending offsets count.
     #[serde(skip)]
     offset_bytes: usize,
 }
@@ -123,12 +126,16 @@ impl GroupChange {
     /// If the metadata of an offset is too long. A node does not propose such a change.
     pub fn check(&self) -> Result<(), BadGroup> {
         let GroupChange::CommitOffsets { offsets, .. } = self else { return Ok(()) };
-        let longest = offsets.values().flatten().map(|committed| committed.metadata.len()).max();
-        if let Some(bytes) = longest.filter(|bytes| *bytes > METADATA_BYTES_MAX) {
-            return Err(BadGroup::Metadata { bytes, max: METADATA_BYTES_MAX });
-        }
-        Ok(())
+        check_metadata(offsets.values().flatten())
     }
+}
+
+fn check_metadata<'a>(offsets: impl Iterator<Item = &'a Committed>) -> Result<(), BadGroup> {
+    let longest = offsets.map(|committed| committed.metadata.len()).max();
+    if let Some(bytes) = longest.filter(|bytes| *bytes > METADATA_BYTES_MAX) {
+        return Err(BadGroup::Metadata { bytes, max: METADATA_BYTES_MAX });
+    }
+    Ok(())
 }
 
 impl Committed {
@@ -165,7 +172,8 @@ impl Groups {
     pub fn expired(&self, counted_ms: u64, idle_ms: u64, without_offsets_ms: u64) -> impl Iterator<Item = &str> {
         let expired = self.iter().filter(move |(_, group)| {
             let limit_ms = if group.offsets.is_empty() { without_offsets_ms } else { idle_ms };
-            group.generation().members.is_empty() && counted_ms.saturating_sub(group.changed_ms) >= limit_ms
+            let is_unused = group.generation().members.is_empty() && group.pending.is_empty();
+            is_unused && counted_ms.saturating_sub(group.changed_ms) >= limit_ms
         });
         expired.map(|(name, _)| name)
     }
@@ -231,21 +239,35 @@ impl Groups {
             | GroupChange::RemoveMembers { generation, .. } => return stale(generation),
             GroupChange::CommitOffsets { by, offsets } => {
                 check_committer(&current, &by)?;
-                // Kafka clients name a topic without its id. The offset may belong to a deleted topic of the same name.
-                let topics_end = self.get(name).map_or(0, |group| group.topics_end);
-                let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
-                if matches!(by, Committer::Member { .. }) && offsets.keys().any(is_new) {
-                    return Err(BadGroup::NewTopic.into());
-                }
+                self.check_topics_are_assigned(name, &by, offsets.keys(), topics)?;
                 return self.commit(name, &by, offsets, topics, now);
             }
             GroupChange::Delete => {
                 check_committer(&current, &Committer::NonMember)?;
+                if self.get(name).is_some_and(|group| !group.pending.is_empty()) {
+                    return Err(BadGroup::PendingOffsets.into());
+                }
                 return self.remove(name).ok_or(BadGroup::Unknown.into());
             }
         };
 
         self.store_generation(name, &current, next, topics, now);
+        Ok(())
+    }
+
+    /// Kafka clients name a topic without its id. A member's offset may belong to a deleted topic of the same name.
+    fn check_topics_are_assigned<'a>(
+        &self,
+        name: &str,
+        by: &Committer,
+        mut partitions: impl Iterator<Item = &'a PartitionId>,
+        topics: &Topics,
+    ) -> Result<(), BadGroup> {
+        let topics_end = self.get(name).map_or(0, |group| group.topics_end);
+        let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
+        if matches!(by, Committer::Member { .. }) && partitions.any(is_new) {
+            return Err(BadGroup::NewTopic);
+        }
         Ok(())
     }
 
@@ -300,6 +322,7 @@ impl Groups {
         let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return Ok(()) };
         group.changed_ms = now.counted_ms;
         for (partition, committed) in offsets {
+            group.drop_pending(partition, u64::MAX);
             group.set_offset(partition, committed.map(|committed| Committed { is_copied, ..committed }));
         }
 
@@ -336,9 +359,11 @@ impl Groups {
     pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId]) {
         let (Some(first), Some(last)) = (deleted.first(), deleted.last()) else { return };
         for (name, old) in self.clone().iter() {
-            for (partition, _) in old.offsets.range(first..=last).filter(|(id, _)| deleted.binary_search(id).is_ok()) {
+            let partitions = old.offsets.range(first..=last).map(|(id, _)| *id).chain(old.pending_partitions());
+            for partition in partitions.filter(|id| deleted.binary_search(id).is_ok()) {
                 let group = Arc::make_mut(&mut self.by_name[name]);
-                group.set_offset(*partition, None);
+                group.drop_pending(partition, u64::MAX);
+                group.set_offset(partition, None);
                 self.reserved_bytes -= group.release(name);
             }
         }
@@ -348,7 +373,9 @@ impl Groups {
     /// groups.
     pub(crate) fn with_derived(mut self) -> Option<Groups> {
         for (_, group) in self.by_name.iter_mut() {
-            Arc::make_mut(group).offset_bytes = group.offsets.values().map(Committed::bytes).sum();
+            let committed_bytes: usize = group.offsets.values().map(Committed::bytes).sum();
+            let pending_bytes: usize = group.pending.values().map(pending::Pending::bytes).sum();
+            Arc::make_mut(group).offset_bytes = committed_bytes + pending_bytes;
             if group.reserved_bytes > RESERVED_BYTES_MAX {
                 return None;
             }

@@ -4,18 +4,24 @@
 //! never does: nodes with any memory compute the same state. Only growth is refused, so a leader with less memory keeps
 //! what exists. Newcomers are refused first, which leaves room for the producers and groups that were admitted.
 
+use crate::state::batch::AppendHeader;
 use crate::state::command::Command;
 use crate::state::groups::{GroupChange, Groups};
 use crate::state::payload::Decoded;
 use crate::state::producers::PRODUCER_BYTES;
-use crate::state::refusal::{BadGroup, BadTopic, Refusal};
+use crate::state::refusal::{BadGroup, BadTopic, BadTransaction, Refusal};
 use crate::state::state_machine::State;
 use crate::state::topics::TOPIC_PARTITIONS_MAX;
+use crate::state::transactions::TransactionChange;
 use seedlog_runtime::memory::Budget;
 use std::ops::{AddAssign, SubAssign};
 
 /// A change of a group must fit into a message of 8 MiB.
 pub const GROUP_BYTES_MAX: usize = 8_000_000;
+
+/// The last quarter of the limit of ranges is for partitions with fewer ranges than this. So one application that aborts
+/// all the time does not stop the others.
+const FEW_RANGES: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateLimits {
@@ -32,6 +38,12 @@ pub struct StateLimits {
     pub extents: usize,
     /// How many distinct dirty keys one compaction pass covers.
     pub compaction_keys: usize,
+    /// For [`Transactions::bytes`](crate::Transactions::bytes).
+    pub transaction_bytes: usize,
+    /// A transactional id is forgotten when the sum of the time counts has grown by more than this since its last use.
+    pub transactional_id_idle_ms: u64,
+    /// For [`Topics::ranges`](crate::Topics::ranges).
+    pub ranges: usize,
 }
 
 /// What entries add to the state.
@@ -42,6 +54,8 @@ pub struct Growth {
     producer_bytes: usize,
     groups: usize,
     group_bytes: usize,
+    transaction_bytes: usize,
+    ranges: usize,
 }
 
 /// The part of a limit that new producers or new groups may fill.
@@ -62,6 +76,10 @@ impl StateLimits {
             group_bytes: budget.for_state() / 128,
             extents: budget.per_gib(25_000),
             compaction_keys: crate::compact::key_map::capacity(budget.for_state() / 16),
+            transaction_bytes: budget.for_state() / 64,
+            // Kafka's default for transactional.id.expiration.ms.
+            transactional_id_idle_ms: 7 * 24 * 3_600_000,
+            ranges: budget.per_gib(250_000),
         }
     }
 
@@ -76,6 +94,7 @@ impl StateLimits {
     /// The limit that the entry would exceed.
     pub fn admit(&self, state: &State, entry: &Decoded, pending: Growth) -> Result<Growth, Refusal> {
         match entry {
+            Decoded::Records(append) if append.is_transactional => Ok(self.admit_batch(state, append, pending)?),
             Decoded::Records(append) => {
                 let Some(producer) = append.producer else { return Ok(Growth::default()) };
                 let bytes = state.producers.growth(producer.id, append.partition);
@@ -118,6 +137,7 @@ impl StateLimits {
                 Some(bytes) => self.admit_group(&state.groups, name, bytes, pending)?,
                 None => Growth::default(),
             },
+            Command::Transaction { name, change } => self.admit_transaction(state, name, change, pending)?,
             // The leader keeps to the limit of extents when it plans a relocation.
             Command::Relocate(_)
             | Command::DeleteTopic { .. }
@@ -128,6 +148,8 @@ impl StateLimits {
             | Command::ExpireGroups { .. }
             | Command::ApplyRetention(_)
             | Command::ForgetProducers { .. }
+            | Command::ForgetTransactionalIds { .. }
+            | Command::ResetTransactions
             | Command::NewRun { .. } => Growth::default(),
             #[cfg(feature = "next_version")]
             Command::Next => Growth::default(),
@@ -165,6 +187,73 @@ impl StateLimits {
         }
         check(state.producers.bytes(), self.producer_bytes)?;
         Ok(Growth { producer_bytes: bytes, ..Growth::default() })
+    }
+
+    /// The first batch of a transaction in a partition takes the range that an abort would need.
+    fn admit_batch(&self, state: &State, append: &AppendHeader, pending: Growth) -> Result<Growth, BadTransaction> {
+        let Some(producer) = append.producer else { return Ok(Growth::default()) };
+        let own = state.topics.ranges_of(append.partition);
+        if own.is_some_and(|ranges| ranges.is_open(producer.id)) {
+            return Ok(Growth::default());
+        }
+
+        let has_few = own.is_none_or(|ranges| ranges.len() < FEW_RANGES);
+        let max = if has_few { self.ranges } else { for_newcomers(self.ranges) };
+        if state.topics.ranges() + pending.ranges >= max {
+            return Err(BadTransaction::RangeLimit { max });
+        }
+
+        let transaction_bytes = state.transactions.sequences().growth(producer.id, append.partition);
+        check_transaction_bytes(state, transaction_bytes, pending, self.transaction_bytes)?;
+        Ok(Growth { transaction_bytes, ranges: 1, ..Growth::default() })
+    }
+
+    /// Pending offsets take the space of the committed ones, so that the end of a transaction needs none.
+    fn admit_transaction(
+        &self,
+        state: &State,
+        name: &str,
+        change: &TransactionChange,
+        pending: Growth,
+    ) -> Result<Growth, Refusal> {
+        let transaction_bytes = state.transactions.growth(name, change);
+        let is_new = state.transactions.get(name).is_none();
+        let max = if is_new { self.new_transactional_ids_bytes() } else { self.transaction_bytes };
+        check_transaction_bytes(state, transaction_bytes, pending, max)?;
+
+        let mut growth = Growth::default();
+        if let TransactionChange::Offsets { offsets, .. } = change {
+            let bytes = state.groups.needed_for_pending(offsets);
+            growth =
+                self.admit_group_within(self.group_bytes / 8 * 7, &state.groups, &offsets.group, bytes, pending)?;
+        }
+        Ok(Growth { transaction_bytes, ..growth })
+    }
+
+    /// New ids may fill the state up to here. The leader begins to forget idle ids earlier.
+    pub(crate) fn new_transactional_ids_bytes(&self) -> usize {
+        self.transaction_bytes / 8 * 7
+    }
+
+    /// The producers whose transactional ids have been idle for too long. Visits all ids.
+    pub fn idle_transactional_ids(&self, state: &State) -> Vec<u64> {
+        let since_ms = state.ages.counted_ms().saturating_sub(self.transactional_id_idle_ms);
+        state.transactions.idle_since(since_ms).collect()
+    }
+
+    /// The producers whose transactional ids must make space for new ones. They free an eighth of the limit more, so
+    /// that this is seldom needed.
+    pub fn evicted_transactional_ids(&self, state: &State) -> Vec<u64> {
+        let bytes_max = for_newcomers(self.transaction_bytes);
+        if state.transactions.bytes() <= bytes_max {
+            return Vec::new();
+        }
+        state.transactions.evictions(bytes_max - self.transaction_bytes / 8)
+    }
+
+    /// Above this number of ranges, the leader removes the batches of aborted transactions.
+    pub fn ranges_without_cleaning(&self) -> usize {
+        self.ranges / 20
     }
 
     /// Checks that the group `name`, which need not exist, may have `bytes` besides its current offsets.
@@ -223,6 +312,11 @@ impl StateLimits {
     }
 }
 
+fn check_transaction_bytes(state: &State, added: usize, pending: Growth, max: usize) -> Result<(), BadTransaction> {
+    let bytes = state.transactions.bytes() + pending.transaction_bytes + added;
+    if added > 0 && bytes > max { Err(BadTransaction::IdLimit { bytes, max }) } else { Ok(()) }
+}
+
 impl AddAssign for Growth {
     fn add_assign(&mut self, other: Growth) {
         self.topics += other.topics;
@@ -230,6 +324,8 @@ impl AddAssign for Growth {
         self.producer_bytes += other.producer_bytes;
         self.groups += other.groups;
         self.group_bytes += other.group_bytes;
+        self.transaction_bytes += other.transaction_bytes;
+        self.ranges += other.ranges;
     }
 }
 
@@ -240,6 +336,8 @@ impl SubAssign for Growth {
         self.producer_bytes -= other.producer_bytes;
         self.groups -= other.groups;
         self.group_bytes -= other.group_bytes;
+        self.transaction_bytes -= other.transaction_bytes;
+        self.ranges -= other.ranges;
     }
 }
 

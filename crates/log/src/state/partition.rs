@@ -43,9 +43,33 @@ pub struct PartitionState {
     /// The largest timestamp that a producer gave to a record, also to a trimmed one. At least 0.
     pub timestamp_ms_max: u64,
     pub compaction: CompactionState,
+    /// The first offset of the oldest open transaction.
+    pub first_open_offset: Option<u64>,
+}
+
+/// Which records a reader gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Isolation {
+    /// Those before the stable end, without those of aborted transactions.
+    #[default]
+    Committed,
+    Uncommitted,
 }
 
 impl PartitionState {
+    /// Kafka's last stable offset: all transactions with records before it have ended.
+    pub fn stable_end(&self) -> u64 {
+        self.first_open_offset.unwrap_or(self.next_offset)
+    }
+
+    /// The offset after the last one that a reader may pass.
+    pub fn readable_end(&self, isolation: Isolation) -> u64 {
+        match isolation {
+            Isolation::Committed => self.stable_end(),
+            Isolation::Uncommitted => self.next_offset,
+        }
+    }
+
     /// The number of offsets from the trim point on. It includes those whose records compaction has removed.
     pub fn kept_records(&self) -> u64 {
         self.next_offset - self.first_offset
@@ -66,9 +90,9 @@ impl PartitionState {
         length(position..self.appended_bytes.cast_signed())
     }
 
-    /// The trim point never decreases, and never exceeds the end. Returns the number of deleted offsets.
+    /// The trim point never decreases, and never exceeds the stable end. Returns the number of deleted offsets.
     pub(crate) fn trim(&mut self, first_offset: u64) -> u64 {
-        let first_offset = first_offset.clamp(self.first_offset, self.next_offset);
+        let first_offset = first_offset.clamp(self.first_offset, self.stable_end());
         let remaining = |bytes: u64, offsets: Range<u64>| {
             let before = offsets.end - offsets.start;
             let after = offsets.end.saturating_sub(first_offset).min(before);

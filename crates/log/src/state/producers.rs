@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub const PRODUCER_BYTES: usize = 32;
 pub const PRODUCER_ROW_BYTES: usize = 128;
 
-/// Only [`Command::ForgetProducers`](crate::Command::ForgetProducers) removes a producer.
+/// A producer stays until a command of the leader removes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Producers {
     #[serde(with = "codec::map")]
@@ -136,6 +136,11 @@ impl Producers {
         cutoff
     }
 
+    /// What one producer counts. 0 if it is unknown.
+    pub(crate) fn bytes_of(&self, id: u64) -> usize {
+        self.by_id.get(&id).map_or(0, |producer| producer.bytes())
+    }
+
     /// The bytes that a batch of the producer in this partition would add.
     pub(crate) fn growth(&self, id: u64, partition: PartitionId) -> usize {
         match self.by_id.get(&id).map(|producer| producer.find(partition)) {
@@ -241,9 +246,14 @@ impl Producers {
 
     /// Removes the producers that were last active before the sum of the time counts reached `before_ms`.
     pub(crate) fn forget(&mut self, before_ms: u64) {
-        for (id, idle) in self.by_id.clone().iter().filter(|(_, producer)| producer.active_ms < before_ms) {
-            self.sizes.remove(idle.active_ms, idle.bytes());
-            self.by_id.remove(id);
+        for (id, _) in self.by_id.clone().iter().filter(|(_, producer)| producer.active_ms < before_ms) {
+            self.remove(*id);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: u64) {
+        if let Some(removed) = self.by_id.remove(&id) {
+            self.sizes.remove(removed.active_ms, removed.bytes());
         }
     }
 

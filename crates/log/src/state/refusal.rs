@@ -1,5 +1,6 @@
 //! Why the leader or the state machine refuses an entry. A refused entry changes nothing.
 
+use crate::state::transactions::Turns;
 use serde::{Deserialize, Serialize};
 
 /// The condition that did not hold, and the current value.
@@ -43,6 +44,45 @@ pub enum Refusal {
     EndsMoved { expected: u64, current: u64 },
     #[error("the partition was trimmed or compacted after its records were read")]
     StaleRelocation,
+    #[error(transparent)]
+    Transaction(#[from] BadTransaction),
+}
+
+impl Refusal {
+    /// Whether a producer has met a limit at which the leader makes space by itself, so that a retry can succeed.
+    pub fn is_producer_limit(self) -> bool {
+        matches!(
+            self,
+            Refusal::ProducerLimit { .. }
+                | Refusal::Transaction(BadTransaction::IdLimit { .. } | BadTransaction::RangeLimit { .. })
+        )
+    }
+}
+
+/// Why a batch or a command of a transactional producer has no effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum BadTransaction {
+    #[error("the transactional id is unknown, or has another producer id")]
+    UnknownProducer,
+    #[error("the producer was fenced: it has epoch {epoch}, and its transactional id has epoch {current}")]
+    Fenced { epoch: u16, current: u16 },
+    #[error("the transaction is not open")]
+    NotOpen,
+    #[error("the producer has a transactional id, but the batch is not transactional")]
+    PlainBatch,
+    #[error("the topic `default` takes no transactions: its clients expect consecutive offsets")]
+    DefaultTopic,
+    #[error("the request may be a delayed copy from an earlier transaction; send it again")]
+    OutOfTurn { turns: Turns },
+    /// `index` is that of the refused entry.
+    #[error("the request may be a delayed copy from an earlier epoch; send it again")]
+    LateInit { index: u64 },
+    #[error(
+        "the state of all transactional ids would take {bytes} bytes, the limit for the leader's `memory` is {max}"
+    )]
+    IdLimit { bytes: usize, max: usize },
+    #[error("the partitions have {max} open or aborted transactions, which is the limit for the leader's `memory`")]
+    RangeLimit { max: usize },
 }
 
 /// Why a consumer group cannot be changed.
@@ -62,6 +102,8 @@ pub enum BadGroup {
     NewTopic,
     #[error("the group has members ({members} now): stop them first; a killed one stays until its session expires")]
     HasMembers { members: usize },
+    #[error("an open transaction has sent offsets for the group")]
+    PendingOffsets,
     #[error("the offset metadata has {bytes} bytes, the limit is {max}")]
     Metadata { bytes: usize, max: usize },
     #[error("the cluster has {max} groups, which is the limit for the leader's `memory`")]

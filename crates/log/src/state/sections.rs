@@ -22,6 +22,7 @@ pub(crate) enum Tag {
     Producers = 4,
     Groups = 5,
     History = 6,
+    Transactions = 7,
 }
 
 pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {

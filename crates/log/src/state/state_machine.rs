@@ -11,8 +11,9 @@ use crate::state::history::History;
 use crate::state::level::FeatureLevel;
 use crate::state::partition::{PartitionId, Placement};
 use crate::state::producers::Producers;
-use crate::state::refusal::Refusal;
+use crate::state::refusal::{BadTransaction, Refusal};
 use crate::state::topics::{TopicInfo, Topics};
+use crate::state::transactions::{TransactionProgress, Transactions};
 use seedlog_records::ProducerSequence;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -36,7 +37,9 @@ pub struct State {
     /// The length of all frames that were ever relocated.
     pub relocated_bytes: u64,
     pub topics: Arc<Topics>,
+    /// The idempotent producers without a transactional id.
     pub producers: Arc<Producers>,
+    pub transactions: Arc<Transactions>,
     pub groups: Arc<Groups>,
     pub ages: Ages,
     pub history: History,
@@ -75,6 +78,7 @@ pub enum Outcome {
         /// The [revision](crate::CompactionState::revision) of the partition after the entry.
         revision: u64,
     },
+    Transaction(TransactionProgress),
 }
 
 /// The effect of an entry on a state, computed but not applied yet.
@@ -92,6 +96,7 @@ enum Effect {
     Unchanged(Outcome),
     Append {
         producer: Option<ProducerSequence>,
+        is_transactional: bool,
         timestamp_ms_max: u64,
     },
     Command(Box<Command>),
@@ -122,7 +127,8 @@ impl State {
                 match self.decide_records(append).unwrap_or_else(Outcome::Refused) {
                     Outcome::Appended { first_offset, count: count @ 1.. } => {
                         placement = Placement { partition: append.partition, first_offset, count };
-                        Effect::Append { producer: append.producer, timestamp_ms_max: append.timestamp_ms_max }
+                        let AppendHeader { producer, is_transactional, timestamp_ms_max, .. } = append;
+                        Effect::Append { producer, is_transactional, timestamp_ms_max }
                     }
                     outcome => Effect::Unchanged(outcome),
                 }
@@ -136,15 +142,21 @@ impl State {
         let AppendHeader { partition, conditions, producer, count, .. } = append;
         let (partition, settings) = self.topics.with_settings(partition).ok_or(Refusal::UnknownTopic)?;
 
-        let may_start_anywhere = |id| conditions.any_start && self.producers.is_untracked(id, partition.id);
+        let transactional = self.transactions.writer_of(producer, append.is_transactional, partition.id)?;
+        let producers = if transactional.is_some() { self.transactions.sequences() } else { &self.producers };
+
+        let may_start_anywhere = |id| conditions.any_start && producers.is_untracked(id, partition.id);
         let repeated = match producer {
-            Some(producer) if !may_start_anywhere(producer.id) => self.producers.check(producer, partition.id, count),
+            Some(producer) if !may_start_anywhere(producer.id) => producers.check(producer, partition.id, count),
             _ => Ok(None),
         };
         if let Ok(Some(first_offset)) = repeated {
             return Ok(Outcome::Repeated { first_offset, count });
         }
 
+        if transactional.is_some_and(|it| it.open().is_none()) {
+            return Err(BadTransaction::NotOpen.into());
+        }
         settings.check_writer(conditions.mirror_claim, conditions.fencing_token)?;
         // Compaction at a mirror's source can make a batch larger, because it compresses the records again.
         let may_be_recompressed = conditions.mirror_claim.is_some() && settings.cleanup().compacts;
@@ -177,11 +189,15 @@ impl State {
                 }
                 outcome.unwrap_or_else(Outcome::Refused)
             }
-            Effect::Append { producer, timestamp_ms_max } => {
+            Effect::Append { producer, is_transactional, timestamp_ms_max } => {
                 let bytes = FRAME_HEADER_BYTES + padded(entry.payload.len());
                 self.topics_mut().append(placement, bytes as u64, time_ms, timestamp_ms_max);
-                if let Some(producer) = producer {
-                    Arc::make_mut(&mut self.producers).note(producer, placement, self.ages.counted_ms());
+                match producer {
+                    Some(producer) if is_transactional => self.note_transactional_batch(producer, placement),
+                    Some(producer) => {
+                        Arc::make_mut(&mut self.producers).note(producer, placement, self.ages.counted_ms());
+                    }
+                    None => {}
                 }
 
                 self.history.note_change(entry.id);
@@ -215,6 +231,7 @@ impl State {
                 let ids: Vec<PartitionId> = deleted.partitions.iter().map(|partition| partition.id).collect();
                 Arc::make_mut(&mut self.producers).remove_partitions(&ids, self.topics.next_id());
                 Arc::make_mut(&mut self.groups).remove_partitions(&ids);
+                Arc::make_mut(&mut self.transactions).remove_partitions(&ids, self.topics.next_id());
                 self.deleted_end = entry.index.saturating_add(1);
                 Outcome::Topic(deleted.into())
             }
@@ -274,7 +291,7 @@ impl State {
                 Outcome::LevelRaised { level: self.level }
             }
             Command::Group { name, change } => {
-                let now = Now { time_ms: self.time_ms, counted_ms: self.ages.counted_ms() };
+                let now = self.now();
                 Arc::make_mut(&mut self.groups).change(&name, change, &self.topics, now)?;
                 Outcome::Nothing
             }
@@ -292,9 +309,43 @@ impl State {
                     revision,
                 }
             }
+            Command::Transaction { name, change } => {
+                Outcome::Transaction(self.change_transaction(&name, change, entry.index)?)
+            }
+            Command::ForgetTransactionalIds { producer_ids, seen_index } => {
+                Arc::make_mut(&mut self.transactions).forget(&producer_ids, seen_index);
+                Outcome::Nothing
+            }
+            Command::ResetTransactions => {
+                self.reset_transactions();
+                Outcome::Nothing
+            }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,
         })
+    }
+
+    /// The table that has the last batches of this producer, if any has them.
+    pub fn sequences_of(&self, producer_id: u64) -> &Producers {
+        let transactional = self.transactions.sequences();
+        if transactional.contains(producer_id) { transactional } else { &self.producers }
+    }
+
+    /// The partitions that can get readable records if `step` is applied to this state.
+    pub fn extended_by(&self, step: &Step) -> impl Iterator<Item = PartitionId> {
+        let ending = match &step.effect {
+            Effect::Command(command) => match &**command {
+                Command::Transaction { name, change } if change.may_end() => self.transactions.get(name),
+                _ => None,
+            },
+            Effect::Unchanged(_) | Effect::Append { .. } => None,
+        };
+        let released = ending.and_then(|it| it.open()).into_iter().flat_map(|open| &open.partitions);
+        released.copied().chain([step.placement.partition])
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        Now { time_ms: self.time_ms, counted_ms: self.ages.counted_ms() }
     }
 
     /// The index after the last entry whose age can matter: an append, or the end of a compaction pass.
@@ -306,7 +357,8 @@ impl State {
     pub fn estimated_bytes(&self) -> u64 {
         let topics =
             64 * (self.topics.created_topics() + self.topics.created_partitions()) + 24 * self.topics.extents();
-        (topics + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
+        let transactions = self.transactions.bytes() / 3 + 20 * self.topics.ranges();
+        (topics + transactions + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
     }
 
     fn topics_mut(&mut self) -> &mut Topics {

@@ -4,9 +4,11 @@ use crate::state::codec;
 use crate::state::extents::{Extent, Extents, Location};
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicId};
 use crate::state::partition::{NUMBER_MAX, length};
+use crate::state::ranges::{Ranges, Start};
 use crate::state::refusal::{BadTopic, Refusal};
 use crate::state::relocation::Relocation;
 use crate::state::settings::{MirrorConditions, Settings, TopicChange};
+use crate::state::transactions::Ending;
 use imbl::OrdMap;
 use seedlog_records::{DEFAULT_TOPIC, check_topic_name};
 use serde::{Deserialize, Serialize};
@@ -31,6 +33,9 @@ pub struct Topics {
     /// For the partitions that have relocated records.
     #[serde(with = "codec::map")]
     extents: OrdMap<PartitionId, Arc<Extents>>,
+    /// For the partitions that have open or aborted transactions.
+    #[serde(with = "codec::map")]
+    ranges: OrdMap<PartitionId, Arc<Ranges>>,
     // The following fields are derived from the others.
     #[serde(skip)]
     by_name: OrdMap<Arc<str>, TopicId>,
@@ -38,6 +43,8 @@ pub struct Topics {
     kept_records: u64,
     #[serde(skip)]
     extent_count: usize,
+    #[serde(skip)]
+    range_count: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -69,6 +76,8 @@ impl Default for Topics {
             kept_records: 0,
             extents: OrdMap::new(),
             extent_count: 0,
+            ranges: OrdMap::new(),
+            range_count: 0,
         }
     }
 }
@@ -134,7 +143,57 @@ impl Topics {
     }
 
     pub fn location(&self, partition: PartitionId) -> Location {
-        Location { partition, extents: self.extents.get(&partition).cloned() }
+        let extents = self.extents.get(&partition).cloned();
+        Location { partition, extents, ranges: self.ranges.get(&partition).cloned() }
+    }
+
+    /// `None` if the partition has neither an open nor an aborted transaction.
+    pub fn ranges_of(&self, id: PartitionId) -> Option<&Ranges> {
+        self.ranges.get(&id).map(|ranges| &**ranges)
+    }
+
+    /// The partitions that have open or aborted transactions, sorted by id.
+    pub fn with_ranges(&self) -> impl Iterator<Item = (&PartitionState, &Ranges)> {
+        self.ranges.iter().filter_map(|(id, ranges)| Some((self.partition(*id)?, &**ranges)))
+    }
+
+    /// The sum of [`Ranges::len`].
+    pub fn ranges(&self) -> usize {
+        self.range_count
+    }
+
+    /// Notes the first batch of a transaction in a partition.
+    pub(crate) fn begin_transaction(&mut self, id: PartitionId, start: Start) {
+        self.change_ranges(id, |ranges| ranges.begin(start));
+    }
+
+    pub(crate) fn end_transaction(&mut self, id: PartitionId, producer_id: u64, ending: Ending) {
+        let Some(next_offset) = self.partition(id).map(|partition| partition.next_offset) else { return };
+        self.change_ranges(id, |ranges| match ending {
+            Ending::Commit => ranges.commit(producer_id),
+            Ending::Abort => ranges.abort(producer_id, next_offset),
+        });
+    }
+
+    /// Keeps the count of all ranges and the partition's stable end up to date.
+    fn change_ranges(&mut self, id: PartitionId, change: impl FnOnce(&mut Ranges)) {
+        let ranges = Arc::make_mut(self.ranges.entry(id).or_default());
+        self.range_count -= ranges.len();
+        change(ranges);
+        self.range_count += ranges.len();
+
+        if let Some(partition) = self.partitions.get_mut(&id) {
+            partition.first_open_offset = ranges.oldest_open().map(|start| start.first_offset);
+        }
+        if ranges.is_empty() {
+            self.ranges.remove(&id);
+        }
+    }
+
+    fn drop_aborted_before(&mut self, id: PartitionId, offset: u64) {
+        if offset > 0 && self.ranges.contains_key(&id) {
+            self.change_ranges(id, |ranges| ranges.drop_aborted_before(offset));
+        }
     }
 
     /// The number of extents of all partitions.
@@ -176,6 +235,7 @@ impl Topics {
 
         let revision = partition.compaction.revision;
         self.set_extents(id, new);
+        self.drop_aborted_before(id, relocation.compacted.map_or(0, |compacted| compacted.aborted_end));
         Ok(revision)
     }
 
@@ -274,6 +334,7 @@ impl Topics {
         for partition in &deleted.partitions {
             self.partitions.remove(&partition.id);
             self.set_extents(partition.id, Extents::default());
+            self.range_count -= self.ranges.remove(&partition.id).map_or(0, |ranges| ranges.len());
             self.kept_records -= partition.kept_records();
         }
         Ok(deleted)
@@ -304,6 +365,7 @@ impl Topics {
             extents.trim(first_offset);
             self.set_extents(id, extents);
         }
+        self.drop_aborted_before(id, first_offset);
         Some(first_offset)
     }
 
@@ -334,6 +396,8 @@ impl Topics {
         }
 
         if offset > next {
+            // A transaction may have been open when the mirror claimed the topic.
+            self.change_ranges(id, |ranges| *ranges = Ranges::default());
             self.trim(id, next);
             let partition = &mut self.partitions[&id];
             partition.first_offset = offset;
@@ -355,6 +419,7 @@ impl Topics {
         let kept = self.partitions().map(|it| it.next_offset.saturating_sub(it.first_offset));
         self.kept_records = kept.fold(0, u64::saturating_add);
         self.extent_count = self.extents.values().map(|extents| extents.list.len()).sum();
+        self.range_count = self.ranges.values().map(|ranges| ranges.len()).sum();
         self
     }
 
@@ -363,7 +428,11 @@ impl Topics {
         let is_possible = |it: &PartitionState| {
             let is_small =
                 it.next_offset.max(it.appended_bytes).max(it.kept_bytes / 2) <= NUMBER_MAX && it.id < self.next_id;
-            is_small && it.first_offset <= it.next_offset && it.compaction.clean_end <= it.next_offset
+            let oldest_open = self.ranges_of(it.id).and_then(Ranges::oldest_open);
+            is_small
+                && it.first_offset <= it.next_offset
+                && it.compaction.clean_end <= it.next_offset
+                && it.first_open_offset == oldest_open.map(|start| start.first_offset)
         };
         let is_whole = |(id, topic): (&TopicId, &Topic)| {
             let is_own = |own: &PartitionId| self.partition(*own).is_some_and(|it| it.topic == *id);
@@ -379,6 +448,8 @@ impl Topics {
             && self.partitions().all(is_possible)
             && self.by_id.iter().all(is_whole)
             && self.extents.iter().all(|(id, it)| self.partition(*id).is_some_and(|own| it.is_consistent(own)))
+            && self.with_ranges().count() == self.ranges.len()
+            && self.with_ranges().all(|(own, ranges)| ranges.is_consistent(own.first_offset..own.next_offset))
             && self.iter().map(|topic| topic.partitions.len()).sum::<usize>() == self.partitions.len()
     }
 }

@@ -21,12 +21,14 @@ pub enum Limit {
     GroupBytes,
     LargestGroupBytes,
     Extents,
+    TransactionBytes,
+    TransactionRanges,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
     pub limit: Limit,
-    /// Without the producers that may be forgotten.
+    /// Without the producers and transactional ids that may be forgotten.
     pub used: usize,
     /// Where refusals begin.
     pub max: usize,
@@ -44,14 +46,16 @@ pub enum User {
     Topic(Arc<str>),
     Group(String),
     Producer(u64),
+    TransactionalId(String),
 }
 
 impl StateLimits {
-    /// The use of each limit. Visits all groups.
-    pub fn usage(&self, state: &State) -> [Usage; 7] {
+    /// The use of each limit. Visits all groups and all open transactions.
+    pub fn usage(&self, state: &State) -> [Usage; 9] {
         let State { topics, producers, groups, .. } = state;
         let active_bytes = producers.active_bytes(self.active_since_ms(state));
         let largest_group = groups.iter().map(|(_, group)| group.reserved_bytes).max().unwrap_or(0);
+        let open_bytes = open_transactions(state).map(|(_, bytes)| bytes).sum();
         [
             Usage { limit: Limit::Topics, used: topics.created_topics(), max: self.topics },
             Usage { limit: Limit::Partitions, used: topics.created_partitions(), max: self.partitions },
@@ -60,6 +64,8 @@ impl StateLimits {
             Usage { limit: Limit::GroupBytes, used: groups.bytes(), max: for_newcomers(self.group_bytes) },
             Usage { limit: Limit::LargestGroupBytes, used: largest_group, max: self.one_group_bytes() },
             Usage { limit: Limit::Extents, used: topics.extents(), max: self.extents },
+            Usage { limit: Limit::TransactionBytes, used: open_bytes, max: self.new_transactional_ids_bytes() },
+            Usage { limit: Limit::TransactionRanges, used: topics.ranges(), max: for_newcomers(self.ranges) },
         ]
     }
 
@@ -75,6 +81,12 @@ impl StateLimits {
             Limit::Extents => by_topic(&|topic| {
                 topic.partitions.iter().filter_map(|id| state.topics.extents_of(*id)).map(|it| it.list.len()).sum()
             }),
+            Limit::TransactionRanges => by_topic(&|topic| {
+                topic.partitions.iter().filter_map(|id| state.topics.ranges_of(*id)).map(|ranges| ranges.len()).sum()
+            }),
+            Limit::TransactionBytes => {
+                largest(open_transactions(state), count, |name| User::TransactionalId(name.to_owned()))
+            }
             Limit::ProducerBytes => largest(state.producers.active(self.active_since_ms(state)), count, User::Producer),
             Limit::GroupBytes | Limit::LargestGroupBytes => {
                 let amounts = state.groups.iter().map(|(name, group)| (name, group.reserved_bytes));
@@ -82,6 +94,11 @@ impl StateLimits {
             }
         }
     }
+}
+
+/// The transactional ids with an open transaction, and their bytes.
+fn open_transactions(state: &State) -> impl Iterator<Item = (&str, usize)> {
+    state.transactions.open().map(|(name, ..)| (name, state.transactions.bytes_of(name)))
 }
 
 fn largest<K>(amounts: impl Iterator<Item = (K, usize)>, count: usize, user: impl Fn(K) -> User) -> Vec<(User, usize)> {

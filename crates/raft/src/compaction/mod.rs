@@ -133,7 +133,9 @@ impl Compactor {
 
     /// `None` if there is nothing to compact.
     async fn survey(&mut self) -> Option<Survey> {
-        if compacted_partitions(&self.node.monitor().state()).next().is_none() {
+        let ranges_max = self.node.config().limits.ranges_without_cleaning();
+        let applied = self.node.monitor().state();
+        if compacted_partitions(&applied).next().is_none() && applied.topics.ranges() <= ranges_max {
             self.schedule = Schedule::default();
             return None;
         }
@@ -141,7 +143,7 @@ impl Compactor {
         let state = self.durable_state().await.ok()?;
         let reader = self.node.log_store().reader().clone();
         let patience = PATIENCE_CHECKS * self.node.config().retention_check;
-        Some(Survey { reader, state, now: clock::now(), patience })
+        Some(Survey { reader, state, now: clock::now(), patience, ranges_max })
     }
 
     async fn plan_round(&mut self) {
@@ -165,7 +167,11 @@ impl Compactor {
         }
 
         let plan = self.plan(due.cleanable_end, due.expired_end);
-        Some(Running { pass: Pass::new(&due.partition, plan).into(), due, worked: Duration::ZERO })
+        let pass = match due.aborted.clone() {
+            Some(offsets) => Pass::without_keys(&due.partition, plan, offsets),
+            None => Pass::new(&due.partition, plan),
+        };
+        Some(Running { pass: pass.into(), due, worked: Duration::ZERO })
     }
 
     fn plan(&self, cleanable_end: u64, expired_end: u64) -> PassPlan {

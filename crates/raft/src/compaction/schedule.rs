@@ -2,9 +2,12 @@
 //! holds. So a small changelog beside a huge topic stays small.
 
 use super::status::CompactionProblem;
-use seedlog_log::{Cleanable, CompactionSettings, PartitionId, PartitionState, ReadError, Reader, State};
+use seedlog_log::{
+    AbortedStretch, Cleanable, CompactionSettings, PartitionId, PartitionState, ReadError, Reader, State,
+};
 use seedlog_runtime::clock::Instant;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 /// Fewer dirty bytes are not worth a pass at once.
@@ -15,6 +18,8 @@ pub(super) struct Due {
     pub partition: PartitionState,
     pub cleanable_end: u64,
     pub expired_end: u64,
+    /// Set for a pass that removes only the aborted transactions among these offsets.
+    pub aborted: Option<Range<u64>>,
     /// The partition has many dirty bytes. Other passes are due only because time has passed.
     pub is_urgent: bool,
     dirty_ratio: f64,
@@ -54,6 +59,8 @@ pub(super) struct Survey {
     pub now: Instant,
     /// How long a partition with few dirty bytes waits.
     pub patience: Duration,
+    /// See [`StateLimits::ranges_without_cleaning`](seedlog_log::StateLimits::ranges_without_cleaning).
+    pub ranges_max: usize,
 }
 
 impl Schedule {
@@ -79,9 +86,49 @@ impl Schedule {
             }
         }
 
+        self.add_passes_without_keys(survey, &mut earlier, &mut round);
+
         let priority = |due: &Due| if due.is_urgent { due.dirty_ratio } else { -1.0 };
         round.sort_by(|a, b| priority(b).total_cmp(&priority(a)).then(a.since.cmp(&b.since)));
         round.into()
+    }
+
+    /// If there are too many ranges, adds passes until a quarter of them would be gone.
+    fn add_passes_without_keys(
+        &mut self,
+        survey: &Survey,
+        earlier: &mut BTreeMap<PartitionId, Watched>,
+        round: &mut Vec<Due>,
+    ) {
+        let mut ranges = survey.state.topics.ranges();
+        if ranges <= survey.ranges_max {
+            return;
+        }
+
+        let planned: BTreeSet<PartitionId> = round.iter().map(|due| due.partition.id).collect();
+        for stretch in AbortedStretch::all(&survey.state.topics) {
+            let id = stretch.partition.id;
+            let watched = self.0.entry(id).or_insert(earlier.remove(&id).unwrap_or_default());
+            if watched.retry_at.is_some_and(|at| survey.now < at) {
+                continue;
+            }
+
+            if !planned.contains(&id) {
+                round.push(Due {
+                    partition: stretch.partition,
+                    cleanable_end: stretch.offsets.end,
+                    expired_end: 0,
+                    aborted: Some(stretch.offsets),
+                    is_urgent: true,
+                    dirty_ratio: 1.0,
+                    since: survey.now,
+                });
+            }
+            ranges -= stretch.ranges;
+            if ranges <= survey.ranges_max / 4 * 3 {
+                return;
+            }
+        }
     }
 
     /// The partitions with dirty records that are old enough, whether a pass is due or not. Blocking.
@@ -168,6 +215,7 @@ impl Watched {
             partition: *partition,
             cleanable_end: cleanable.end,
             expired_end,
+            aborted: None,
             is_urgent,
             dirty_ratio,
             since,
@@ -198,7 +246,8 @@ impl Cache {
             return Ok(cleanable);
         }
         let cleanable = survey.reader.cleanable(partition, &survey.state.topics.location(partition.id), aged_index)?;
-        self.cleanable = Some((aged_index, cleanable));
+        let is_held_back = partition.first_open_offset == Some(cleanable.end);
+        self.cleanable = (!is_held_back).then_some((aged_index, cleanable));
         Ok(cleanable)
     }
 

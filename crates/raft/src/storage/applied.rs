@@ -16,6 +16,7 @@ pub struct Applied {
     pub deleted_end: u64,
     pub relocated_end: u64,
     pub has_groups: bool,
+    pub has_transactional_ids: bool,
     pub producer_bytes: usize,
 }
 
@@ -31,6 +32,7 @@ impl From<&Checkpoint> for Applied {
             deleted_end: state.deleted_end,
             relocated_end: state.relocated_end,
             has_groups: !state.groups.is_empty(),
+            has_transactional_ids: !state.transactions.is_empty(),
             producer_bytes: state.producers.bytes(),
         }
     }

@@ -29,7 +29,7 @@ pub struct StateMachine {
     state: SharedState,
     progress: Progress,
     store: LogStore,
-    /// The partitions that got records since the progress was published.
+    /// The partitions that got readable records since the progress was published.
     grown: Vec<PartitionId>,
     current: CurrentSnapshot,
 }
@@ -91,7 +91,7 @@ impl StateMachine {
 
         let step = applied.state.decide(entry)?;
         probe(|| AppliedUpTo(Some(entry.id)));
-        self.grown.push(step.placement.partition);
+        self.grown.extend(applied.state.extended_by(&step));
         let outcome = applied.apply_step(entry, step);
         assert_eq!(applied.last, Some(entry.id), "the state must end at the entry that was just applied");
         Ok(outcome)

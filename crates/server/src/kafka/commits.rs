@@ -10,7 +10,7 @@ use seedlog_kafka::messages::{
     ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
     OffsetFetchResponse, OffsetToCommit,
 };
-use seedlog_log::{BadGroup, Committed, Committer, METADATA_BYTES_MAX};
+use seedlog_log::{BadGroup, Committed, Committer, METADATA_BYTES_MAX, PartitionId};
 use seedlog_raft::ProduceError;
 use std::collections::BTreeMap;
 
@@ -18,25 +18,8 @@ use std::collections::BTreeMap;
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
     let group = handler.open_group(&[Action::Consume], &name).await;
-    let mut offsets = BTreeMap::new();
-    let mut response = OffsetCommitResponse::default();
-    for ByTopic { name, partitions: given } in topics {
-        let mut partitions = Vec::new();
-        for given in given {
-            let target = match &group {
-                // This node may still know a deleted topic of this name. The log then refuses the commit.
-                Ok(_) => handler.partition(Some(Action::Consume), &name, given.partition).await,
-                Err(refused) => Err(refused.clone()),
-            };
-            let accepted = target.and_then(|target| {
-                offsets.insert(target.partition.id(), Some(to_store(&given)?));
-                Ok(())
-            });
-            let error = handler.coordinator_code(accepted);
-            partitions.push(CommitResult { partition: given.partition, error });
-        }
-        response.topics.push(ByTopic { name, partitions });
-    }
+    let Accepted { offsets, mut results } = accept(handler, group.as_ref().err(), topics).await;
+    let offsets: BTreeMap<_, _> = offsets.into_iter().map(|(id, committed)| (id, Some(committed))).collect();
 
     let by = match u32::try_from(generation) {
         Err(_) if id.is_empty() => Committer::NonMember,
@@ -46,17 +29,53 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
         && !offsets.is_empty()
         && let Err(error) = group.commit(by, offsets).await
     {
-        let code = handler.code(commit_error(handler, error, &name));
-        for result in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            if result.error == ErrorCode::NONE {
-                result.error = code;
-            }
-        }
+        complete(&mut results, handler.code(commit_error(handler, error, &name)));
     }
-    response
+    OffsetCommitResponse { topics: results, ..OffsetCommitResponse::default() }
 }
 
-fn commit_error(handler: &Handler, error: ProduceError, group: &str) -> KafkaError {
+/// The offsets of a request after their checks.
+pub struct Accepted {
+    /// Those of the valid partitions.
+    pub offsets: BTreeMap<PartitionId, Committed>,
+    /// For the response. A valid partition has no error yet.
+    pub results: Vec<ByTopic<CommitResult>>,
+}
+
+/// Checks each partition. With a `refusal` of the whole request, none is valid.
+pub async fn accept(handler: &Handler, refusal: Option<&KafkaError>, topics: Vec<ByTopic<OffsetToCommit>>) -> Accepted {
+    let mut offsets = BTreeMap::new();
+    let mut results = Vec::new();
+    for ByTopic { name, partitions: given } in topics {
+        let mut partitions = Vec::new();
+        for given in given {
+            let target = match refusal {
+                // This node may still know a deleted topic of this name. The log then refuses the commit.
+                None => handler.partition(Some(Action::Consume), &name, given.partition).await,
+                Some(refusal) => Err(refusal.clone()),
+            };
+            let accepted = target.and_then(|target| {
+                offsets.insert(target.partition.id(), to_store(&given)?);
+                Ok(())
+            });
+            let error = handler.coordinator_code(accepted);
+            partitions.push(CommitResult { partition: given.partition, error });
+        }
+        results.push(ByTopic { name, partitions });
+    }
+    Accepted { offsets, results }
+}
+
+/// Gives `code` to the partitions that have no error of their own.
+pub fn complete(results: &mut [ByTopic<CommitResult>], code: ErrorCode) {
+    for result in results.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        if result.error == ErrorCode::NONE {
+            result.error = code;
+        }
+    }
+}
+
+pub fn commit_error(handler: &Handler, error: ProduceError, group: &str) -> KafkaError {
     let mut error = KafkaError::of_group(&handler.service, error, group)
         .replacing(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
         .replacing(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
@@ -105,7 +124,7 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
         let mut partitions = Vec::new();
         for partition in numbers {
             let found = match error {
-                ErrorCode::NONE => offset(handler, &request.group, &name, partition).await,
+                ErrorCode::NONE => offset(handler, &request.group, &name, partition, request.require_stable).await,
                 error => CommittedOffset { error, ..CommittedOffset::default() },
             };
             handler.charge_memory(ELEMENT_BYTES / 4 + 2 * found.metadata.as_ref().map_or(0, String::len)).await;
@@ -125,7 +144,7 @@ fn all_partitions(handler: &Handler, group: &str) -> Vec<ByTopic<i32>> {
     found.into_iter().map(|topic| ByTopic { partitions: numbers(&topic), name: topic.name }).collect()
 }
 
-async fn offset(handler: &Handler, group: &str, topic: &str, number: i32) -> CommittedOffset {
+async fn offset(handler: &Handler, group: &str, topic: &str, number: i32, must_be_stable: bool) -> CommittedOffset {
     let id = match handler.partition(Some(Action::Consume), topic, number).await {
         Ok(target) => target.partition.id(),
         // Kafka reports that nothing is committed.
@@ -133,9 +152,12 @@ async fn offset(handler: &Handler, group: &str, topic: &str, number: i32) -> Com
         Err(error) => return CommittedOffset { error: handler.code(error), ..CommittedOffset::default() },
     };
     let (groups, _) = handler.service.monitor().groups();
-    let Some(committed) = groups.get(group).and_then(|group| group.offsets.get(&id)) else {
-        return CommittedOffset::default();
-    };
+    let Some(group) = groups.get(group) else { return CommittedOffset::default() };
+    if must_be_stable && group.is_pending(id) {
+        // The consumer asks again. Otherwise it would repeat the records that the transaction is about to commit.
+        return CommittedOffset { error: ErrorCode::UNSTABLE_OFFSET_COMMIT, ..CommittedOffset::default() };
+    }
+    let Some(committed) = group.offsets.get(&id) else { return CommittedOffset::default() };
     let metadata = Some(committed.metadata.to_string());
     CommittedOffset { offset: committed.offset, metadata, ..CommittedOffset::default() }
 }

@@ -9,10 +9,11 @@ use super::handler::Handler;
 use super::produce::Writes;
 use super::responses::{Response, Responses};
 use super::succession::Succession;
+use super::turns::Seen;
 use super::versions::{self, Software};
 use super::{
-    alter_configs, commits, create_topics, delete_offsets, describe_configs, fetch, groups, members, metadata, offsets,
-    produce, topics,
+    alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, fetch, groups,
+    members, metadata, offsets, produce, topics, transactions,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
@@ -36,6 +37,7 @@ pub fn server(service: Service) -> Kafka {
 async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
     let (responses, sending) = Responses::new(writer, service.limits().in_flight_max);
     let connection = Connection {
+        seen: Seen::new(service.monitor().applied_index()),
         service,
         responses,
         writes: Writes::default(),
@@ -57,6 +59,7 @@ struct Connection {
     writes: Writes,
     fetches: Fetches,
     software: Software,
+    seen: Seen,
 }
 
 impl Connection {
@@ -84,7 +87,7 @@ impl Connection {
     }
 
     async fn handle(&mut self, mut frame: Frame<'_>, succession: &Succession) -> io::Result<()> {
-        let Connection { service, responses, writes, fetches, software } = self;
+        let Connection { service, responses, writes, fetches, software, seen } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -99,7 +102,7 @@ impl Connection {
             _ => return Err(versions::unsupported(&frame.header, software)),
         };
         frame.finish_header(api.version(version)).await?;
-        if matches!(api, Api::Heartbeat | Api::OffsetCommit) {
+        if matches!(api, Api::Heartbeat | Api::OffsetCommit | Api::EndTxn) {
             succession.note(service);
         }
 
@@ -117,6 +120,9 @@ impl Connection {
             ($handle:path) => {
                 respond!(|handler, request| Box::pin($handle(handler, request)).await)
             };
+            ($handle:path, $state:ident) => {
+                respond!(|handler, request| Box::pin($handle(handler, request, $state)).await)
+            };
         }
 
         let response = match api {
@@ -131,7 +137,14 @@ impl Connection {
             Api::DescribeCluster => {
                 respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request)).await?)
             }
-            Api::InitProducerId => respond!(produce::init_producer_id),
+            Api::InitProducerId => respond!(produce::init_producer_id, seen),
+            Api::AddPartitionsToTxn => respond!(transactions::add_partitions, seen),
+            Api::AddOffsetsToTxn => respond!(transactions::add_offsets, seen),
+            Api::TxnOffsetCommit => respond!(transactions::commit_offsets, seen),
+            Api::EndTxn => respond!(transactions::end, seen),
+            Api::ListTransactions => respond!(describe_transactions::list),
+            Api::DescribeTransactions => respond!(describe_transactions::describe),
+            Api::DescribeProducers => respond!(describe_transactions::describe_producers),
             Api::Fetch => {
                 respond!(|handler, request| {
                     fetch::fetch(handler, request, fetches, succession, software, frame.followed()).await

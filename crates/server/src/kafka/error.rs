@@ -34,11 +34,13 @@ impl KafkaError {
         }
     }
 
-    /// The same error for an API of groups. After these codes, a member keeps its partitions.
+    /// The same error for an API of groups or transactions. After these codes, a member keeps its partitions.
     pub fn of_coordinator(self) -> KafkaError {
         match self.code {
             ErrorCode::NOT_LEADER_OR_FOLLOWER => KafkaError { code: ErrorCode::NOT_COORDINATOR, ..self },
-            ErrorCode::NOT_COORDINATOR | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => self,
+            ErrorCode::NOT_COORDINATOR
+            | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => self,
             _ => self.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         }
     }
@@ -84,15 +86,11 @@ impl Failed for KafkaError {
 
 impl From<BadBatch> for KafkaError {
     fn from(bad: BadBatch) -> KafkaError {
-        const TRANSACTIONAL: u16 = 0x10;
         let code = match bad {
             BadBatch::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
             // The batch may have been damaged on its way, so the client sends it again.
             BadBatch::Checksum { .. } | BadBatch::Field { field: "magic byte", found: 3.., .. } => {
                 ErrorCode::CORRUPT_MESSAGE
-            }
-            BadBatch::Attributes { found } if found & TRANSACTIONAL != 0 => {
-                ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
             }
             _ => ErrorCode::INVALID_RECORD,
         };
@@ -116,13 +114,15 @@ impl From<ApiError> for KafkaError {
             TopicRefused { .. } | Mirrored { .. } | Fenced { .. } => ErrorCode::POLICY_VIOLATION,
             SequenceTooOld { .. } | SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
             EpochTooOld { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
+            UnknownTransaction { .. } => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+            TransactionRefused { .. } => ErrorCode::INVALID_TXN_STATE,
             // This node still knew the producer when it proposed the batch. The next try may start at any sequence.
             ProducerForgotten { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             NoLeader | NotReady { .. } | Starting { .. } | BeingRepaired { .. } | ShuttingDown => {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             }
             OutcomeUnknown => ErrorCode::REQUEST_TIMED_OUT,
-            DiskFull { .. } | ProducerLimit { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
+            DiskFull { .. } | ProducerLimit { .. } | TransactionLimit { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
             Unauthenticated | PermissionDenied { .. } => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
             Internal { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
             _ => ErrorCode::INVALID_REQUEST,

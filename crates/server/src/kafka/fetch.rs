@@ -2,6 +2,8 @@
 //!
 //! After OFFSET_OUT_OF_RANGE a client jumps to the start or the end, so the leader confirms this error. The leader also
 //! confirms the first fetch of a connection: this node may lag, and a reader may stop at the end that it sees first.
+//!
+//! The node itself leaves out the batches of aborted transactions, so the list of aborted transactions is always empty.
 
 use super::error::KafkaError;
 use super::handler::Handler;
@@ -17,8 +19,8 @@ use seedlog_kafka::messages::{
     FETCH_BY_ID_FROM_VERSION, FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, READ_COMMITTED,
 };
 use seedlog_kafka::{Batches, ErrorCode};
-use seedlog_log::{PartitionId, StoredBatch};
-use seedlog_records::HEADER_BYTES;
+use seedlog_log::{Isolation, PartitionId, StoredBatch};
+use seedlog_records::{Batch, HEADER_BYTES};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::select;
@@ -131,12 +133,15 @@ async fn open_all(
     let partition_count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     handler.charge_memory(partition_count * WAIT_BYTES).await;
 
+    let isolation = isolation(request.isolation_level);
     let leadership = succession.check(&handler.service);
     let mut parts = Vec::with_capacity(partition_count);
     for topic in &request.topics {
         for asked in &topic.partitions {
             let part = match &leadership {
-                Ok(()) => Cursor::open(handler, topic, asked, is_confirmed).await,
+                Ok(()) => {
+                    Cursor::open(handler, topic, asked, is_confirmed).await.map(|it| it.with_isolation(isolation))
+                }
                 Err(moved) => Err(moved.clone()),
             };
             parts.push(part);
@@ -254,6 +259,10 @@ fn is_by_id(handler: &Handler) -> bool {
     handler.version >= FETCH_BY_ID_FROM_VERSION
 }
 
+pub fn isolation(level: i8) -> Isolation {
+    if level == READ_COMMITTED { Isolation::Committed } else { Isolation::Uncommitted }
+}
+
 /// A negative limit counts as 0.
 fn byte_limit(limit: i32) -> usize {
     limit.try_into().unwrap_or(0)
@@ -308,7 +317,9 @@ impl Cursor {
         let reader = open_reader(handler, topic, asked.partition).await?;
 
         let next = asked.offset.cast_unsigned();
-        let offsets = reader.offsets()?;
+        // An offset that an open transaction holds back is valid: the fetch waits there.
+        let partition = reader.state()?;
+        let offsets = partition.first_offset..partition.next_offset;
         if next < offsets.start || next > offsets.end {
             return Err(ApiError::OffsetOutOfRange {
                 asked: next,
@@ -321,6 +332,10 @@ impl Cursor {
 
         let bytes_left = byte_limit(asked.max_bytes);
         Ok(Cursor { reader, next, bytes_left, batches: Batches::default(), redirect: None })
+    }
+
+    fn with_isolation(self, isolation: Isolation) -> Cursor {
+        Cursor { reader: self.reader.with_isolation(isolation), ..self }
     }
 
     /// Adds the next batches to the response, as far as the limits allow.
@@ -340,10 +355,16 @@ impl Cursor {
         let copies = if shows_append_time { 3 } else { 2 };
         let memory_of = |length| copies * (length + BATCH_BYTES);
         let limits = ReadLimits::for_response(READ_RECORDS_MAX, bytes_max.max(1));
+        let began = clock::now();
         let mut read = handler.batches(&self.reader, self.next, limits, memory_of).await?;
-        // Only a record moves a client past a gap. After an empty response, it would ask for the same offset again.
-        while read.batches.is_empty() && read.next_offset < end {
+        while read.batches.is_empty() && read.next_offset < end && began.elapsed() < READING_MAX {
             read = handler.batches(&self.reader, read.next_offset, limits, memory_of).await?;
+        }
+        // Only a batch moves a client past a gap. Kafka Streams, Connect and Flink wait until they have reached the end.
+        if read.batches.is_empty() {
+            let marker = Batch::commit_marker();
+            size.bytes += marker.bytes().len();
+            self.batches.0.push(((read.next_offset - 1).cast_signed(), marker));
         }
 
         for stored in read.batches {
@@ -375,11 +396,11 @@ impl Cursor {
     }
 
     fn finish(self) -> Result<FetchedPartition, KafkaError> {
-        let offsets = self.reader.offsets()?;
+        let partition = self.reader.state()?;
         Ok(FetchedPartition {
-            high_watermark: offsets.end.cast_signed(),
-            last_stable_offset: offsets.end.cast_signed(),
-            log_start_offset: offsets.start.cast_signed(),
+            high_watermark: partition.next_offset.cast_signed(),
+            last_stable_offset: partition.stable_end().cast_signed(),
+            log_start_offset: partition.first_offset.cast_signed(),
             preferred_read_replica: self.redirect.unwrap_or(-1),
             batches: self.batches,
             ..FetchedPartition::default()
@@ -391,7 +412,8 @@ impl Cursor {
     }
 
     fn backlog_bytes(&self) -> u64 {
-        self.reader.partition.state().map_or(0, |state| bytes_behind(&state, self.next))
+        let has_unread = self.next < self.reader.end();
+        self.reader.state().ok().filter(|_| has_unread).map_or(0, |state| bytes_behind(&state, self.next))
     }
 
     fn is_unserved(&self) -> bool {

@@ -11,7 +11,8 @@ use crate::service::Service;
 use seedlog_api::{ApiError, check_group_name, check_topic_name};
 use seedlog_auth::Action;
 use seedlog_kafka::{Api, ErrorCode};
-use seedlog_raft::{Group, Read, Topic};
+use seedlog_raft::{Group, Read, Topic, Transaction};
+use seedlog_records::check_transactional_id;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::yield_now;
 use std::sync::atomic::Ordering::Relaxed;
@@ -150,12 +151,34 @@ impl Handler {
     pub async fn open_group<'a>(&'a self, actions: &[Action], name: &'a str) -> Result<Group<'a>, KafkaError> {
         self.begin_part().await;
         check_group_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_GROUP_ID, bad))?;
-        let is_denied = self.was_denied.load(Relaxed) && !self.service.may(actions, &seedlog_auth::group(name));
-        let opened = if is_denied { Err(denied_again()) } else { self.service.open_group(actions, name) };
-        opened.map_err(|cause| {
-            self.was_denied.store(true, Relaxed);
-            KafkaError { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, cause }
-        })
+        let opened =
+            self.open_quietly(actions, || seedlog_auth::group(name), || self.service.open_group(actions, name));
+        opened.map_err(|cause| KafkaError { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, cause })
+    }
+
+    /// Opens a transactional id for one of the `actions`.
+    pub async fn open_transaction<'a>(
+        &'a self,
+        actions: &[Action],
+        id: &'a str,
+    ) -> Result<Transaction<'a>, KafkaError> {
+        self.begin_part().await;
+        check_transactional_id(id).map_err(|bad| KafkaError::new(ErrorCode::INVALID_REQUEST, bad))?;
+        let open = || self.service.open_transaction(actions, id);
+        let opened = self.open_quietly(actions, || seedlog_auth::transaction(id), open);
+        opened.map_err(|cause| KafkaError { code: ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, cause })
+    }
+
+    /// Calls `open`, unless the access control list denies `object` and has already denied a part of this request.
+    fn open_quietly<T>(
+        &self,
+        actions: &[Action],
+        object: impl FnOnce() -> String,
+        open: impl FnOnce() -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
+        let is_denied = self.was_denied.load(Relaxed) && !self.service.may(actions, &object());
+        let opened = if is_denied { Err(denied_again()) } else { open() };
+        opened.inspect_err(|_| self.was_denied.store(true, Relaxed))
     }
 
     /// Lets other tasks run from time to time.

@@ -6,7 +6,6 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::operations;
-use super::produce::no_transactions;
 use super::topic_id::{identify, uuid};
 use crate::servers::shown_cluster_id;
 use seedlog_api::ApiError;
@@ -204,10 +203,9 @@ pub async fn describe_cluster(
 pub fn find_coordinator(handler: &Handler, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let brokers = Brokers::for_caller(&handler.service, handler.service.open_status().is_ok());
     let error = match brokers.listed.into_iter().find(|it| it.id == brokers.leader_id) {
-        _ if request.key_type == 1 => no_transactions(),
-        _ if request.key_type != 0 => KafkaError::new(
+        _ if !(0..=1).contains(&request.key_type) => KafkaError::new(
             ErrorCode::INVALID_REQUEST,
-            format!("the key type is {}, expected 0 (group)", request.key_type),
+            format!("the key type is {}, expected 0 (group) or 1 (transaction)", request.key_type),
         ),
         Some(Broker { id, host, port, .. }) => {
             return FindCoordinatorResponse { node_id: id, host, port, ..FindCoordinatorResponse::default() };

@@ -8,6 +8,7 @@ mod connection;
 mod create_topics;
 mod delete_offsets;
 mod describe_configs;
+mod describe_transactions;
 mod duplicates;
 mod error;
 mod fetch;
@@ -24,6 +25,8 @@ mod responses;
 mod succession;
 mod topic_id;
 mod topics;
+mod transactions;
+mod turns;
 mod versions;
 
 pub(crate) use connection::server;

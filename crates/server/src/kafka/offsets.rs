@@ -3,6 +3,7 @@
 
 use super::duplicates::{Duplicates, distinct};
 use super::error::KafkaError;
+use super::fetch::isolation;
 use super::handler::Handler;
 use crate::limits::{Limits, READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::read::{ReadLimits, Reader};
@@ -13,7 +14,7 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
 };
-use seedlog_log::{StoredBatch, Stretch};
+use seedlog_log::{Isolation, StoredBatch, Stretch};
 use seedlog_records::Batch;
 use seedlog_runtime::memory::Charge;
 use std::cmp::Reverse;
@@ -31,7 +32,7 @@ pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> Lis
         let mut partitions = Vec::new();
         for query in distinct(queries, |query| query.partition) {
             let found = match duplicates.check((name, query.partition), "partition") {
-                Ok(()) => find(handler, name, query).await,
+                Ok(()) => find(handler, name, query, isolation(request.isolation_level)).await,
                 Err(error) => Err(error),
             };
             let mut found =
@@ -46,20 +47,30 @@ pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> Lis
     response
 }
 
-async fn find(handler: &Handler, name: &str, query: &OffsetQuery) -> Result<ListedOffset, KafkaError> {
+async fn find(
+    handler: &Handler,
+    name: &str,
+    query: &OffsetQuery,
+    isolation: Isolation,
+) -> Result<ListedOffset, KafkaError> {
     handler.confirm().await?;
     // A timestamp is a part of a record.
     let action = (query.timestamp >= 0 || query.timestamp == MAX_TIMESTAMP).then_some(Action::Consume);
-    let reader = handler.reader(action, name, query.partition).await?;
+    let reader = handler.reader(action, name, query.partition).await?.with_isolation(isolation);
     let offsets = reader.offsets()?;
+
+    // As in Kafka, a search also sees the records of aborted transactions, but ends at the stable end.
+    let reader = reader.with_isolation(Isolation::Uncommitted);
+    let is_readable =
+        |found: &ListedOffset| isolation == Isolation::Uncommitted || found.offset < offsets.end.cast_signed();
 
     match query.timestamp {
         EARLIEST => Ok(listed(offsets.start, -1)),
         LATEST => Ok(listed(offsets.end, -1)),
         MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {
-            Ok(search_newest(&reader).await?.unwrap_or_default())
+            Ok(search_newest(&reader).await?.filter(is_readable).unwrap_or_default())
         }
-        time_ms @ 0.. => match search(&reader, time_ms).await? {
+        time_ms @ 0.. => match search(&reader, time_ms).await?.filter(is_readable) {
             // Version 0 asks where to begin reading.
             None if handler.version == 0 => Ok(listed(offsets.end, -1)),
             found => Ok(found.unwrap_or_default()),

@@ -13,6 +13,8 @@ use super::frame::{ELEMENT_BYTES, Frame, reserve};
 use super::handler::Handler;
 use super::responses::{Response, Responses};
 use super::succession::Succession;
+use super::transactions;
+use super::turns::Seen;
 use crate::service::Service;
 use crate::stopping::Stopping;
 use crate::valid_batch::ValidBatch;
@@ -26,7 +28,7 @@ use seedlog_kafka::messages::{
     RecordError,
 };
 use seedlog_kafka::{Api, ErrorCode};
-use seedlog_log::{Append, Conditions};
+use seedlog_log::{Append, BadTransaction, Conditions, Isolation, ProducerEpoch};
 use seedlog_raft::Partition;
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
@@ -44,6 +46,13 @@ struct Admitted {
     partition: Partition,
     /// The memory of a large batch.
     reservation: Option<Reservation>,
+}
+
+/// What the batches of one request share.
+struct Shared {
+    transactional_id: Option<String>,
+    /// Once this is set, all remaining batches of the request fail with it.
+    refusal: Option<KafkaError>,
 }
 
 /// One partition of a request, after its batch was proposed or refused.
@@ -81,7 +90,6 @@ impl Writes {
         succession: &Succession,
     ) -> io::Result<()> {
         let options: ProduceOptions = frame.field().await?;
-        // Once this is set, all remaining batches of the request fail with it.
         let mut refusal = check_options(&options, handler.version).err();
         if options.acks == 0 {
             succession.keep_open();
@@ -89,10 +97,11 @@ impl Writes {
             refusal.get_or_insert(moved);
         }
 
+        let mut shared = Shared { transactional_id: options.transactional_id, refusal };
         let topic_count = frame.count().await?;
         let mut topics = Vec::new();
         for _ in 0..topic_count {
-            let topic = self.produce_topic(&mut handler, &mut frame, &mut refusal, responses).await?;
+            let topic = self.produce_topic(&mut handler, &mut frame, &mut shared, responses).await?;
             topics.push(topic);
         }
         frame.skip(frame.left()).await?;
@@ -108,9 +117,10 @@ impl Writes {
         &self,
         handler: &mut Handler,
         frame: &mut Frame<'_>,
-        refusal: &mut Option<KafkaError>,
+        shared: &mut Shared,
         responses: &Responses,
     ) -> io::Result<ByTopic<Part>> {
+        let Shared { transactional_id, refusal } = shared;
         let name: String = frame.field().await?;
         handler.charge_memory(ELEMENT_BYTES + name.len()).await;
 
@@ -128,7 +138,7 @@ impl Writes {
             let proposal = match admitted {
                 Ok(admitted) => {
                     let bytes = frame.bytes(length).await?;
-                    self.propose(handler, &name, admitted, bytes, responses).await
+                    self.propose(handler, transactional_id.as_deref(), &name, admitted, bytes, responses).await
                 }
                 Err(error) => {
                     frame.skip(length).await?;
@@ -154,6 +164,7 @@ impl Writes {
     async fn propose(
         &self,
         handler: &Handler,
+        transactional_id: Option<&str>,
         topic: &str,
         admitted: Admitted,
         bytes: Bytes,
@@ -168,6 +179,9 @@ impl Writes {
         let batch = check_batch(handler, &partition, bytes).await?;
         let record_count = batch.count();
         let producer = batch.producer();
+        if batch.is_transactional() {
+            Box::pin(check_transactional_id(handler, transactional_id, producer)).await?;
+        }
 
         let any_start = producer.is_some_and(|producer| partition.is_untracked(producer.id));
         let _charge;
@@ -288,9 +302,6 @@ fn check_options(options: &ProduceOptions, version: i16) -> Result<(), KafkaErro
         let what = format!("acks is {}, expected -1, 0 or 1", options.acks);
         return Err(KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, what));
     }
-    if options.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
-        return Err(no_transactions());
-    }
     Ok(())
 }
 
@@ -322,6 +333,29 @@ async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> 
     Ok(valid.batch)
 }
 
+/// The batch names only a producer id. The caller must have the permission for the transactional id that owns it.
+async fn check_transactional_id(
+    handler: &Handler,
+    named: Option<&str>,
+    producer: Option<ProducerSequence>,
+) -> Result<(), KafkaError> {
+    let Some(name) = named.filter(|name| !name.is_empty()) else {
+        let what = "the batch is transactional, but the request has no transactional id";
+        return Err(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, what));
+    };
+    let transaction = handler.open_transaction(&[Action::Produce], name).await?;
+
+    // A producer id never moves to another transactional id, so only a refusal needs the leader.
+    let is_owner = || producer.is_some_and(|producer| transaction.has_producer(producer.id));
+    if !is_owner() {
+        handler.confirm().await?;
+    }
+    if !is_owner() {
+        return Err(ApiError::UnknownTransaction { what: BadTransaction::UnknownProducer.to_string() }.into());
+    }
+    Ok(())
+}
+
 async fn wait_for_commit(
     service: Service,
     topic: String,
@@ -335,7 +369,8 @@ async fn wait_for_commit(
     let mut log_append_time_ms = -1;
     // A tiny request can be the repeat of a large batch, so a repeat does not read the disk.
     if partition.shows_append_time() && !produced.repeated {
-        let read_back = Box::pin(partition.read(produced.first_offset, 1, 1)).await;
+        let uncommitted = partition.clone().with_isolation(Isolation::Uncommitted);
+        let read_back = Box::pin(uncommitted.read(produced.first_offset, 1, 1)).await;
         if let Ok(read) = read_back
             && let Some(stored) = read.batches.first()
             && stored.first_offset == produced.first_offset
@@ -365,27 +400,32 @@ fn write_error(cause: ApiError, record_count: u32) -> KafkaError {
     cause.into()
 }
 
-/// With any other code, librdkafka tries until its timeout.
-pub fn no_transactions() -> KafkaError {
-    let what = "seedlog has no transactions: remove transactional.id from the client's settings";
-    KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, what)
-}
-
-pub async fn init_producer_id(handler: &Handler, request: InitProducerIdRequest) -> InitProducerIdResponse {
+pub async fn init_producer_id(
+    handler: &Handler,
+    request: InitProducerIdRequest,
+    seen: &mut Seen,
+) -> InitProducerIdResponse {
     let registered = match request.transactional_id.as_deref() {
-        Some("") => Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the transactional id is empty")),
-        Some(_) => Err(no_transactions()),
-        None if (request.producer_id == -1) != (request.producer_epoch == -1) => {
+        _ if (request.producer_id == -1) != (request.producer_epoch == -1) => {
             Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the request has only one of producer id and epoch"))
         }
+        Some(name) => transactions::init(handler, name, &request, seen).await,
         // As in Kafka, a producer without a transactional id always gets a new id.
-        None => handler.service.open_producer().await.map_err(KafkaError::from),
+        None => register(handler).await,
     };
     match registered {
-        Ok(id) => InitProducerIdResponse { producer_id: id.cast_signed(), producer_epoch: 0, ..Default::default() },
-        Err(error) => {
-            let error = error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE).of_cluster();
-            InitProducerIdResponse { error: handler.code(error), ..Default::default() }
-        }
+        Ok(ProducerEpoch { id, epoch }) => InitProducerIdResponse {
+            producer_id: id.cast_signed(),
+            producer_epoch: epoch.cast_signed(),
+            ..Default::default()
+        },
+        Err(error) => InitProducerIdResponse { error: handler.code(error), ..Default::default() },
+    }
+}
+
+async fn register(handler: &Handler) -> Result<ProducerEpoch, KafkaError> {
+    match handler.service.open_producer().await {
+        Ok(id) => Ok(ProducerEpoch { id, epoch: 0 }),
+        Err(error) => Err(KafkaError::from(error).retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE).of_cluster()),
     }
 }

@@ -19,6 +19,7 @@ mod repair;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod transactions;
 
 use crate::endpoints::Stage;
 use crate::service::Service;
@@ -50,6 +51,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     topics::add(&mut page, service);
     compaction::add(&mut page, node);
     groups::add(&mut page, service);
+    transactions::add(&mut page, node);
     limits::add(&mut page, node);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());

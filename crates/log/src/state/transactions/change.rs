@@ -1,0 +1,89 @@
+//! The commands that change a transactional id, and their outcome.
+
+use crate::state::groups::{Committed, Committer};
+use crate::state::partition::PartitionId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// One incarnation of a transactional producer. A higher epoch fences all lower ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ProducerEpoch {
+    pub id: u64,
+    pub epoch: u16,
+}
+
+/// Counters that number the requests of an epoch, because Kafka's protocol does not say to which transaction a request
+/// belongs. A request must name the current turn, and raises it. So a delayed copy cannot act on a later transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Turns {
+    pub end: u64,
+    /// A separate counter, because a client may send its offsets on another connection.
+    pub offsets: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Ending {
+    Commit,
+    Abort,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TransactionChange {
+    /// Aborts an open transaction, and begins a new epoch.
+    Init {
+        /// The caller's epoch so far, if it has one. Without it, the caller fences any earlier producer.
+        named: Option<ProducerEpoch>,
+        /// A random producer id, for a new transactional id or one that has used all its epochs.
+        new_id: u64,
+        timeout_ms: u32,
+        /// The last entry that the caller's connection has seen. The command is refused if another `Init` came later.
+        seen_index: u64,
+    },
+    /// Opens a transaction unless one is open.
+    Begin {
+        producer: ProducerEpoch,
+    },
+    /// Stores offsets that become committed with the transaction.
+    Offsets {
+        producer: ProducerEpoch,
+        turn: u64,
+        offsets: TransactionOffsets,
+    },
+    End {
+        producer: ProducerEpoch,
+        turn: u64,
+        ending: Ending,
+    },
+    /// Aborts the transaction that the entry `index` began, if it is still open, and begins a new epoch.
+    Expire {
+        index: u64,
+    },
+}
+
+/// The offsets of a consumer group that a transaction commits.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionOffsets {
+    pub group: String,
+    /// `None` if the client names no member (before KIP-447). The offsets then pass even if the group has members.
+    pub by: Option<Committer>,
+    pub offsets: BTreeMap<PartitionId, Committed>,
+}
+
+/// A transactional id after a [`TransactionChange`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionProgress {
+    pub producer: ProducerEpoch,
+    pub turns: Turns,
+    /// The index of the entry with the change.
+    pub index: u64,
+}
+
+impl TransactionChange {
+    /// Whether the change ends the open transaction of its id, unless it is refused.
+    pub fn may_end(&self) -> bool {
+        matches!(
+            self,
+            TransactionChange::Init { .. } | TransactionChange::End { .. } | TransactionChange::Expire { .. }
+        )
+    }
+}

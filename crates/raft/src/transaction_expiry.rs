@@ -1,0 +1,103 @@
+//! The leader aborts the transactions that exceed their timeout, and forgets idle transactional ids.
+//!
+//! It measures a timeout with its monotonic clock, from the check at which it first saw the transaction. A new leader
+//! begins again, so a timeout can come late, but never early.
+
+use crate::node::Node;
+use crate::peer::budget::payload_bytes_max;
+use futures_util::future::join_all;
+use seedlog_log::{Command, TransactionChange, Transactions};
+use seedlog_runtime::clock::{self, Instant};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How many aborts share a sync.
+const ABORTS_AT_ONCE: usize = 256;
+/// The most producer ids in one command, and the most bytes that each of them takes there.
+const FORGOTTEN_MAX: usize = 10_000;
+const FORGOTTEN_BYTES: usize = 16;
+
+/// What a leader remembers between its checks.
+#[derive(Default)]
+pub struct TransactionExpiry {
+    term: u64,
+    /// When this leader first saw each open transaction, by the index that began it.
+    seen_at: BTreeMap<u64, Instant>,
+    /// The sum of the time counts at the last search for idle ids.
+    searched_at_ms: u64,
+}
+
+/// A transaction that has exceeded its timeout.
+struct Overdue<'a> {
+    name: &'a str,
+    index: u64,
+    timeout_ms: u32,
+}
+
+impl TransactionExpiry {
+    /// One check of the leader of `term`. After an error, the next check tries again.
+    pub async fn check(&mut self, node: &Node, term: u64) {
+        if self.term != term {
+            *self = TransactionExpiry { term, ..TransactionExpiry::default() };
+        }
+
+        let transactions = node.monitor().state().transactions;
+        for some in self.overdue(&transactions).chunks(ABORTS_AT_ONCE) {
+            let aborts = join_all(some.iter().map(|overdue| abort(node, overdue))).await;
+            if !aborts.contains(&true) {
+                break;
+            }
+        }
+        self.forget_idle_ids(node).await;
+    }
+
+    fn overdue<'a>(&mut self, transactions: &'a Transactions) -> Vec<Overdue<'a>> {
+        let now = clock::now();
+        let earlier = std::mem::take(&mut self.seen_at);
+        let mut overdue = Vec::new();
+        for (name, transactional, open) in transactions.open() {
+            let seen_at = earlier.get(&open.index).copied().unwrap_or(now);
+            self.seen_at.insert(open.index, seen_at);
+
+            let timeout_ms = transactional.timeout_ms;
+            if now - seen_at >= Duration::from_millis(timeout_ms.into()) {
+                overdue.push(Overdue { name, index: open.index, timeout_ms });
+            }
+        }
+        overdue
+    }
+
+    async fn forget_idle_ids(&mut self, node: &Node) {
+        let applied = node.monitor().checkpoint();
+        let limits = &node.config().limits;
+        let counted_ms = applied.state.ages.counted_ms();
+
+        // An id ages only with a time count.
+        let mut producer_ids = Vec::new();
+        if std::mem::replace(&mut self.searched_at_ms, counted_ms) != counted_ms {
+            producer_ids = limits.idle_transactional_ids(&applied.state);
+        }
+        if producer_ids.is_empty() {
+            producer_ids = limits.evicted_transactional_ids(&applied.state);
+        }
+
+        let seen_index = applied.last.map_or(0, |last| last.index);
+        for some in producer_ids.chunks(FORGOTTEN_MAX.min(payload_bytes_max() / FORGOTTEN_BYTES)) {
+            let command = Command::ForgetTransactionalIds { producer_ids: some.to_vec(), seen_index };
+            if node.submit_command(command).await.is_err() {
+                return;
+            }
+            tracing::info!(count = some.len(), "expired idle transactional ids");
+        }
+    }
+}
+
+/// Returns whether the transaction was aborted.
+async fn abort(node: &Node, overdue: &Overdue<'_>) -> bool {
+    let &Overdue { name, index, timeout_ms } = overdue;
+    let is_aborted = node.transaction(name).change(TransactionChange::Expire { index }).await.is_ok();
+    if is_aborted {
+        tracing::info!(transactional_id = name, timeout_ms, "aborted a transaction that exceeded its timeout");
+    }
+    is_aborted
+}
