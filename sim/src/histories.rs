@@ -10,6 +10,11 @@ use std::ops::{Index, IndexMut};
 pub const SCRATCH_TOPIC: &str = "scratch";
 /// The compacted topic of `workload/changelog`. It has no history either.
 pub const CHANGELOG: &str = "changelog";
+/// The topics of `workload/kafka/transactions`.
+pub const INPUTS: &str = "inputs";
+pub const OUTPUTS: &str = "outputs";
+pub const COMPACTED_OUTPUTS: &str = "compacted-outputs";
+pub const WITHOUT_A_HISTORY: [&str; 5] = [SCRATCH_TOPIC, CHANGELOG, INPUTS, OUTPUTS, COMPACTED_OUTPUTS];
 
 /// One partition. A topic that is created again has another id, and so other places.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

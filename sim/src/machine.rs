@@ -319,7 +319,8 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
 }
 
 fn lower_limits(limits: &mut seedlog_log::StateLimits, plan: &Plan) {
-    let Limits { producer_bytes, producer_idle_ms, groups, exact_topics, extents } = plan.limits;
+    let Limits { producer_bytes, producer_idle_ms, groups, exact_topics, extents, ranges, transaction_bytes } =
+        plan.limits;
     if producer_bytes > 0 {
         limits.producer_bytes = producer_bytes;
         limits.producer_idle_ms = producer_idle_ms;
@@ -329,14 +330,20 @@ fn lower_limits(limits: &mut seedlog_log::StateLimits, plan: &Plan) {
         limits.group_bytes = Limits::GROUP_BYTES;
     }
     if exact_topics {
-        limits.topics = plan.topics().len() - 1 + usize::from(plan.compaction.is_some());
-        limits.partitions = plan.partitions().len() - 1 + plan.compacted_partitions() as usize;
+        limits.topics = plan.topics().len() - 1 + plan.topics_without_a_history() as usize;
+        limits.partitions = plan.partitions().len() - 1 + plan.partitions_without_a_history() as usize;
     }
     if let Some(compaction) = plan.compaction {
         limits.compaction_keys = compaction.map_keys;
     }
     if extents > 0 {
         limits.extents = extents;
+    }
+    if ranges > 0 {
+        limits.ranges = ranges;
+    }
+    if transaction_bytes > 0 {
+        limits.transaction_bytes = transaction_bytes;
     }
 }
 

@@ -51,6 +51,9 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
         inner.count(state);
     }
     applied?;
+    for ended in inner.model.take_ended() {
+        inner.ledger.ended(&ended)?;
+    }
 
     inner.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;
     if !inner.history.clocks_mislead {

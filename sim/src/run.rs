@@ -384,6 +384,7 @@ impl Site {
 
         clients.group_catches_up(plan, world, CONVERGE).await;
         clients.read_compacted(plan, world).await;
+        clients.finish_transactions(plan, world).await;
         // The history of a mirror's destination lacks the mirrored topics.
         if plan.site == 0 && !world.complained() {
             wait_for_free_space(plan, world, supervisor).await;

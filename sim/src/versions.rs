@@ -118,7 +118,8 @@ fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool
             ReplaceServerResponse TransferLeaderRequest TransferLeaderResponse ScrubRequest ScrubResponse
             BackupRequest BackupResponse GetOffsetsRequest GetOffsetsResponse CommitOffsetsRequest CommitOffsetsResponse
             ListGroupsRequest ListGroupsResponse DescribeGroupRequest DescribeGroupResponse DeleteGroupRequest
-            DeleteGroupResponse;
+            DeleteGroupResponse ListTransactionsRequest ListTransactionsResponse AbortTransactionRequest
+            AbortTransactionResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse

@@ -8,6 +8,7 @@ use crate::checks::same_state::SameState;
 use crate::checks::served::Served;
 use crate::checks::stalled_disk::StalledDisk;
 use crate::checks::steps::Steps;
+use crate::checks::transactions::Ledger;
 use crate::event::Subject;
 use crate::health::Health;
 use crate::histories::{CallId, Histories, Place};
@@ -64,6 +65,7 @@ pub struct Inner {
     /// Which nodes and links are undisturbed.
     pub health: Health,
     pub groups: Groups,
+    pub ledger: Ledger,
     availability: Availability,
     served: Served,
     same_state: SameState,
@@ -280,6 +282,7 @@ impl World {
             limits: plan.limits.clone(),
             health: Health::default(),
             groups: Groups::default(),
+            ledger: Ledger::default(),
             availability: Availability::default(),
             served: Served::default(),
             same_state: SameState::default(),

@@ -25,6 +25,7 @@ pub mod space;
 pub mod stalled_disk;
 pub mod steps;
 mod topics;
+pub mod transactions;
 
 use crate::histories::Histories;
 use crate::history::{History, Violation};
@@ -32,7 +33,7 @@ use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 29] = [
+pub const ALL: [(&str, Check); 32] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -44,6 +45,9 @@ pub const ALL: [(&str, Check); 29] = [
     ("space", noticed),
     ("table", noticed),
     ("small", noticed),
+    ("atomic", noticed),
+    ("once", noticed),
+    ("live", noticed),
     ("log time", log_time::check),
     ("in order", in_order::check),
     ("raft", noticed),
@@ -85,7 +89,7 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
 /// [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], [`rollback`], the
 /// situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and a single record
 /// is acknowledged). The check [`topics`] needs the histories of all partitions. The model makes the checks `table`
-/// and `small` of compacted topics.
+/// and `small` of compacted topics, and together with [`transactions`] the checks `atomic`, `once` and `live`.
 fn noticed(_: &History) -> Result<(), Violation> {
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! The entries that change a compacted partition. The leader chooses what a pass removes, so the model decodes each
-//! relocation, and demands a reason for every record that it leaves out. Ages are in counted time, which the check
-//! `retention` compares with the true time.
+//! The entries that change a compacted partition, or one with aborted transactions. The leader chooses what a pass
+//! removes, so the model decodes each relocation, and demands a reason for every record that it leaves out. Ages are in
+//! counted time, which the check `retention` compares with the true time.
 
 use super::{Committed, Mismatch, Model, Partition, Topic};
 use seedlog_api::v1::StoredBatch;
@@ -48,7 +48,12 @@ impl Model {
         self.topic_of(id).is_some_and(Topic::is_compacted)
     }
 
-    /// The length of the frames of all compacted partitions.
+    /// Whether a pass may rewrite the partition.
+    pub(super) fn has_layout(&self, id: PartitionId) -> bool {
+        self.is_compacted(id) || self.partitions.get(&id).is_some_and(|it| it.has_transactions && !it.is_deleted)
+    }
+
+    /// The length of the frames of all partitions that passes rewrite.
     pub fn compacted_bytes(&self) -> u64 {
         self.partitions.values().map(Partition::frame_bytes).sum()
     }
@@ -94,7 +99,7 @@ impl Model {
     /// Applies an accepted relocation, which may or may not compact.
     pub(super) fn rewrite(&mut self, relocation: &Relocation, written: &WrittenEntry) -> Result<(), Mismatch> {
         let id = relocation.partition;
-        let topic = self.topic_of(id).expect("the topic is compacted").clone();
+        let topic = self.topic_of(id).expect("the topic exists").clone();
         let state = written.state.topics.partition(id).expect("the entry was accepted");
         let removal = Removal { index: written.entry.id.index, counted_ms: self.counted_ms };
         let partition = self.partitions.entry(id).or_default();
@@ -111,7 +116,11 @@ impl Model {
         let is_left_out = |offset: &u64| (relocation.from..relocation.to).contains(offset) && !kept.contains(offset);
         let left_out: Vec<u64> = partition.live().map(|it| it.record.offset).filter(is_left_out).collect();
         for offset in left_out {
-            if !partition.is_overwritten(offset, &topic, self.counted_ms) {
+            if partition.records[&offset].is_aborted() {
+                self.rare.push(if topic.is_compacted() { "aborted_record_compacted" } else { "pass_without_keys" });
+            } else if !topic.is_compacted() || offset >= partition.stable_end() {
+                return Err(partition.mismatch("acked survives", offset, "is removed, but is not aborted"));
+            } else if !partition.is_overwritten(offset, &topic, self.counted_ms) {
                 partition.check_expired(offset, &topic, self.counted_ms, state.compaction.tombstones_end)?;
                 self.rare.push("tombstone_expired");
             }
@@ -171,10 +180,11 @@ impl Partition {
         Ok(())
     }
 
-    /// Whether a later record with the same key has reached the minimum lag.
+    /// Whether a later committed record with the same key is readable, and has reached the minimum lag.
     fn is_overwritten(&self, offset: u64, topic: &Topic, counted_ms: u64) -> bool {
         let key = &self.records[&offset].record.key;
-        let successor = self.records.range(offset + 1..).map(|(_, it)| it).find(|it| it.record.key == *key);
+        let later = self.records.range(offset + 1..self.stable_end()).map(|(_, it)| it);
+        let successor = later.filter(|it| it.is_committed()).find(|it| it.record.key == *key);
         successor.is_some_and(|it| it.counted_ms + topic.number("min.compaction.lag.ms") <= counted_ms)
     }
 
@@ -255,7 +265,9 @@ fn decode(relocation: &Relocation, entry: &Entry) -> Option<Vec<NewFrame>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Fate;
     use crate::model::table::tests::partition;
+    use crate::model::transactions::tests::{ABORTED, with_fate};
 
     fn topic(name: &'static str, ms: u64) -> Topic {
         Topic { configs: [(name, ms.to_string())].into(), ..Topic::default() }
@@ -267,6 +279,12 @@ mod tests {
         let is_overwritten = |offset, counted_ms| partition("aba", &[]).is_overwritten(offset, &topic, counted_ms);
         assert!(is_overwritten(0, 5));
         assert!(!is_overwritten(0, 4) && !is_overwritten(1, 5));
+    }
+
+    #[test]
+    fn canaries_a_value_whose_successor_is_open_or_aborted() {
+        let is_overwritten = |fate| with_fate("aa", 1, fate).is_overwritten(0, &Topic::default(), 0);
+        assert_eq!([Fate::Committed { index: 5 }, Fate::Open, ABORTED].map(is_overwritten), [true, false, false]);
     }
 
     #[test]

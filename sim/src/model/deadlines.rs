@@ -28,7 +28,7 @@ impl Model {
         }
 
         for (name, versions) in &self.groups {
-            let Some(group) = versions.now().as_ref().filter(|group| group.members.is_empty()) else { continue };
+            let Some(group) = versions.now().as_ref().filter(|group| group.is_unused()) else { continue };
             let idle_ns = now_ns - group.active_ns.max(healthy_ns);
             if idle_ns > noticed_within_ns(self.group_retention_ms) {
                 let limit_ms = self.group_retention_ms;
@@ -50,7 +50,9 @@ fn check_limits(
     segment_bytes: u64,
 ) -> Result<(), String> {
     let Some(first) = partition.live().next() else { return Ok(()) };
-    let waited_ns = |committed_ns: u64| now_ns - committed_ns.max(since_ns);
+    let is_stable = |first_open: &Option<u64>| first_open.is_none_or(|offset| offset > first.record.offset);
+    let Some(stable_ns) = partition.first_open.holds_since(is_stable) else { return Ok(()) };
+    let waited_ns = |committed_ns: u64| now_ns - committed_ns.max(since_ns).max(stable_ns);
     let overdue = |why| {
         format!("a healthy cluster still has offset {} of {}, although {why}", first.record.offset, partition.name)
     };

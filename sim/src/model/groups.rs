@@ -1,7 +1,8 @@
 //! The consumer groups of the model, and the entries that change them.
 
-use super::{Mismatch, Model, Versions};
-use seedlog_log::{Committer, GroupChange, Groups, PartitionId};
+use super::{Cause, Mismatch, Model, Versions};
+use crate::histories::Place;
+use seedlog_log::{Committer, GroupChange, Groups, PartitionId, TransactionOffsets};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -14,11 +15,32 @@ pub struct Group {
     pub is_assigned: bool,
     /// By the name of the partition, such as `orders#3/1`.
     pub offsets: BTreeMap<String, i64>,
+    /// The offsets of open transactions, the oldest first.
+    pub pending: Vec<Pending>,
     /// When the last change was proposed.
     pub active_ns: u64,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pending {
+    partition: String,
+    producer_id: u64,
+    offset: i64,
+    metadata: String,
+}
+
 impl Group {
+    /// The response to `require_stable`: `None` while an open transaction has sent an offset, and -1 without an offset.
+    pub fn stable_offset(&self, place: Place) -> Option<i64> {
+        let partition = place.to_string();
+        let is_stable = self.pending.iter().all(|pending| pending.partition != partition);
+        is_stable.then(|| self.offsets.get(&partition).copied().unwrap_or(-1))
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        self.members.is_empty() && self.pending.is_empty()
+    }
+
     /// Whether a commit may count.
     fn accepts(&self, committer: &Committer) -> bool {
         match committer {
@@ -38,7 +60,7 @@ impl Group {
                 *generation == self.generation
             }
             GroupChange::CommitOffsets { by, .. } => self.accepts(by),
-            GroupChange::Delete => self.members.is_empty(),
+            GroupChange::Delete => self.is_unused(),
         }
     }
 }
@@ -105,6 +127,7 @@ impl Model {
                 }
                 for (id, committed) in offsets {
                     let partition = self.partitions[&id].name.clone();
+                    group.pending.retain(|pending| pending.partition != partition);
                     match committed {
                         Some(committed) => group.offsets.insert(partition, committed.offset),
                         None => group.offsets.remove(&partition),
@@ -124,6 +147,52 @@ impl Model {
         Ok(())
     }
 
+    /// A member of the current generation may send offsets before it has its assignment.
+    pub(super) fn add_pending(&mut self, producer_id: u64, sent: TransactionOffsets) -> Result<(), Mismatch> {
+        let TransactionOffsets { group: name, by, offsets } = sent;
+        let now_ns = self.now_ns;
+        let mut group = self.group(&name).now().clone().unwrap_or_default();
+        if let Some(Committer::Member { generation, id, .. }) = &by
+            && (*generation != group.generation || !group.members.contains_key(id))
+        {
+            let what = format!("group {name} is in generation {}, and accepts offsets of {by:?}", group.generation);
+            return Err(Mismatch { check: "once", what });
+        }
+
+        for (id, committed) in offsets {
+            let partition = self.partitions[&id].name.clone();
+            self.events.push(format!("sends {} as the position of group {name} in {partition}", committed.offset));
+            group.pending.retain(|it| it.partition != partition || it.producer_id != producer_id);
+            let metadata = committed.metadata.to_string();
+            group.pending.push(Pending { partition, producer_id, offset: committed.offset, metadata });
+        }
+        self.group(&name).set(now_ns, Some(Group { active_ns: now_ns, ..group }));
+        Ok(())
+    }
+
+    /// Commits or drops the offsets of a transaction, and returns their metadata. A committed offset replaces the older
+    /// pending ones.
+    pub(super) fn end_pending(&mut self, name: &str, producer_id: u64, cause: Cause) -> Vec<String> {
+        let now_ns = self.now_ns;
+        let Some(mut group) = self.group(name).now().clone() else { return Vec::new() };
+        let mut ended = Vec::new();
+        for pending in std::mem::take(&mut group.pending) {
+            if pending.producer_id != producer_id {
+                group.pending.push(pending);
+                continue;
+            }
+            if cause == Cause::Commit {
+                group.pending.retain(|older| older.partition != pending.partition);
+                group.offsets.insert(pending.partition, pending.offset);
+            }
+            ended.push(pending.metadata);
+        }
+
+        self.events.push(format!("ends a transaction of group {name}, which is now at {:?}", group.offsets));
+        self.group(name).set(now_ns, Some(Group { active_ns: now_ns, ..group }));
+        ended
+    }
+
     /// Deletes the groups that `remaining` lacks. Half of the retention allows for clocks that run fast.
     pub(super) fn expire_groups(&mut self, remaining: &Groups) -> Result<(), Mismatch> {
         for (name, versions) in self.groups.iter_mut().filter(|(name, _)| remaining.get(name).is_none()) {
@@ -133,7 +202,7 @@ impl Model {
                 "expires group {name}, which has {} members and was idle for {idle_ms} ms",
                 group.members.len()
             );
-            if !group.members.is_empty() || idle_ms < self.group_retention_ms / 2 {
+            if !group.is_unused() || idle_ms < self.group_retention_ms / 2 {
                 let what = format!("the leader {event}; the limit is {} ms", self.group_retention_ms);
                 return Err(Mismatch { check: "groups", what });
             }
@@ -146,7 +215,9 @@ impl Model {
     pub(super) fn remove_offsets(&mut self, deleted: PartitionId) {
         for versions in self.groups.values_mut() {
             let Some(mut group) = versions.now().clone() else { continue };
-            group.offsets.remove(&self.partitions[&deleted].name);
+            let partition = &self.partitions[&deleted].name;
+            group.offsets.remove(partition);
+            group.pending.retain(|pending| pending.partition != *partition);
             versions.set(self.now_ns, Some(group));
         }
     }
@@ -159,6 +230,7 @@ impl Model {
                     let offset_of = |id| expected.offsets.get(&self.partitions[id].name);
                     generation.number == expected.generation
                         && generation.present().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
+                        && found.pending_partitions().count() == expected.pending.len()
                         && found.offsets.len() == expected.offsets.len()
                         && found.offsets.iter().all(|(id, committed)| offset_of(id) == Some(&committed.offset))
                 }

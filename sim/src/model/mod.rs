@@ -14,6 +14,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod transactions;
 mod versions;
 
 pub use compaction::{Layout, Removal};
@@ -21,6 +22,7 @@ pub use groups::Group;
 pub use partition::{Committed, Partition};
 pub use table::Table;
 pub use topics::{RecordCounts, Topic};
+pub use transactions::{Cause, Ended, Fate};
 pub use versions::Versions;
 
 use crate::histories::Place;
@@ -37,6 +39,10 @@ pub struct Model {
     /// These two also have the deleted topics.
     partition_ids: BTreeMap<TopicId, Vec<PartitionId>>,
     partitions: BTreeMap<PartitionId, Partition>,
+    /// By transactional id.
+    transactions: BTreeMap<String, transactions::Transactional>,
+    /// By transactional id: the index of the entry that began its open transaction.
+    pub open_transactions: Versions<BTreeMap<String, u64>>,
     /// By node: the index after its last applied entry.
     applied: BTreeMap<u32, Versions<u64>>,
     group_retention_ms: u64,
@@ -46,6 +52,7 @@ pub struct Model {
     counted_ms: u64,
     events: Vec<String>,
     rare: Vec<&'static str>,
+    ended: Vec<Ended>,
 }
 
 /// An entry, and when a node first wrote it.
@@ -118,6 +125,7 @@ impl Model {
                 if !matches!(outcome, Outcome::Refused(_)) {
                     self.run(Command::decode(&entry.payload).expect("the node has decoded it"), proposed)?;
                 }
+                self.compare_transactions(state)?;
                 let compared = self.compare_topics(&state.topics).and_then(|()| self.compare_groups(&state.groups));
                 compared.map_err(|what| Mismatch { check: "same state", what })
             }
@@ -126,7 +134,7 @@ impl Model {
     }
 
     fn run(&mut self, command: Command, proposed: &Proposed) -> Result<(), Mismatch> {
-        let WrittenEntry { state, .. } = &proposed.written;
+        let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
         match command {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
             Command::SetTopic { topic, change } => {
@@ -153,6 +161,8 @@ impl Model {
             Command::Relocate(relocation) => self.relocate(&relocation, &proposed.written)?,
             Command::Group { name, change } => self.change_group(&name, change, proposed.at_ns)?,
             Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,
+            Command::Transaction { name, change } => self.change_transaction(&name, change, outcome, entry.id.index)?,
+            Command::ForgetTransactionalIds { .. } => self.forget_transactional_ids(&state.transactions),
             Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
             _ => {}
         }

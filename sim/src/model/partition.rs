@@ -1,6 +1,6 @@
 //! A partition of the model, and the right responses to reads of it.
 
-use super::{Layout, Removal, Versions};
+use super::{Fate, Layout, Removal, Versions};
 use crate::history::{Said, show};
 use seedlog_client::Record;
 use std::collections::BTreeMap;
@@ -18,7 +18,10 @@ pub struct Partition {
     pub is_trimmed_by_retention: bool,
     /// By offset, also the trimmed and the removed ones.
     pub records: BTreeMap<u64, Committed>,
-    /// Only for a compacted topic.
+    pub has_transactions: bool,
+    /// The first offset of the oldest open transaction.
+    pub first_open: Versions<Option<u64>>,
+    /// Only for a partition that passes rewrite: a compacted one, or one with transactions.
     pub layout: Layout,
 }
 
@@ -33,8 +36,11 @@ pub struct Committed {
     pub batch_bytes: u64,
     /// The counted time at the append.
     pub counted_ms: u64,
-    /// Set if compaction has removed the record.
+    /// Set if a pass has removed the record.
     pub removal: Option<Removal>,
+    /// Set for a record of a transaction.
+    pub producer_id: Option<u64>,
+    pub fate: Fate,
 }
 
 impl Partition {

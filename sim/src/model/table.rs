@@ -34,14 +34,18 @@ impl Partition {
         let mut read = records.iter().peekable();
         for (&offset, committed) in self.records.range(offsets.start..offsets.end.max(offsets.start)) {
             let Some(record) = read.next_if(|record| record.offset == offset) else {
-                if committed.removal.is_none() {
-                    return Err(self.mismatch("acked survives", offset, "is skipped, but no entry has removed it"));
+                if committed.removal.is_none() && !committed.is_aborted() {
+                    let check = if committed.producer_id.is_some() { "atomic" } else { "acked survives" };
+                    return Err(self.mismatch(check, offset, "is skipped, but no entry has removed it"));
                 }
                 continue;
             };
 
             self.check_record(record)
                 .map_err(|wrong| self.mismatch("one truth", offset, &format!("differs: {wrong}")))?;
+            if !committed.is_committed() {
+                return Err(self.mismatch("atomic", offset, &format!("is served, and is {:?}", committed.fate)));
+            }
             if committed.removal.is_some_and(&was_applied) {
                 return Err(self.mismatch("table", offset, "is served after the node has removed it"));
             }
@@ -128,6 +132,8 @@ pub(super) mod tests {
                 batch_bytes: 0,
                 counted_ms: 0,
                 removal: removed.contains(&offset).then_some(Removal { index: 9, counted_ms: 10 }),
+                producer_id: None,
+                fate: crate::model::Fate::Committed { index: offset },
             };
             partition.records.insert(offset, committed);
         }

@@ -1,6 +1,6 @@
 //! The topics of the model, and the entries that change them.
 
-use super::{Committed, Mismatch, Model, Partition, Versions};
+use super::{Committed, Fate, Mismatch, Model, Partition, Versions};
 use crate::histories::Place;
 use seedlog_api::v1::StoredBatch;
 use seedlog_log::{
@@ -205,6 +205,8 @@ impl Model {
                 batch_bytes: if record.offset + 1 == end { entry.payload.len() as u64 } else { 0 },
                 counted_ms: self.counted_ms,
                 removal: None,
+                producer_id: None,
+                fate: Fate::Committed { index: entry.id.index },
                 record,
             };
             partition.records.insert(committed.record.offset, committed);
@@ -214,7 +216,10 @@ impl Model {
         if count > append.batch.count() {
             self.rare.push("mirrored_a_gap");
         }
-        if self.is_compacted(append.partition) {
+        if let Some(producer) = append.batch.producer().filter(|_| append.batch.is_transactional()) {
+            self.add_to_transaction(append.partition, first_offset, producer)?;
+        }
+        if self.has_layout(append.partition) {
             self.append_frame(append.partition, entry);
         }
         Ok(())
@@ -223,7 +228,7 @@ impl Model {
     /// Without `limits`, a client has asked for the trim.
     pub(super) fn trim(&mut self, id: PartitionId, offset: u64, limits: Option<Retention>) {
         let partition = self.partitions.entry(id).or_default();
-        let trimmed = partition.start()..offset.min(partition.end());
+        let trimmed = partition.start()..offset.min(partition.stable_end());
         if partition.is_deleted || trimmed.is_empty() {
             return;
         }
@@ -272,7 +277,7 @@ impl Model {
         let verb = if relocation.compacted.is_some() { "compacts" } else { "relocates" };
         self.events.push(format!("{verb} offsets {offsets:?} of {}", partition.name));
 
-        if self.is_compacted(relocation.partition) {
+        if self.has_layout(relocation.partition) {
             self.rewrite(relocation, written)?;
         }
         Ok(())

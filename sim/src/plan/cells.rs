@@ -10,7 +10,23 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 85] = [
+const RARE: [&str; 101] = [
+    "transaction_committed",
+    "transaction_aborted",
+    "transaction_fenced",
+    "transaction_expired",
+    "transaction_request_arrived_late",
+    "transaction_request_out_of_turn",
+    "transaction_of_a_former_member_refused",
+    "transaction_aborted_by_an_operator",
+    "unstable_offset_refused",
+    "zombie_fenced",
+    "checkpoint_committed",
+    "marker_read",
+    "woken_by_the_end_of_a_transaction",
+    "aborted_record_compacted",
+    "pass_without_keys",
+    "restored_inside_a_transaction",
     "compacted",
     "tombstone_expired",
     "empty_frame",
@@ -175,7 +191,9 @@ const RARE_IN_A_CLUSTER_WITHOUT_A_MIRROR: [&str; 6] =
 pub const OPTIONAL: [&str; 2] = ["mixed_versions", "produce_outlived_its_topic"];
 
 /// States that a sweep of a hundred seeds may miss, but not one of five hundred.
-const RARER: [&str; 6] = [
+const RARER: [&str; 8] = [
+    "transactional_id_forgotten",
+    "trim_stopped_by_a_transaction",
     "too_many_partitions",
     "extents_at_the_limit",
     "rot_harmless",

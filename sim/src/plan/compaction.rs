@@ -149,20 +149,16 @@ impl Plan {
         Plan { compaction: Some(compaction), ..self }
     }
 
-    fn postpone_faults(&mut self, by_ms: u64) {
+    pub(super) fn postpone_faults(&mut self, by_ms: u64) {
         self.trouble_ms += by_ms;
         for planned in &mut self.faults {
             planned.at_ms += by_ms;
         }
     }
 
-    fn set_point(&mut self, point: &str, per_mille: u32) {
+    pub(super) fn set_point(&mut self, point: &str, per_mille: u32) {
         self.buggify.retain(|it| it.point != point);
         self.buggify.push(Buggified { point: point.to_owned(), per_mille });
-    }
-
-    pub fn compacted_partitions(&self) -> u32 {
-        self.compaction.map_or(0, |compaction| compaction.partitions)
     }
 
     /// Whether a pass that is due must begin soon. Otherwise the leader may rest for minutes after a slow pass, or may

@@ -35,7 +35,7 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
     let plan = alone(seed, nodes).sometimes_focused();
     let plan = if mirror { plan.mirrored() } else { Plan { rollback: Rollback::draw(seed, plan.nodes), ..plan } };
-    plan.sometimes_compacted()
+    plan.sometimes_compacted().sometimes_transactional()
 }
 
 /// The plan of one cluster, without a mirror.
@@ -97,6 +97,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         topics: topics::draw(seed),
         limits,
         compaction: None,
+        transactions: None,
         faults,
         previous_version,
         to_next_version,

@@ -18,6 +18,9 @@ pub struct Limits {
     /// Whether the limits leave room for exactly the topics and partitions of the plan.
     pub exact_topics: bool,
     pub extents: usize,
+    /// The open and aborted transactions of all partitions.
+    pub ranges: usize,
+    pub transaction_bytes: usize,
 }
 
 impl Limits {
@@ -34,6 +37,8 @@ impl Limits {
             _ => Ok(()),
         };
         within("bytes of producers", state.producers.bytes(), self.producer_bytes)?;
+        within("ranges", state.topics.ranges(), self.ranges)?;
+        within("bytes of transactional ids", state.transactions.bytes(), self.transaction_bytes)?;
         within("groups", state.groups.len(), self.groups)?;
         within("bytes of groups", state.groups.bytes(), if self.groups > 0 { Limits::GROUP_BYTES } else { 0 })
     }

@@ -54,6 +54,7 @@ impl Plan {
             || retention_ms_mean > 0
             || trimming_writers > 0
             || self.compaction.is_some_and(|it| it.trims || it.has_retention())
+            || self.transactions.is_some_and(|it| it.trims || it.retention_age_ms > 0)
             || self.faults.iter().any(|planned| trimming(planned.fault.kind()))
     }
 

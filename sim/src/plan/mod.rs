@@ -15,6 +15,7 @@ mod mirror;
 mod point;
 mod rollback;
 mod topics;
+mod transactions;
 mod upgrade;
 
 pub use buggify::{Buggified, points};
@@ -28,6 +29,7 @@ pub use mirror::{MirrorCrash, Mirroring};
 pub use point::{Point, Where};
 pub use rollback::Rollback;
 pub use topics::{NAMES, Topics};
+pub use transactions::Transactions;
 
 use defaults::{differences, is_default};
 use serde::{Deserialize, Serialize};
@@ -66,6 +68,9 @@ pub struct Plan {
     /// If set: a compacted topic exists beside the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compaction: Option<Compaction>,
+    /// If set: clients write transactions to topics of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<Transactions>,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Planned>,
     /// The numbers of the nodes that start as the last release.

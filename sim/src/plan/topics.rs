@@ -1,6 +1,6 @@
 //! The topics of a plan, and the partition in which each client works.
 
-use super::Plan;
+use super::{Plan, Transactions};
 use rand::RngExt as _;
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::rng::keyed;
@@ -49,6 +49,15 @@ impl Plan {
     /// The topic and the number of each partition.
     pub fn partitions(&self) -> Vec<(&'static str, u32)> {
         self.topics().into_iter().flat_map(|(name, count)| (0..count).map(move |number| (name, number))).collect()
+    }
+
+    /// The changelog and the topics of transactions, which [`Plan::topics`] lacks.
+    pub fn topics_without_a_history(&self) -> u32 {
+        u32::from(self.compaction.is_some()) + self.transactions.map_or(0, |_| Transactions::TOPICS)
+    }
+
+    pub fn partitions_without_a_history(&self) -> u32 {
+        self.compaction.map_or(0, |it| it.partitions) + self.transactions.map_or(0, |_| Transactions::PARTITIONS)
     }
 
     /// See [`Topics::busy`].

@@ -1,12 +1,23 @@
 //! The steps of a shrink. Each returns plans that are one step smaller, the largest reduction first.
 
-use crate::plan::{Compaction, Fault, Plan, Planned, Rollback, Target, Topics, Workload};
+use crate::plan::{Compaction, Fault, Plan, Planned, Rollback, Target, Topics, Transactions, Workload};
 use serde_json::Value;
 
 pub type Step = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 10] =
-    [rollback, compaction, nodes, last_things, buggified, topics, clients, operations, time, times_of_faults];
+pub const STEPS: [Step; 11] = [
+    rollback,
+    compaction,
+    transactions,
+    nodes,
+    last_things,
+    buggified,
+    topics,
+    clients,
+    operations,
+    time,
+    times_of_faults,
+];
 
 /// Smaller savings are not worth a run.
 const TIME_MS_MIN: u64 = 10;
@@ -40,6 +51,22 @@ fn compaction(plan: &Plan) -> Vec<Plan> {
     ];
     let changed = simpler.into_iter().filter(|compaction| *compaction != plan.compaction);
     changed.map(|compaction| Plan { compaction, ..plan.clone() }).collect()
+}
+
+/// Removes the transactions, or some of their clients.
+fn transactions(plan: &Plan) -> Vec<Plan> {
+    let Some(now) = plan.transactions else { return Vec::new() };
+    let simpler = [
+        None,
+        Some(Transactions { members: now.members.saturating_sub(1), ..now }),
+        Some(Transactions { has_checkpointer: false, ..now }),
+        Some(Transactions { has_readers: false, ..now }),
+        Some(Transactions { has_operator: false, ..now }),
+        Some(Transactions { trims: false, retention_age_ms: 0, ..now }),
+        Some(Transactions { late_per_mille: 0, ..now }),
+    ];
+    let changed = simpler.into_iter().filter(|transactions| *transactions != plan.transactions);
+    changed.map(|transactions| Plan { transactions, ..plan.clone() }).collect()
 }
 
 fn nodes(plan: &Plan) -> Vec<Plan> {
@@ -185,7 +212,7 @@ fn clients(plan: &Plan) -> Vec<Plan> {
 
 /// Reduces what the clients do.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 14] = [
+    let changes: [fn(&mut Plan); 16] = [
         |plan| plan.workload.returning_consumer = false,
         |plan| plan.workload.kafka_operator = false,
         |plan| plan.workload.kafka_admin = false,
@@ -193,6 +220,8 @@ fn operations(plan: &Plan) -> Vec<Plan> {
         |plan| plan.limits.groups = 0,
         |plan| plan.limits.exact_topics = false,
         |plan| plan.limits.extents = 0,
+        |plan| plan.limits.ranges = 0,
+        |plan| plan.limits.transaction_bytes = 0,
         |plan| plan.workload.trim_ms_mean = 0,
         |plan| plan.workload.retention_ms_mean = 0,
         |plan| plan.workload.backup_ms_mean = 0,

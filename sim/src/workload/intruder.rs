@@ -16,10 +16,10 @@ use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    BackupRequest, CommitOffsetsRequest, ConsumeRequest, ContinueAtRequest, CreateTopicRequest, DeleteGroupRequest,
-    DeleteTopicRequest, DescribeGroupRequest, DescribeTopicRequest, GetOffsetsRequest, GetServersRequest,
-    ListTopicsRequest, ProduceRequest, Record, RegisterProducerRequest, RemoveServerRequest, SetTopicRequest,
-    TopicChange, TrimRequest,
+    AbortTransactionRequest, BackupRequest, CommitOffsetsRequest, ConsumeRequest, ContinueAtRequest,
+    CreateTopicRequest, DeleteGroupRequest, DeleteTopicRequest, DescribeGroupRequest, DescribeTopicRequest,
+    GetOffsetsRequest, GetServersRequest, ListTopicsRequest, ListTransactionsRequest, ProduceRequest, Record,
+    RegisterProducerRequest, RemoveServerRequest, SetTopicRequest, TopicChange, TrimRequest,
 };
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
@@ -28,7 +28,8 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING: [&str; 13] = [
+const READING: [&str; 14] = [
+    "KafkaDescribeProducers",
     "GetOffsets",
     "CommitOffsets",
     "DescribeGroup",
@@ -43,7 +44,16 @@ const READING: [&str; 13] = [
     "KafkaMetadata",
     "KafkaBrokers",
 ];
-const CHANGING: [&str; 16] = [
+const CHANGING: [&str; 25] = [
+    "ListTransactions",
+    "AbortTransaction",
+    "KafkaInitProducerId",
+    "KafkaAddPartitionsToTxn",
+    "KafkaAddOffsetsToTxn",
+    "KafkaTxnOffsetCommit",
+    "KafkaEndTxn",
+    "KafkaDescribeTransactions",
+    "KafkaListTransactions",
     "DeleteGroup",
     "Coordinate",
     "KafkaProduce",
@@ -159,7 +169,7 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         ..ProduceRequest::default()
     };
     let consume = ConsumeRequest { topic: topic.clone(), partition, ..ConsumeRequest::default() };
-    // The tenant's topic gives no permission for a group with its name.
+    // The tenant's topic gives no permission for a group or a transactional id with its name.
     let mut groups = GroupServiceClient::new(channel.clone());
     let group = OF_THE_TENANT.to_owned();
     match call {
@@ -184,6 +194,13 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
             let topics = admin.list_topics(ListTopicsRequest::default()).await?.into_inner().topics;
             let foreign = topics.iter().find(|topic| Some(&*topic.name) != own);
             foreign.map(drop).ok_or_else(|| Status::permission_denied("no foreign topic"))
+        }
+        "ListTransactions" => {
+            let listed = admin.list_transactions(ListTransactionsRequest::default()).await?.into_inner().transactions;
+            listed.first().map(drop).ok_or_else(|| Status::permission_denied("no transaction"))
+        }
+        "AbortTransaction" => {
+            admin.abort_transaction(AbortTransactionRequest { transactional_id: group, index: 1 }).await.map(drop)
         }
         "DescribeTopic" => admin.describe_topic(DescribeTopicRequest { topic, ..Default::default() }).await.map(drop),
         "CreateTopic" => admin.create_topic(CreateTopicRequest { topic, settings: None }).await.map(drop),

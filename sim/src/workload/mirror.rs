@@ -117,6 +117,7 @@ impl MirrorMachine {
         let comparing = async move {
             join_all(here.world.living().into_iter().map(|place| here.compare(place))).await;
             changelog::copies::compare_mirrored(&here.world, &here.there).await;
+            kafka::transactions::copies::compare_mirrored(&here.world, &here.there);
             if here.source.workload.members > 0 {
                 here.offsets_are_copied().await;
             }

@@ -358,6 +358,14 @@ impl Clients {
         if let Some(compaction) = plan.compaction {
             working.writing.push(self.admin.spawn(changelog::work(plan.clone(), world.clone(), compaction)));
         }
+        #[cfg(madsim)]
+        if let Some(transactions) = plan.transactions {
+            working.writing.push(self.admin.spawn(kafka::transactions::work(
+                plan.clone(),
+                world.clone(),
+                transactions,
+            )));
+        }
 
         #[cfg(madsim)]
         if let Some(machine) = self.backups.clone() {
@@ -678,6 +686,15 @@ impl Clients {
     pub async fn read_compacted(&self, plan: &Plan, world: &World) {
         if !changelog::places(world).is_empty() && !world.complained() {
             let task = changelog::finish(plan.clone(), world.clone());
+            self.reader.spawn(task).await.expect("the reader does not panic");
+        }
+    }
+
+    /// Checks that transactions and their readers make progress, if this run has any.
+    #[cfg(madsim)]
+    pub async fn finish_transactions(&self, plan: &Plan, world: &World) {
+        if plan.transactions.is_some() {
+            let task = kafka::transactions::finish(plan.clone(), world.clone());
             self.reader.spawn(task).await.expect("the reader does not panic");
         }
     }

@@ -14,6 +14,11 @@ type Failure = Box<dyn std::error::Error>;
 /// `target` has all records that the cluster still has.
 pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<(), Failure> {
     restore_inside_a_pass(target, world).await?;
+    if let Some((place, last)) = kafka::transactions::copies::last_committed(world)
+        && restore_until(target, world, &last, after(place, &last)).await?
+    {
+        world.fired("restored_inside_a_transaction");
+    }
 
     let place = world.busy().expect("all topics exist in the end");
     let chosen = {
@@ -66,6 +71,9 @@ async fn restore_until(target: &mut Target, world: &World, last: &Committed, unt
 
     let topics = &log.writer.state().topics;
     changelog::copies::check_restored(world, &log.reader, topics);
+    if let Until::Offset { .. } = until {
+        kafka::transactions::copies::check_restored(world, &log.reader, log.writer.state(), last.appended_index);
+    }
     for place in world.living() {
         let restored =
             topics.info(place.topic_id).and_then(|topic| topic.partitions.get(place.partition as usize).copied());

@@ -8,7 +8,7 @@ const STEP_NS_MAX: u64 = 400_000_000;
 
 pub async fn create(plan: &Plan, compaction: Compaction) {
     let policy = if compaction.has_retention() { "compact,delete" } else { "compact" };
-    let settings = &TopicChange {
+    let settings = TopicChange {
         partitions: Some(compaction.partitions),
         cleanup_policy: Some(policy.to_owned()),
         bytes_max: Some(compaction.retention_bytes),
@@ -21,14 +21,19 @@ pub async fn create(plan: &Plan, compaction: Compaction) {
         ],
         ..TopicChange::default()
     };
+    create_topic(Caller::new(plan, CHANGELOG_ADMIN), CHANGELOG, settings).await;
+}
 
+/// Tries until the topic exists.
+pub async fn create_topic(mut caller: Caller, name: &str, settings: TopicChange) {
+    let settings = &settings;
     let create = |client: Client| async move {
-        match topics::in_time(client.topic(CHANGELOG).create_topic(settings.clone())).await {
+        match topics::in_time(client.topic(name).create_topic(settings.clone())).await {
             Err(Error::Server(ApiError::TopicExists { .. })) => Ok(()),
             created => created.map(drop),
         }
     };
-    Caller::new(plan, CHANGELOG_ADMIN).insist(create).await;
+    caller.insist(create).await;
 }
 
 /// Trims the partition or changes a setting while a pass is in progress.
@@ -58,6 +63,6 @@ pub async fn disturb_passes(mut maker: Maker, compaction: Compaction) {
     }
 }
 
-fn config(name: &str, value: impl ToString) -> ConfigChange {
+pub fn config(name: &str, value: impl ToString) -> ConfigChange {
     ConfigChange { name: name.to_owned(), value: Some(value.to_string()) }
 }

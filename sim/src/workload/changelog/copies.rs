@@ -26,7 +26,8 @@ pub fn check_restored(world: &World, reader: &Reader, topics: &Topics) {
     }
 }
 
-fn read_all(reader: &Reader, topics: &Topics, partition: &PartitionState) -> Result<Vec<Value>, ReadError> {
+/// The committed records of a partition of a restored log.
+pub fn read_all(reader: &Reader, topics: &Topics, partition: &PartitionState) -> Result<Vec<Value>, ReadError> {
     let mut values = Vec::new();
     let mut unread = partition.first_offset..partition.next_offset;
     while !unread.is_empty() {

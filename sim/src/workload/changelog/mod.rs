@@ -1,6 +1,6 @@
 //! The clients of the compacted topic. It has no history: the model checks each entry and each response.
 
-mod admin;
+pub mod admin;
 pub mod copies;
 mod reader;
 mod writer;

@@ -24,7 +24,7 @@ struct Crowd {
 /// A topic with more partitions than the whole cluster may have must never be created.
 pub async fn exceed_topics(mut maker: Maker) {
     let mut caller = Caller::new(&maker.plan, maker.client);
-    let partitions = maker.plan.partitions().len() as u32 + maker.plan.compacted_partitions();
+    let partitions = maker.plan.partitions().len() as u32 + maker.plan.partitions_without_a_history();
     let settings = TopicChange { partitions: Some(partitions), ..TopicChange::default() };
     while !maker.is_over() {
         madsim::time::sleep(pause(400, &mut maker.rng)).await;

@@ -2,8 +2,10 @@
 
 use super::*;
 use seedlog_client::kafka::messages::{
-    DeleteRecordsRequest, FETCH_BY_ID_FROM_VERSION, JoinGroupRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    ProducePartition, ProduceRequest, TrimPoint,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DeleteRecordsRequest, DescribeProducersRequest,
+    DescribeTransactionsRequest, EndTxnRequest, FETCH_BY_ID_FROM_VERSION, InitProducerIdRequest, JoinGroupRequest,
+    ListTransactionsRequest, OffsetDeleteRequest, OffsetFetchRequest, ProducePartition, ProduceRequest, TrimPoint,
+    TxnOffset, TxnOffsetCommitRequest,
 };
 use seedlog_records::Batch;
 use tonic::Status;
@@ -12,9 +14,9 @@ use tonic::Status;
 pub async fn try_to(call: &str, topic: &str, at: &str) -> Result<(), Status> {
     let name = if topic.is_empty() { Place::DEFAULT.topic } else { topic };
     match request(call, name.to_owned(), at).await.map_err(|error| Status::unavailable(error.to_string()))? {
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::GROUP_AUTHORIZATION_FAILED => {
-            Err(Status::permission_denied(""))
-        }
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+        | ErrorCode::GROUP_AUTHORIZATION_FAILED
+        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Err(Status::permission_denied("")),
         ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => Err(Status::unavailable("")),
         _ => Ok(()),
     }
@@ -49,6 +51,51 @@ async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
             let response = connection.call(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?;
             let tells_nothing = response.cluster_id.is_none() && response.brokers.len() <= 1;
             if tells_nothing { ErrorCode::TOPIC_AUTHORIZATION_FAILED } else { ErrorCode::NONE }
+        }
+        other => transaction_request(other, name, &mut connection).await?,
+    })
+}
+
+/// `name` is that of the transactional id, the topic and the group.
+async fn transaction_request(call: &str, name: String, connection: &mut Connection) -> io::Result<ErrorCode> {
+    let transactional_id = name.clone();
+    Ok(match call {
+        "KafkaInitProducerId" => {
+            let request = InitProducerIdRequest {
+                transactional_id: Some(transactional_id),
+                transaction_timeout_ms: 1_000,
+                ..Default::default()
+            };
+            connection.call(&request).await?.error
+        }
+        "KafkaAddPartitionsToTxn" => {
+            let topics = vec![ByTopic { name, partitions: vec![0] }];
+            let request = AddPartitionsToTxnRequest { transactional_id, topics, ..Default::default() };
+            connection.call(&request).await?.topics[0].partitions[0].error
+        }
+        "KafkaAddOffsetsToTxn" => {
+            connection
+                .call(&AddOffsetsToTxnRequest { transactional_id, group: name, ..Default::default() })
+                .await?
+                .error
+        }
+        "KafkaTxnOffsetCommit" => {
+            let topics = vec![ByTopic { name: name.clone(), partitions: vec![TxnOffset::default()] }];
+            let request = TxnOffsetCommitRequest { transactional_id, group: name, topics, ..Default::default() };
+            connection.call(&request).await?.topics[0].partitions[0].error
+        }
+        "KafkaEndTxn" => connection.call(&EndTxnRequest { transactional_id, ..Default::default() }).await?.error,
+        "KafkaDescribeTransactions" => {
+            let request = DescribeTransactionsRequest { transactional_ids: vec![transactional_id] };
+            connection.call(&request).await?.transactions[0].error
+        }
+        "KafkaListTransactions" => {
+            let listed = connection.call(&ListTransactionsRequest::default()).await?.transactions;
+            if listed.is_empty() { ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED } else { ErrorCode::NONE }
+        }
+        "KafkaDescribeProducers" => {
+            let topics = vec![ByTopic { name, partitions: vec![0] }];
+            connection.call(&DescribeProducersRequest { topics }).await?.topics[0].partitions[0].error
         }
         other => unreachable!("no call {other}"),
     })

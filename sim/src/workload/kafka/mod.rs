@@ -21,6 +21,8 @@ pub mod producer;
 pub mod reader;
 #[cfg(madsim)]
 pub mod short_session;
+#[cfg(madsim)]
+pub mod transactions;
 
 use super::*;
 use seedlog_agent::Agent;

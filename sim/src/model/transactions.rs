@@ -1,0 +1,316 @@
+//! The transactions of the model. Each record knows its own fate, so the model needs no ranges.
+
+use super::{Committed, Mismatch, Model, Partition};
+use seedlog_log::{
+    Ending, Outcome, PartitionId, ProducerEpoch, ProducerSequence, Ranges, State, TransactionChange, Transactions,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Whether a reader of committed records may get a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Open,
+    /// By the entry with this index. For a record outside a transaction, this is its append.
+    Committed {
+        index: u64,
+    },
+    Aborted {
+        index: u64,
+    },
+}
+
+/// Why a transaction ends. All causes but the first abort it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    Commit,
+    Abort,
+    NewEpoch,
+    /// Its timeout, or an operator.
+    Expiry,
+}
+
+#[derive(Debug)]
+pub struct Ended {
+    pub cause: Cause,
+    /// The values of its records, and the metadata of its offsets.
+    pub parts: Vec<String>,
+}
+
+pub(super) struct Transactional {
+    producer: ProducerEpoch,
+    open: Option<Open>,
+}
+
+#[derive(Default)]
+struct Open {
+    index: u64,
+    /// The first offset in each partition.
+    first_offsets: BTreeMap<PartitionId, u64>,
+    groups: BTreeSet<String>,
+}
+
+impl Model {
+    /// The transactions that the entries since the last call have ended.
+    pub fn take_ended(&mut self) -> Vec<Ended> {
+        std::mem::take(&mut self.ended)
+    }
+
+    fn producer_of(&self, name: &str) -> Option<ProducerEpoch> {
+        self.transactions.get(name).map(|it| it.producer)
+    }
+
+    /// Applies an accepted change in the entry `index`. Only the new id and epoch come from its outcome.
+    pub(super) fn change_transaction(
+        &mut self,
+        name: &str,
+        change: TransactionChange,
+        outcome: &Outcome,
+        index: u64,
+    ) -> Result<(), Mismatch> {
+        let Outcome::Transaction(progress) = outcome else { unreachable!("{change:?} has the outcome {outcome:?}") };
+        match change {
+            // The caller only learns the epoch that an earlier request or a timeout has begun.
+            TransactionChange::Init { named: Some(_), .. } if self.producer_of(name) == Some(progress.producer) => {}
+            TransactionChange::Init { .. } => self.begin_epoch(name, progress.producer, Cause::NewEpoch, index),
+            TransactionChange::Expire { index: began } => {
+                if self.open_transactions.now().get(name) != Some(&began) {
+                    return Err(not_atomic(format!("{name} expires, but its transaction of entry {began} has ended")));
+                }
+                self.begin_epoch(name, progress.producer, Cause::Expiry, index);
+            }
+            TransactionChange::Begin { producer } => {
+                self.current(name, producer)?.open.get_or_insert(Open { index, ..Open::default() });
+            }
+            TransactionChange::Offsets { producer, offsets, .. } => {
+                let open = self.current(name, producer)?.open.as_mut();
+                let open = open.ok_or_else(|| not_atomic(format!("{name} sends offsets outside a transaction")))?;
+                open.groups.insert(offsets.group.clone());
+                self.add_pending(producer.id, offsets)?;
+            }
+            TransactionChange::End { producer, ending, .. } => {
+                self.current(name, producer)?;
+                self.end(name, if ending == Ending::Commit { Cause::Commit } else { Cause::Abort }, index);
+            }
+        }
+
+        let open = self.transactions.iter().filter_map(|(name, it)| Some((name.clone(), it.open.as_ref()?.index)));
+        self.open_transactions.set(self.now_ns, open.collect());
+        Ok(())
+    }
+
+    fn current(&mut self, name: &str, producer: ProducerEpoch) -> Result<&mut Transactional, Mismatch> {
+        let current = self.transactions.get_mut(name).filter(|it| it.producer == producer);
+        current.ok_or_else(|| not_atomic(format!("{name} accepts a request of the fenced {producer:?}")))
+    }
+
+    fn begin_epoch(&mut self, name: &str, producer: ProducerEpoch, cause: Cause, index: u64) {
+        self.end(name, cause, index);
+        self.events.push(format!("gives {name} the producer id {} and epoch {}", producer.id, producer.epoch));
+        self.transactions.insert(name.to_owned(), Transactional { producer, open: None });
+    }
+
+    /// Ends the open transaction of `name`, if there is one.
+    fn end(&mut self, name: &str, cause: Cause, index: u64) {
+        let Some(transactional) = self.transactions.get_mut(name) else { return };
+        let Some(open) = transactional.open.take() else { return };
+        let producer_id = transactional.producer.id;
+        let fate = if cause == Cause::Commit { Fate::Committed { index } } else { Fate::Aborted { index } };
+
+        let mut parts = Vec::new();
+        for (id, first_offset) in open.first_offsets {
+            let partition = self.partitions.entry(id).or_default();
+            let offsets = first_offset..partition.end();
+            for (_, it) in partition.records.range_mut(offsets.clone()) {
+                if it.producer_id == Some(producer_id) {
+                    it.fate = fate;
+                    parts.push(String::from_utf8_lossy(&it.record.value).into_owned());
+                }
+            }
+            partition.note_first_open(self.now_ns);
+            self.events.push(format!("ends {name} in offsets {offsets:?} of {}: {cause:?}", partition.name));
+        }
+        for group in &open.groups {
+            parts.extend(self.end_pending(group, producer_id, cause));
+        }
+
+        self.rare.push(match cause {
+            Cause::Commit => "transaction_committed",
+            Cause::Abort => "transaction_aborted",
+            Cause::NewEpoch => "transaction_fenced",
+            Cause::Expiry => "transaction_expired",
+        });
+        self.ended.push(Ended { cause, parts });
+    }
+
+    /// Notes an appended batch of a transaction. The partition already has its records.
+    pub(super) fn add_to_transaction(
+        &mut self,
+        id: PartitionId,
+        first_offset: u64,
+        sent: ProducerSequence,
+    ) -> Result<(), Mismatch> {
+        let partition = self.partitions.entry(id).or_default();
+        let producer = ProducerEpoch { id: sent.id, epoch: sent.epoch };
+        let own = self.transactions.values_mut().find(|it| it.producer == producer);
+        let Some(open) = own.and_then(|it| it.open.as_mut()) else {
+            return Err(partition.mismatch("atomic", first_offset, "is appended outside an open transaction"));
+        };
+
+        open.first_offsets.entry(id).or_insert(first_offset);
+        for (_, it) in partition.records.range_mut(first_offset..) {
+            it.producer_id = Some(sent.id);
+            it.fate = Fate::Open;
+        }
+        partition.has_transactions = true;
+        partition.note_first_open(self.now_ns);
+        Ok(())
+    }
+
+    /// Forgets the idle ids that `remaining` lacks.
+    pub(super) fn forget_transactional_ids(&mut self, remaining: &Transactions) {
+        let before = self.transactions.len();
+        self.transactions.retain(|name, it| it.open.is_some() || remaining.get(name).is_some());
+        if self.transactions.len() < before {
+            self.rare.push("transactional_id_forgotten");
+        }
+    }
+
+    pub(super) fn compare_transactions(&self, state: &State) -> Result<(), Mismatch> {
+        let found = || state.transactions.open().map(|(name, _, open)| (name, open.index));
+        let expected = self.open_transactions.now();
+        if !found().eq(expected.iter().map(|(name, index)| (name.as_str(), *index))) {
+            let found: Vec<_> = found().collect();
+            return Err(not_atomic(format!("the nodes have the open transactions {found:?}, expected {expected:?}")));
+        }
+
+        for (id, partition) in self.partitions.iter().filter(|(_, it)| it.has_transactions) {
+            let Some(found) = state.topics.partition(*id) else { continue };
+            partition.compare_ranges(found.stable_end(), state.topics.ranges_of(*id))?;
+        }
+        Ok(())
+    }
+}
+
+impl Committed {
+    pub fn is_committed(&self) -> bool {
+        matches!(self.fate, Fate::Committed { .. })
+    }
+
+    pub fn is_aborted(&self) -> bool {
+        matches!(self.fate, Fate::Aborted { .. })
+    }
+}
+
+impl Partition {
+    /// The first offset of an open transaction, or else the end.
+    pub fn stable_end(&self) -> u64 {
+        self.first_open.now().unwrap_or(self.end())
+    }
+
+    pub(super) fn note_first_open(&mut self, now_ns: u64) {
+        let first_open = self.live().find(|it| it.fate == Fate::Open).map(|it| it.record.offset);
+        self.first_open.set(now_ns, first_open);
+    }
+
+    /// The nodes must know each aborted record for as long as they store it.
+    fn compare_ranges(&self, stable_end: u64, ranges: Option<&Ranges>) -> Result<(), Mismatch> {
+        if stable_end != self.stable_end() {
+            let what = format!("is the stable end of the nodes, expected {}", self.stable_end());
+            return Err(self.mismatch("atomic", stable_end, &what));
+        }
+
+        for committed @ Committed { record, producer_id, fate, .. } in self.live() {
+            let is_hidden = ranges.zip(*producer_id).is_some_and(|(ranges, id)| ranges.is_aborted(id, record.offset));
+            if is_hidden != committed.is_aborted() {
+                let what = format!("is {fate:?}, and the nodes {} it", if is_hidden { "hide" } else { "do not hide" });
+                return Err(self.mismatch("atomic", record.offset, &what));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the end of a read of committed records from `offset` on. The node's stable end was `known_end` before.
+    ///
+    /// # Errors
+    /// If the read passes an open transaction, or leaves the reader where it was.
+    pub fn check_progress(&self, offset: u64, next_offset: u64, known_end: u64) -> Result<(), Mismatch> {
+        if next_offset > self.stable_end().max(offset) {
+            return Err(self.mismatch("atomic", self.stable_end(), "is passed while its transaction is open"));
+        }
+        if next_offset <= offset && offset < known_end {
+            return Err(self.mismatch("live", offset, &format!("stops a reader, and the stable end is {known_end}")));
+        }
+        Ok(())
+    }
+
+    /// Checks a mirror's `copy` that has reached the stable end of this partition.
+    ///
+    /// # Errors
+    /// Names a record that the copy must not have, or lacks.
+    pub fn check_committed_copy(&self, copy: &Partition) -> Result<(), String> {
+        for (offset, Committed { record, .. }) in &copy.records {
+            if !self.records.get(offset).is_some_and(|it| it.is_committed() && it.record.value == record.value) {
+                return Err(format!("offset {offset} of {} has no such committed record as its copy", self.name));
+            }
+        }
+
+        let mut committed = self.live().filter(|it| it.is_committed()).map(|it| it.record.offset);
+        match committed.find(|offset| !copy.records.contains_key(offset)) {
+            Some(offset) => Err(format!("the copy lacks offset {offset} of {}", self.name)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn not_atomic(what: String) -> Mismatch {
+    Mismatch { check: "atomic", what }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::model::table::tests::partition;
+
+    pub const ABORTED: Fate = Fate::Aborted { index: 5 };
+
+    /// As [`partition`], with one record of a transaction.
+    pub fn with_fate(keys: &str, offset: u64, fate: Fate) -> Partition {
+        let mut partition = partition(keys, &[]);
+        partition.records.entry(offset).and_modify(|it| (it.producer_id, it.fate) = (Some(7), fate));
+        partition.note_first_open(0);
+        partition
+    }
+
+    #[test]
+    fn canaries_a_reader_that_passes_an_open_transaction_or_is_stuck_before_the_stable_end() {
+        let partition = with_fate("abc", 2, Fate::Open);
+        let failed = |offset, next_offset| partition.check_progress(offset, next_offset, 2).err().map(|it| it.check);
+        assert_eq!([failed(0, 2), failed(2, 2)], [None, None]);
+        assert_eq!([failed(0, 3), failed(1, 1)], [Some("atomic"), Some("live")]);
+    }
+
+    #[test]
+    fn canaries_a_read_with_an_aborted_record_or_without_a_committed_one() {
+        let passes = |fate, offsets: &[u64]| {
+            let partition = with_fate("ab", 1, fate);
+            let records: Vec<_> = offsets.iter().map(|offset| partition.records[offset].record.clone()).collect();
+            partition.check_read(0..2, &records, |_| true).is_ok()
+        };
+        let committed = Fate::Committed { index: 5 };
+        assert!(passes(ABORTED, &[0]) && passes(committed, &[0, 1]));
+        assert!(!passes(ABORTED, &[0, 1]) && !passes(committed, &[0]));
+    }
+
+    #[test]
+    fn canaries_a_copy_with_an_aborted_record_or_without_a_committed_one() {
+        let passes = |keys| with_fate("ab", 1, ABORTED).check_committed_copy(&partition(keys, &[])).is_ok();
+        assert_eq!(["a", "ab", ""].map(passes), [true, false, false]);
+    }
+
+    #[test]
+    fn canaries_another_stable_end_and_an_aborted_record_without_a_range() {
+        assert!(with_fate("ab", 1, Fate::Open).compare_ranges(1, None).is_ok());
+        assert!(with_fate("ab", 1, Fate::Open).compare_ranges(2, None).is_err());
+        assert!(with_fate("ab", 1, ABORTED).compare_ranges(2, None).is_err());
+    }
+}

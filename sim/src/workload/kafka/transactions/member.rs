@@ -1,0 +1,176 @@
+//! A member of a group that copies numbered inputs, as Kafka Streams does. The inputs need no records: the number of an
+//! input is its offset.
+//!
+//! The member aborts, stalls past its timeout, and dies. Its successor has the same transactional id, which fences the
+//! zombie, or a new one. Then only the generation stops the zombie (KIP-447).
+
+use super::membership::{Membership, fetch_stable_offset};
+use super::producer::Transaction;
+use super::*;
+use crate::checks::transactions::Inputs;
+use std::collections::BTreeMap;
+
+/// A producer with this timeout stalls now and then.
+const SHORT_TIMEOUT_MS: u32 = 1_000;
+/// A zombie or a stalled producer continues after this time at the latest.
+const ABSENCE_MAX: Duration = Duration::from_secs(3);
+
+struct Member {
+    producer: Producer,
+    membership: Membership,
+    has_epoch: bool,
+    /// Whether the last transaction of this epoch has committed.
+    has_committed: bool,
+    /// The next input of each partition for which the member has asked since it joined or failed.
+    positions: BTreeMap<u32, u64>,
+    /// The number of transactions so far. The partitions take turns.
+    turn: usize,
+}
+
+pub async fn work(maker: Maker) {
+    let name = format!("copier-{}", maker.client);
+    let membership = Membership::new(&maker);
+    let producer = Producer::new(maker, name, SHORT_TIMEOUT_MS);
+    let mut member =
+        Member { producer, membership, has_epoch: false, has_committed: false, positions: BTreeMap::new(), turn: 0 };
+
+    while !member.producer.maker().is_over() {
+        member.producer.maker().back_off().await;
+        if let Some(inputs) = member.poll().await
+            && let Err(failure) = member.copy(inputs).await
+        {
+            member.recover(failure).await;
+        }
+    }
+}
+
+impl Member {
+    /// The inputs of the next transaction. `None` if the member is not ready for one.
+    async fn poll(&mut self) -> Option<Inputs> {
+        if !self.has_epoch {
+            self.producer.init(None).await.ok()?;
+            self.has_epoch = true;
+            self.has_committed = false;
+        }
+
+        let maker = self.producer.maker();
+        if self.membership.partitions.is_some() {
+            self.membership.heartbeat(maker).await;
+        }
+        if self.membership.partitions.is_none() {
+            self.positions.clear();
+            self.membership.join(maker).await?;
+        }
+
+        self.turn += 1;
+        let partitions = self.membership.partitions.as_ref()?;
+        let partition = partitions[self.turn.checked_rem(partitions.len())?];
+        let first = match self.positions.remove(&partition) {
+            Some(first) => first,
+            None => fetch_stable_offset(&mut self.membership.session, maker, partition).await?,
+        };
+        Some(Inputs { partition, numbers: first..first + maker.rng.random_range(1..=3) })
+    }
+
+    async fn copy(&mut self, inputs: Inputs) -> Result<(), Failure> {
+        if !self.has_committed && self.producer.maker().rng.random_bool(0.5) {
+            self.producer.send_end(Ending::Abort).await?;
+        }
+
+        let mut transaction = self.producer.prepare(Some((self.membership.identity.clone(), inputs.clone())));
+        let rng = &mut self.producer.maker().rng;
+        let mishap = rng.random_range(0..100);
+        // After the first batch, the second one, or the offsets.
+        let steps = 2 * rng.random_range(1..=transaction.steps_left() / 2);
+        self.producer.advance(&mut transaction, steps).await?;
+
+        match mishap {
+            0..15 => {
+                self.has_committed = false;
+                return self.producer.end(&transaction, Ending::Abort).await;
+            }
+            15..30 if self.producer.timeout_ms == SHORT_TIMEOUT_MS => self.stall().await,
+            30..45 => {
+                self.die(transaction).await;
+                return Ok(());
+            }
+            _ => {}
+        }
+
+        complete(&mut self.producer, transaction).await?;
+        self.has_committed = true;
+        self.positions.insert(inputs.partition, inputs.numbers.end);
+        Ok(())
+    }
+
+    /// Waits until the transaction has expired. The consumer stays in the group meanwhile.
+    async fn stall(&mut self) {
+        let name = self.producer.name.clone();
+        let maker = self.producer.maker();
+        maker.world.event(format!("client {} stalls in a transaction", maker.client));
+
+        let began = clock::now();
+        let is_open = |world: &World| world.lock().model.open_transactions.now().contains_key(&name);
+        while is_open(&maker.world) && began.elapsed() < ABSENCE_MAX && !maker.is_over() {
+            clock::sleep(6 * POLL_EVERY).await;
+            self.membership.heartbeat(maker).await;
+        }
+    }
+
+    /// Replaces the process. The old one may wake up, and try to complete its transaction.
+    async fn die(&mut self, transaction: Transaction) {
+        let old_name = self.producer.name.clone();
+        let Maker { client, place, plan, world, rng, .. } = self.producer.maker();
+        world.event(format!("client {client} dies in transaction {}", transaction.number));
+
+        let maker = Maker::new(*client + 1, *place, plan, world);
+        let name = if rng.random_bool(0.4) { old_name } else { format!("copier-{}", maker.client) };
+        let timeout_ms = if rng.random_bool(0.5) { SHORT_TIMEOUT_MS } else { TIMEOUT_MS };
+        let wakes_up = rng.random_bool(0.8);
+        let zombie = std::mem::replace(&mut self.producer, Producer::new(maker, name, timeout_ms));
+        if wakes_up {
+            drop(tokio::spawn(haunt(zombie, transaction, self.membership.identity.generation)));
+        }
+
+        self.has_epoch = false;
+        self.membership.leave().await;
+    }
+
+    async fn recover(&mut self, failure: Failure) {
+        self.has_committed = false;
+        if failure == Failure::NotAMember {
+            self.membership.partitions = None;
+        }
+        if failure == Failure::EpochLost || self.producer.send_end(Ending::Abort).await.is_err() {
+            self.has_epoch = self.producer.init(Some(self.producer.epoch)).await.is_ok();
+        }
+    }
+}
+
+async fn complete(producer: &mut Producer, mut transaction: Transaction) -> Result<(), Failure> {
+    producer.advance(&mut transaction, usize::MAX).await?;
+    producer.end(&transaction, Ending::Commit).await
+}
+
+/// Continues a transaction some time after the zombie's `generation` has ended.
+async fn haunt(mut zombie: Producer, transaction: Transaction, generation: i32) {
+    let world = zombie.maker().world.clone();
+    let is_current = || {
+        let model = &mut world.lock().model;
+        model.group(GROUP).now().as_ref().is_some_and(|group| group.generation.cast_signed() == generation)
+    };
+    let began = clock::now();
+    while is_current() && began.elapsed() < ABSENCE_MAX {
+        clock::sleep(POLL_EVERY).await;
+    }
+    clock::sleep(pause(300, &mut zombie.maker().rng)).await;
+    if world.stopping() {
+        return;
+    }
+
+    match complete(&mut zombie, transaction).await {
+        Ok(()) => {}
+        Err(Failure::EpochLost) => world.fired("zombie_fenced"),
+        Err(Failure::NotAMember | Failure::OffsetsUnanswered) => _ = zombie.send_end(Ending::Abort).await,
+    }
+}

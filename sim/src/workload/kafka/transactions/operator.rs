@@ -1,0 +1,71 @@
+//! The operator: it creates the topics, looks at transactions and offsets, aborts a transaction, and trims.
+
+use super::membership::fetch_stable_offset;
+use super::*;
+use crate::workload::changelog::admin::{config, create_topic};
+use seedlog_api::v1::admin_client::AdminClient;
+use seedlog_api::v1::{AbortTransactionRequest, ListTransactionsRequest};
+use seedlog_runtime::rpc::channel;
+use std::collections::BTreeMap;
+
+pub async fn create_topics(plan: &Plan, transactions: Transactions) {
+    let inputs = TopicChange { partitions: Some(Transactions::INPUTS), ..TopicChange::default() };
+    let plain = TopicChange { age_ms_max: Some(transactions.retention_age_ms), ..TopicChange::default() };
+    let compacted = TopicChange {
+        cleanup_policy: Some("compact".to_owned()),
+        configs: vec![config("max.compaction.lag.ms", 200)],
+        ..TopicChange::default()
+    };
+
+    let topics = [(INPUTS, inputs), (OUTPUTS, plain), (COMPACTED_OUTPUTS, compacted)];
+    join_all(topics.map(|(name, settings)| create_topic(Caller::new(plan, OPERATOR), name, settings))).await;
+}
+
+pub async fn work(mut maker: Maker, transactions: Transactions) {
+    let mut session = new_session(&maker);
+    while !maker.is_over() {
+        clock::sleep(pause(200, &mut maker.rng)).await;
+        match maker.rng.random_range(0..10) {
+            0..2 => _ = clock::timeout(PATIENCE, list_and_abort(&mut maker)).await,
+            2 if transactions.trims => trim(&mut maker).await,
+            _ => {
+                let partition = maker.rng.random_range(0..Transactions::INPUTS);
+                fetch_stable_offset(&mut session, &maker, partition).await;
+            }
+        }
+    }
+}
+
+/// Lists the open transactions, and sometimes aborts the first one. It may have ended by then.
+async fn list_and_abort(maker: &mut Maker) -> Option<()> {
+    let Maker { client, plan, world, rng, .. } = maker;
+    let node = rng.random_range(1..=plan.nodes);
+    let mut admin = AdminClient::new(channel(&address(plan.site, node)).expect("an address"));
+
+    let called_ns = now_ns();
+    let listed = admin.list_transactions(ListTransactionsRequest::default()).await.ok()?.into_inner().transactions;
+    let mut listed: BTreeMap<String, u64> = listed.into_iter().map(|it| (it.transactional_id, it.index)).collect();
+    world.verify("status", format_args!("client {client} listed the transactions at node {node}"), |model| {
+        model.open_transactions.explains(called_ns, listed.clone(), Clone::clone)
+    });
+
+    let (name, index) = listed.pop_first().filter(|_| rng.random_bool(0.3))?;
+    admin.abort_transaction(AbortTransactionRequest { transactional_id: name.clone(), index }).await.ok()?;
+    if world.lock().model.open_transactions.now().get(&name) == Some(&index) {
+        world.complain("atomic", format!("client {client} has aborted the transaction of {name}, which is still open"));
+    }
+    world.fired("transaction_aborted_by_an_operator");
+    Some(())
+}
+
+/// Half of the trims ask for the end of the partition, and must stop at an open transaction.
+async fn trim(maker: &mut Maker) {
+    let place = outputs(&maker.world).expect("the topics stay")[maker.rng.random_range(0..2usize)];
+    let offsets = view(&maker.world, place, |it| it.start()..=it.end());
+    let offset = if maker.rng.random_bool(0.5) { *offsets.end() } else { maker.rng.random_range(offsets) };
+
+    let client = Caller::of(&maker.plan, maker.rng.random_range(1..=maker.plan.nodes)).at(place).fresh();
+    if topics::in_time(client.trim(offset)).await.is_ok() && maker.world.starts_at(place) < offset {
+        maker.world.fired("trim_stopped_by_a_transaction");
+    }
+}
