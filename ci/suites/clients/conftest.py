@@ -1,5 +1,7 @@
 """Kafka's Python clients and kcat against real nodes."""
 
+import contextlib
+
 import pytest
 
 from clients.libraries import aio, confluent, kafka_python
@@ -28,3 +30,17 @@ def topic(cluster) -> str:
 def admin(cluster):
     with Admin(cluster.brokers) as admin:
         yield admin
+
+
+@pytest.fixture
+def start_producer(cluster):
+    """Returns a function that starts a transactional producer of a library. The producer lives until the test ends."""
+    with contextlib.ExitStack() as producers:
+
+        def start(library, transactional_id: str, settings: dict = {}):
+            producer = library.TransactionalProducer(cluster.brokers, transactional_id, settings)
+            producers.callback(producer.close)
+            producer.initialize()
+            return producer
+
+        yield start

@@ -1,12 +1,13 @@
 """kcat. Debian's build has an old librdkafka, which compresses only if the node announces Produce 0."""
 
 import json
+import re
 import subprocess
 
 import pytest
 
 from clients.libraries import native
-from clients.libraries.common import Record
+from clients.libraries.common import SECONDS_MAX, Record
 from clients.libraries.kcat import kcat
 from fixtures import free_port, running
 from fixtures.topics import CODECS, stored_codecs
@@ -65,6 +66,36 @@ def test_kcat_reads_what_grpc_writes_with_each_codec(cluster, topic, start, firs
     assert actual == expected[first_offset:]
 
 
-def test_a_transaction_is_refused(cluster):
-    with pytest.raises(RuntimeError, match="seedlog has no transactions"):
-        kcat(cluster.brokers, "-P", "-t", "default", "-Xtransactional.id=t", input=b"hello\n")
+def transactional_writer(topic: str) -> list[str]:
+    """kcat commits at the end of its input, and aborts after a signal."""
+    return ["-P", "-t", topic, f"-Xtransactional.id={topic}"]
+
+
+@pytest.fixture
+def open_transaction(cluster, topic):
+    """A kcat that has written records in a transaction, and waits for more input."""
+    command = ["kcat", "-b", cluster.brokers, *transactional_writer(topic)]
+    with running(*command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+        # kcat reads its input in whole blocks, and fails instead of aborting if a signal finds it with unsent lines.
+        lines = b"pending\n" * 512
+        process.stdin.write(lines)
+        assert kcat(cluster.brokers, "-C", "-t", topic, "-c512", "-Xisolation.level=read_uncommitted") == lines
+        yield process
+
+
+def test_kcat_aborts_its_transaction_after_a_signal(cluster, topic, open_transaction):
+    open_transaction.terminate()
+    _, messages = open_transaction.communicate(timeout=SECONDS_MAX)
+    assert b"Aborting transaction" in messages
+
+    cluster.seedlog("produce", "-t", topic, "-m", "plain")
+    assert kcat(cluster.brokers, "-C", "-t", topic, "-e") == b"plain\n"
+
+
+def test_a_second_kcat_fences_the_first_and_commits(cluster, topic, open_transaction):
+    kcat(cluster.brokers, *transactional_writer(topic), input=b"second\n")
+
+    _, messages = open_transaction.communicate(timeout=SECONDS_MAX)
+    assert open_transaction.returncode != 0
+    assert re.search(b"fenced|old epoch", messages), messages
+    assert kcat(cluster.brokers, "-C", "-t", topic, "-e") == b"second\n"

@@ -7,11 +7,6 @@ from clients.libraries.common import Record
 from clients.refusal import refused
 
 
-def test_transactions_are_refused(cluster, client):
-    with refused("seedlog has no transactions|TransactionalIdAuthorizationFailed"):
-        client.begin_transactions(cluster.brokers)
-
-
 def test_sasl_is_refused_with_the_reason_in_the_error(cluster):
     with refused("seedlog has no SASL"):
         confluent.log_in(cluster.brokers)

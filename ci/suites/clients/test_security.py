@@ -10,11 +10,17 @@ from clients.refusal import refused
 from fixtures import SeedlogCluster
 
 NOT_AUTHORIZED = "(?i)authorization.?failed"
+TRANSACTIONAL_ID_NOT_AUTHORIZED = "(?i)transactional.?id.?authorization.?failed"
+POLICY = """\
+p, writer, orders, produce
+p, writer, transaction:billing, produce
+p, reader, orders, consume
+"""
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    with SeedlogCluster(1, policy="p, writer, orders, produce\np, reader, orders, consume\n") as cluster:
+    with SeedlogCluster(1, policy=POLICY) as cluster:
         for user in "writer", "reader":
             cluster.seedlog("certs", "issue", cluster.certs, user)
         for topic in "orders", "secret":
@@ -42,6 +48,32 @@ def test_a_certificate_may_do_what_the_policy_allows(cluster, client):
 def test_a_write_without_permission_is_refused(cluster, client, user, topic):
     with refused(NOT_AUTHORIZED):
         client.write(cluster.brokers, topic, [Record()], tls(cluster, client, user))
+
+
+def test_a_producer_may_use_only_the_transactional_ids_of_the_policy(cluster, client, start_producer):
+    value = f"transaction of {client.__name__}".encode()
+    producer = start_producer(client, "billing", tls(cluster, client, "writer"))
+    producer.begin()
+    producer.write("orders", value)
+
+    with refused(TRANSACTIONAL_ID_NOT_AUTHORIZED):
+        start_producer(client, "payroll", tls(cluster, client, "writer"))
+    with refused(TRANSACTIONAL_ID_NOT_AUTHORIZED):
+        start_producer(client, "billing", tls(cluster, client, "reader"))
+
+    # The refused producer has not fenced this one.
+    producer.commit()
+    assert cluster.seedlog("consume", "-t", "orders").splitlines()[-1] == value
+
+
+def test_a_transaction_needs_permission_for_its_topics(cluster, start_producer):
+    producer = start_producer(confluent, "billing", tls(cluster, confluent, "writer"))
+    producer.begin()
+    with refused(NOT_AUTHORIZED):
+        producer.write("secret", b"second")
+
+    producer.abort()
+    assert cluster.seedlog("consume", "-t", "secret") == b"first\n"
 
 
 def test_a_read_without_permission_is_refused(cluster, client):

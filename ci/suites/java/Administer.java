@@ -46,13 +46,6 @@ class Administer {
             admin.deleteTopics(topics).all().get();
             refused("deleted", () -> admin.describeTopics(topics).allTopicNames().get());
         }
-        settings.put("transactional.id", topic);
-        try (var producer = producer(settings)) {
-            refused("transactions", () -> {
-                producer.initTransactions();
-                return null;
-            });
-        }
     }
 
     static KafkaProducer<String, String> producer(Map<String, Object> settings) {

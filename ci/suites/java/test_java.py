@@ -50,7 +50,20 @@ def test_the_admin_client_creates_changes_trims_and_deletes_a_topic(cluster, cla
         "offset: 10",
         "has bytes: true",
         "deleted: UnknownTopicOrPartitionException",
-        "transactions: TransactionalIdAuthorizationException",
+    ]
+
+
+def test_the_client_commits_aborts_sends_offsets_and_is_fenced(cluster, classes):
+    assert run(*java_command(classes, "Transact", cluster.brokers, unique_name())).splitlines() == [
+        "committed: records [first], offset 1",
+        "aborted: records [first], offset 1",
+        "open: Ongoing",
+        "open since offset: OptionalLong[2]",
+        "replaced: ProducerFencedException",
+        "successor: records [first, fourth], offset 4",
+        "terminated: ProducerFencedException",
+        "at last: records [first, fourth], offset 4",
+        "uncommitted: [first, second, third, fourth, fifth]",
     ]
 
 

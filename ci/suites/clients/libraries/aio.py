@@ -7,7 +7,7 @@ import functools
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.helpers import create_ssl_context
 
-from .common import SECONDS_MAX, Record
+from .common import FETCH_WAIT_MS, POLL_SECONDS, SECONDS_MAX, Record
 from .kafka_python import SASL
 
 
@@ -61,8 +61,55 @@ async def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int 
         return [it and it.offset for it in found]
 
 
-def begin_transactions(brokers: str) -> None:
-    write(brokers, "default", [], {"transactional_id": "t"})
+@blocking
+async def read_to_end(brokers: str, topic: str, isolation_level: str) -> list[bytes]:
+    values = []
+    partition = TopicPartition(topic, 0)
+    settings = {"isolation_level": isolation_level, "fetch_max_wait_ms": FETCH_WAIT_MS}
+    async with started(AIOKafkaConsumer(bootstrap_servers=brokers, **settings)) as reader:
+        reader.assign([partition])
+        await reader.seek_to_beginning()
+        end = (await reader.end_offsets([partition]))[partition]
+        while await reader.position(partition) < end:
+            messages = await reader.getmany(timeout_ms=POLL_SECONDS * 1000)
+            values += [message.value for message in messages.get(partition, [])]
+    return values
+
+
+class TransactionalProducer:
+    """The client's event loop runs only during a call."""
+
+    def __init__(self, brokers: str, transactional_id: str, settings: dict = {}):
+        async def create() -> AIOKafkaProducer:
+            return AIOKafkaProducer(bootstrap_servers=brokers, transactional_id=transactional_id, **settings)
+
+        self.runner = asyncio.Runner()
+        self.producer = self._wait(create())
+
+    def _wait(self, call):
+        return self.runner.run(asyncio.wait_for(call, SECONDS_MAX))
+
+    def initialize(self) -> None:
+        self._wait(self.producer.start())
+
+    def begin(self) -> None:
+        self._wait(self.producer.begin_transaction())
+
+    def write(self, topic: str, value: bytes) -> None:
+        self._wait(self.producer.send_and_wait(topic, value))
+
+    def send_offset(self, group: str, topic: str, offset: int) -> None:
+        self._wait(self.producer.send_offsets_to_transaction({TopicPartition(topic, 0): offset}, group))
+
+    def commit(self) -> None:
+        self._wait(self.producer.commit_transaction())
+
+    def abort(self) -> None:
+        self._wait(self.producer.abort_transaction())
+
+    def close(self) -> None:
+        with self.runner:
+            self._wait(self.producer.stop())
 
 
 def log_in(brokers: str) -> None:

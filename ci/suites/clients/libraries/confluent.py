@@ -5,7 +5,9 @@ import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 
-from .common import SECONDS_MAX, Record
+from fixtures import until
+
+from .common import FETCH_WAIT_MS, POLL_SECONDS, SECONDS_MAX, Record
 
 
 def tls(ca: str, cert: str, key: str) -> dict:
@@ -19,7 +21,10 @@ def compressed(codec: str) -> dict:
 
 def write(brokers: str, topic: str, records: list[Record], settings: dict = {}) -> list[int]:
     """Returns the offsets that the client reports."""
-    producer = Producer({"bootstrap.servers": brokers, **settings})
+    return send(Producer({"bootstrap.servers": brokers, **settings}), topic, records)
+
+
+def send(producer: Producer, topic: str, records: list[Record]) -> list[int]:
     reports = []
     for key, value, headers, timestamp_ms in records:
         producer.produce(
@@ -64,8 +69,55 @@ def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int | None
         return [None if offset == -1 else offset for offset in found]
 
 
-def begin_transactions(brokers: str) -> None:
-    Producer({"bootstrap.servers": brokers, "transactional.id": "t", "log_level": 0}).init_transactions(SECONDS_MAX)
+def read_to_end(brokers: str, topic: str, isolation_level: str) -> list[bytes]:
+    """The values of partition 0, up to the end that the client finds at this isolation level."""
+    values = []
+    with consumer(brokers, {"isolation.level": isolation_level, "fetch.wait.max.ms": FETCH_WAIT_MS}) as reader:
+        partition = TopicPartition(topic, 0, OFFSET_BEGINNING)
+        _, end = reader.get_watermark_offsets(partition, SECONDS_MAX)
+        reader.assign([partition])
+
+        def is_at_end() -> bool:
+            values.extend(message.value() for message in reader.consume(100, POLL_SECONDS))
+            return end == 0 or reader.position([partition])[0].offset >= end
+
+        until("the reader is at the end", is_at_end, SECONDS_MAX, interval=0)
+    return values
+
+
+class TransactionalProducer:
+    """Each method waits for the response. Records and offsets are those of partition 0."""
+
+    def __init__(self, brokers: str, transactional_id: str, settings: dict = {}):
+        self.brokers = brokers
+        self.producer = Producer(
+            {"bootstrap.servers": brokers, "transactional.id": transactional_id, "log_level": 0, **settings}
+        )
+
+    def initialize(self) -> None:
+        self.producer.init_transactions(SECONDS_MAX)
+
+    def begin(self) -> None:
+        self.producer.begin_transaction()
+
+    def write(self, topic: str, value: bytes) -> None:
+        # Otherwise the client may look up a new topic only after a second.
+        self.producer.list_topics(topic, SECONDS_MAX)
+        send(self.producer, topic, [Record(value=value)])
+
+    def send_offset(self, group: str, topic: str, offset: int) -> None:
+        with consumer(self.brokers, {"group.id": group}) as reader:
+            metadata = reader.consumer_group_metadata()
+        self.producer.send_offsets_to_transaction([TopicPartition(topic, 0, offset)], metadata, SECONDS_MAX)
+
+    def commit(self) -> None:
+        self.producer.commit_transaction(SECONDS_MAX)
+
+    def abort(self) -> None:
+        self.producer.abort_transaction(SECONDS_MAX)
+
+    def close(self) -> None:
+        del self.producer
 
 
 def log_in(brokers: str) -> None:

@@ -3,9 +3,11 @@
 import contextlib
 import itertools
 
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 
-from .common import SECONDS_MAX, Record
+from fixtures import until
+
+from .common import FETCH_WAIT_MS, POLL_SECONDS, SECONDS_MAX, Record
 
 SASL = {"security_protocol": "SASL_PLAINTEXT", "sasl_mechanism": "PLAIN"}
 SASL |= {"sasl_plain_username": "u", "sasl_plain_password": "p"}
@@ -46,9 +48,48 @@ def offsets_at(brokers: str, topic: str, times_ms: list[int]) -> list[int | None
         return [(found := reader.offsets_for_times({partition: it})[partition]) and found.offset for it in times_ms]
 
 
-def begin_transactions(brokers: str) -> None:
-    with contextlib.closing(KafkaProducer(bootstrap_servers=brokers.split(","), transactional_id="t")) as producer:
-        producer.init_transactions()
+def read_to_end(brokers: str, topic: str, isolation_level: str) -> list[bytes]:
+    values = []
+    partition = TopicPartition(topic, 0)
+    with consumer(brokers, {"isolation_level": isolation_level, "fetch_max_wait_ms": FETCH_WAIT_MS}) as reader:
+        reader.assign([partition])
+        reader.seek_to_beginning()
+        end = reader.end_offsets([partition])[partition]
+
+        def is_at_end() -> bool:
+            values.extend(message.value for message in reader.poll(POLL_SECONDS * 1000).get(partition, []))
+            return reader.position(partition) >= end
+
+        until("the reader is at the end", is_at_end, SECONDS_MAX, interval=0)
+    return values
+
+
+class TransactionalProducer:
+    def __init__(self, brokers: str, transactional_id: str, settings: dict = {}):
+        self.producer = KafkaProducer(
+            bootstrap_servers=brokers.split(","), transactional_id=transactional_id, **settings
+        )
+
+    def initialize(self) -> None:
+        self.producer.init_transactions()
+
+    def begin(self) -> None:
+        self.producer.begin_transaction()
+
+    def write(self, topic: str, value: bytes) -> None:
+        self.producer.send(topic, value).get(SECONDS_MAX)
+
+    def send_offset(self, group: str, topic: str, offset: int) -> None:
+        self.producer.send_offsets_to_transaction({TopicPartition(topic, 0): OffsetAndMetadata(offset, "", -1)}, group)
+
+    def commit(self) -> None:
+        self.producer.commit_transaction()
+
+    def abort(self) -> None:
+        self.producer.abort_transaction()
+
+    def close(self) -> None:
+        self.producer.close(SECONDS_MAX)
 
 
 def log_in(brokers: str) -> None:
