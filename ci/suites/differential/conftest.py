@@ -19,6 +19,8 @@ KAFKA_SETTINGS = {
     "offsets.commit.timeout.ms": 60_000,
     # Retention must not delete records in the middle of a case.
     "log.initial.task.delay.ms": 86_400_000,
+    # A transaction expires as promptly as in seedlog.
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
     # Compaction begins sooner.
     "log.cleaner.backoff.ms": 500,
     # New topics become usable sooner.

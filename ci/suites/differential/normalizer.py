@@ -15,7 +15,18 @@ CASE_PREFIX = re.compile(r"case\d+-")
 FREE_TEXT_FIELDS = {"error_message", "batch_index_error_message"}
 
 # The order of an array has no meaning if its elements have one of these fields, which identify them.
-KEY_FIELDS = "name topic resource_name group_id member_id partition_index index".split()
+KEY_FIELDS = (
+    "name topic resource_name group_id member_id transactional_id partition_index index current_txn_start_offset"
+).split()
+
+TIME_FIELDS = {
+    "timestamp",
+    "first_timestamp",
+    "max_timestamp",
+    "last_timestamp",
+    "log_append_time_ms",
+    "transaction_start_time_ms",
+}
 
 
 def keyed(entries: Iterable[tuple[str, object]]) -> dict:
@@ -73,7 +84,7 @@ class Normalizer:
         nodes = self.system.nodes
 
         match name:
-            case "error_code":
+            case "error_code" | "partition_error_code":
                 return for_code(value).message if value else "NONE"
             case "cluster_id" if value == self.system.cluster_id:
                 return "<cluster>"
@@ -95,7 +106,7 @@ class Normalizer:
                 return self.placeholder("member", value)
             case "producer_id" if value >= 0:
                 return self.placeholder("producer", value)
-            case "timestamp" | "max_timestamp" | "log_append_time_ms" if self.start_ms <= value <= time.time() * 1000:
+            case _ if name in TIME_FIELDS and self.start_ms <= value <= time.time() * 1000:
                 return "<now>"
             case "documentation" if value:
                 return "<text>"

@@ -2,7 +2,9 @@
 
 import select
 import socket
+import time
 
+from kafka.errors import ConcurrentTransactionsError, CoordinatorLoadInProgressError
 from kafka.protocol import admin, consumer, metadata, producer, sasl
 from kafka.protocol.api_key import ApiKey
 
@@ -13,6 +15,13 @@ CORRELATION_ID = 7
 
 # Takes the place of the response if the broker closes the connection instead of answering.
 DISCONNECTED = "disconnected"
+
+# After these errors, a client repeats its request on the same connection. seedlog sends the first to a connection that
+# is new to a transaction, and Kafka the second while it writes the markers of the previous transaction.
+ASK_AGAIN = {CoordinatorLoadInProgressError.errno, ConcurrentTransactionsError.errno}
+ASK_AGAIN_SECONDS = 0.01
+
+ERROR_FIELDS = ("error_code", "partition_error_code")
 
 MESSAGE_CLASSES = {
     name: getattr(module, name) for module in (admin, consumer, metadata, producer, sasl) for name in module.__all__
@@ -48,15 +57,26 @@ class Exchange:
         request.with_header(correlation_id=CORRELATION_ID, client_id="differential")
         request.header.request_api_version = version
 
+        self.frame = request.encode(header=True, framed=True)
         self.connection = socket.create_connection(("127.0.0.1", node.port), timeout=TIMEOUT_MS / 1000)
-        self.connection.sendall(request.encode(header=True, framed=True))
+        self.connection.sendall(self.frame)
 
     def is_answered(self) -> bool:
         readable, _, _ = select.select([self.connection], [], [], 0)
         return bool(readable)
 
     def response(self) -> dict | str:
-        """Waits for the response, and closes the connection."""
+        """Waits for a response that does not ask for a repetition, and closes the connection."""
+        deadline = time.monotonic() + TIMEOUT_MS / 1000
+        with self.connection:
+            response = self._receive()
+            while error_codes(response) & ASK_AGAIN and time.monotonic() < deadline:
+                time.sleep(ASK_AGAIN_SECONDS)
+                self.connection.sendall(self.frame)
+                response = self._receive()
+        return response
+
+    def _receive(self) -> dict | str:
         frame = self._read_frame()
         if not frame:
             return DISCONNECTED
@@ -69,7 +89,7 @@ class Exchange:
         return response.to_dict(json=False)
 
     def _read_frame(self) -> bytes:
-        with self.connection, self.connection.makefile("rb") as stream:
+        with self.connection.makefile("rb") as stream:
             try:
                 return stream.read(int.from_bytes(stream.read(4)))
             except ConnectionResetError:
@@ -79,7 +99,7 @@ class Exchange:
 def error_codes(value) -> set[int]:
     """All error codes other than 0 in a response."""
     if isinstance(value, dict):
-        return ({value.get("error_code", 0)} - {0}) | error_codes(list(value.values()))
+        return ({value.get(name, 0) for name in ERROR_FIELDS} - {0}) | error_codes(list(value.values()))
     if isinstance(value, list):
         return set().union(*map(error_codes, value))
     return set()

@@ -7,6 +7,15 @@ from fixtures import Cluster, KafkaCluster, Node, until
 from .protocol import Exchange, succeeded, version_ranges
 
 TOPIC_RESOURCE = 2
+TRANSACTION_KEY = 1
+TRANSACTION_COORDINATOR_APIS = {
+    "InitProducerId",
+    "AddPartitionsToTxn",
+    "AddOffsetsToTxn",
+    "EndTxn",
+    "DescribeTransactions",
+    "ListTransactions",
+}
 BARRIER_TOPIC = "case0-barrier"
 
 
@@ -18,6 +27,7 @@ class System:
     """A cluster in which one node, `leader`, coordinates all groups and leads the topics of `create_topic`.
 
     That is always true of seedlog. Kafka is set up likewise, so that a request can name any set of partitions.
+    One node, which may be another, coordinates all transactions. `follower` has none of these roles.
     `versions` has the versions of each API that both systems announce.
     """
 
@@ -31,20 +41,26 @@ class System:
         self.nodes = {broker["node_id"]: nodes_by_port[broker["port"]] for broker in metadata["brokers"]}
         self.cluster_id = metadata["cluster_id"]
 
-        # Kafka creates its offsets topic and reserves producer ids only on demand.
-        self.leader_id = self._retry("FindCoordinator", cluster.nodes[0], key="any")["node_id"]
+        # Kafka creates its internal topics and reserves producer ids only on demand.
+        self.leader_id = self.retry("FindCoordinator", cluster.nodes[0], key="any")["node_id"]
         self.leader = self.nodes[self.leader_id]
-        self.follower = next(node for node in cluster.nodes if node is not self.leader)
-        self._retry("OffsetFetch", self.leader, group_id="any", topics=None)
-        self._retry("InitProducerId", self.leader, transactional_id=None)
+        found = self.retry("FindCoordinator", self.leader, key="any", key_type=TRANSACTION_KEY)
+        self.transaction_coordinator = self.nodes[found["node_id"]]
+        self.follower = next(node for node in cluster.nodes if node not in (self.leader, self.transaction_coordinator))
+        self.retry("OffsetFetch", self.leader, group_id="any", topics=None)
+        self.retry("InitProducerId", self.follower, transactional_id=None)
+        self.retry("InitProducerId", self.transaction_coordinator, transactional_id=None)
+        self.retry("ListTransactions", self.transaction_coordinator)
 
         self.create_topic(BARRIER_TOPIC)
 
     def send(self, api: str, node: Node | None = None, version: int | None = None, **fields) -> Exchange:
-        """Sends a request, by default to the leader and in the highest common version."""
+        """Sends a request, by default to the node that is in charge and in the highest common version."""
+        if node is None:
+            node = self.transaction_coordinator if api in TRANSACTION_COORDINATOR_APIS else self.leader
         if version is None:
             version = self.versions[api][-1]
-        return Exchange(node or self.leader, api, version, fields)
+        return Exchange(node, api, version, fields)
 
     def call(self, api: str, node: Node | None = None, **fields) -> dict:
         """Returns the response to a request that must succeed."""
@@ -52,7 +68,9 @@ class System:
         assert succeeded(response), f"{api} failed on {self.cluster.name}: {response}"
         return response
 
-    def _retry(self, api: str, node: Node, **fields) -> dict:
+    def retry(self, api: str, node: Node | None = None, **fields) -> dict:
+        """Repeats a request until it succeeds."""
+
         def attempt() -> dict | None:
             response = self.send(api, node, **fields).response()
             return response if succeeded(response) else None
@@ -88,7 +106,7 @@ class System:
 
         def has_passed(node: Node) -> bool:
             query = resource | {"configuration_keys": ["retention.bytes"]}
-            response = self._retry("DescribeConfigs", node, resources=[query])
+            response = self.retry("DescribeConfigs", node, resources=[query])
             return response["results"][0]["configs"][0]["value"] == value
 
         until("all nodes have the latest metadata", lambda: all(map(has_passed, self.cluster.nodes)), interval=0.01)

@@ -6,6 +6,7 @@ from .normalizer import CASE_PREFIX, keyed
 from .run import Run
 from .system import System
 from .tool_runner import ToolRunner
+from .transaction_tables import transaction_rows
 
 EXCEPTION = re.compile(r"\w+Exception\b")
 REPLICAS = re.compile(r"Leader: (?P<leader>\d+)\tReplicas: (?P<replicas>[\d,]+)\tIsr: (?P<isr>[\d,]+)")
@@ -34,7 +35,10 @@ class ToolRun(Run):
             assert bool(result.returncode or exceptions) == fails, result
 
         self.observe(label, {"status": result.returncode, "exceptions": exceptions})
-        self.observations[label]["stdout"] = self._lines(result.stdout)
+        if self.tool == "kafka-transactions":
+            self.observations[label]["stdout"] = transaction_rows(result.stdout, self.normalizer)
+        else:
+            self.observations[label]["stdout"] = self._lines(result.stdout)
         if not exceptions:
             self.observations[label]["stderr"] = self._lines(result.stderr)
 

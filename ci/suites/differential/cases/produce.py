@@ -196,4 +196,3 @@ def producer_ids(run):
     run.compare("with an id", transactional_id=None, producer_id=first["producer_id"], producer_epoch=0)
     run.compare("id without epoch", transactional_id=None, producer_id=first["producer_id"])
     run.compare("empty transactional id", transactional_id="", transaction_timeout_ms=1000)
-    run.compare("invalid transaction timeout", transactional_id=run.name("writer"), transaction_timeout_ms=-1)

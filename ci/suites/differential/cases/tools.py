@@ -2,10 +2,12 @@
 
 from datetime import UTC, datetime
 
-from ..batches import BASE_TIME
+from ..batches import BASE_TIME, HOUR_MS
 from ..groups import commit, compare_offsets, stable_member
+from ..isolation import compare_values
 from ..logs import create_filled_topic, delete_records
 from ..registry import tool_case
+from ..transactions import producers_in_each_state
 
 
 @tool_case("kafka-topics")
@@ -114,3 +116,22 @@ def times(run):
     run.compare_output("after the last record", f"--topic {run.topic} --time {BASE_TIME + 99}")
     run.compare_output("one partition", f"--topic-partitions {run.topic}:1")
     run.compare_output("unknown topic", f"--topic {run.missing}", fails=True)
+
+
+@tool_case("kafka-transactions")
+def open_transaction(run):
+    run.create_topic(partitions=3)
+    producers = producers_in_each_state(run)
+    run.compare_output("list", "list")
+    run.compare_output("list the old ones", f"list --duration-filter {HOUR_MS}")
+    for name, producer in producers.items():
+        run.compare_output(f"describe {name}", f"describe --transactional-id {producer.transactional_id}")
+    run.compare_output("describe an unknown id", f"describe --transactional-id {run.missing}", fails=True)
+    run.compare_output("describe producers", f"describe-producers --topic {run.topic} --partition 0")
+    # With this limit, each open transaction is a suspect, which the tool then checks with the coordinator.
+    run.compare_output("find hanging", f"find-hanging --topic {run.topic} --max-transaction-timeout 0")
+
+    victim = producers["open"]
+    run.compare_output("terminate", f"forceTerminateTransaction --transactionalId {victim.transactional_id}")
+    compare_values(run)
+    run.compare_effect("commit", "EndTxn", **victim.identity, committed=True)
