@@ -14,12 +14,18 @@ from size.partitions import Offsets, Partition, by_topic
 NO_PRODUCER = -1
 
 
-def batch(*values: bytes, producer: int = NO_PRODUCER, sequence: int = 0, timestamp: int | None = None) -> bytes:
+def batch(
+    *values: bytes,
+    producer: int = NO_PRODUCER,
+    sequence: int = 0,
+    timestamp: int | None = None,
+    is_transactional: bool = False,
+) -> bytes:
     is_idempotent = producer != NO_PRODUCER
     builder = DefaultRecordBatchBuilder(
         magic=2,
         compression_type=0,
-        is_transactional=0,
+        is_transactional=is_transactional,
         producer_id=producer,
         producer_epoch=0 if is_idempotent else -1,
         base_sequence=sequence if is_idempotent else -1,
@@ -30,10 +36,10 @@ def batch(*values: bytes, producer: int = NO_PRODUCER, sequence: int = 0, timest
     return bytes(builder.build())
 
 
-def produce_request(partitions: Iterable[Partition], records: bytes) -> Request:
+def produce_request(partitions: Iterable[Partition], records: bytes, transactional_id: str | None = None) -> Request:
     """Appends the same batch to each of the partitions."""
     topics = by_topic(partitions, lambda partition: {"index": partition.number, "records": records}, "partition_data")
-    return Request("Produce", 3, transactional_id=None, acks=-1, timeout_ms=TIMEOUT_MS, topic_data=topics)
+    return Request("Produce", 3, transactional_id=transactional_id, acks=-1, timeout_ms=TIMEOUT_MS, topic_data=topics)
 
 
 def produced_offsets(response) -> Offsets:
