@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from fixtures import STABLE_LEADER, SeedlogCluster, locked, run
-from fixtures.java import class_path, java_command
+from fixtures.java import class_path, compile_java, java_command
 
 HERE = Path(__file__).parent
 LIST = tomllib.loads((HERE / "tests.toml").read_text())
@@ -59,15 +59,20 @@ def runs(request, suite):
     with SeedlogCluster(3, SCENARIOS[group["scenario"]]) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
         # One test reads ../src/statistics_schema.json.
         (cluster.directory / "src").symlink_to(suite.parent / "src")
-        install_kafka_topics(cluster.directory)
+        install_java_programs(suite, cluster.directory)
         yield {selector: pool.submit(run_test, suite, cluster, group, selector) for selector in selectors}
         pool.shutdown(cancel_futures=True)
 
 
-def install_kafka_topics(kafka_path: Path) -> None:
-    """Some tests call this script of Kafka's distribution."""
-    command = java_command(class_path("kafka"), "org.apache.kafka.tools.TopicCommand")
-    script = kafka_path / "bin/kafka-topics.sh"
+def install_java_programs(suite: Path, kafka_path: Path) -> None:
+    """Some tests call a script of Kafka's distribution, and 0098 calls a Java program of the suite."""
+    classes = compile_java(class_path("kafka"), suite / "java/TransactionProducerCli.java")
+    install_script(kafka_path / "bin/kafka-topics.sh", java_command(classes, "org.apache.kafka.tools.TopicCommand"))
+    *java, _main_class = java_command(classes, "")
+    install_script(kafka_path / "java/run-class.sh", java)
+
+
+def install_script(script: Path, command: list[str]) -> None:
     script.parent.mkdir()
     script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
     script.chmod(0o755)
@@ -77,6 +82,7 @@ def run_test(suite: Path, cluster: SeedlogCluster, group: dict, selector: str) -
     """Returns a directory with the files `output` and `report.json`."""
     directory = Path(tempfile.mkdtemp(prefix=f"{name_of(selector)}-", dir=cluster.directory))
     (directory / "test.conf").write_text(f"bootstrap.servers={cluster.brokers}\n")
+    (directory / "java").symlink_to(cluster.directory / "java")
     environment = {
         "PATH": os.environ["PATH"],
         "LD_LIBRARY_PATH": f"{suite}/../src:{suite}/../src-cpp",
