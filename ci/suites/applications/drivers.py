@@ -30,7 +30,7 @@ from pathlib import Path
 from applications.process import Process
 from applications.reference_client import Record
 from applications.waiting import PATIENCE
-from fixtures import TARGET, locked, need, run, until
+from fixtures import ROOT, TARGET, locked, need, run, until
 from fixtures.topics import CODECS
 
 HERE = Path(__file__).parent
@@ -64,6 +64,11 @@ def build_node(name: str) -> list:
         # `npm ci` would first delete the packages, which another run may be using.
         run("npm", "install", "--ignore-scripts", "--no-audit", f"--cache={TARGET / 'node/cache'}", cwd=directory)
     return ["node", directory / "driver.js"]
+
+
+def build_quix() -> list:
+    venv = run(ROOT / "ci/lib/venv", "quix", "-r", HERE / "quix/requirements.txt", timeout=900).strip()
+    return [f"{venv}/bin/python", HERE / "quix/application.py"]
 
 
 @dataclass(frozen=True)

@@ -1,5 +1,6 @@
 """An application that runs in the background."""
 
+import signal
 import subprocess
 from pathlib import Path
 
@@ -26,9 +27,18 @@ class Process:
         """The complete lines of the output so far."""
         return self.output_file.read_text().split("\n")[:-1]
 
+    def check_running(self) -> None:
+        assert self.child.poll() is None, f"the process has exited:\n{self.log_file.read_text()[-4000:]}"
+
+    def pause(self) -> None:
+        self.child.send_signal(signal.SIGSTOP)
+
+    def resume(self) -> None:
+        self.child.send_signal(signal.SIGCONT)
+
     def stop(self) -> None:
         """Asks the application to shut down, and waits until it has. Fails if it had already exited."""
-        assert self.child.poll() is None, f"the process has exited:\n{self.log_file.read_text()[-4000:]}"
+        self.check_running()
         self.child.terminate()
         self.child.wait(PATIENCE)
 

@@ -27,8 +27,9 @@ def decode(data: bytes | None) -> str | None:
 class ReferenceClient:
     """A wrapper of confluent-kafka. It writes each record exactly once, so any duplicate is the application's."""
 
-    def __init__(self, cluster: Cluster):
+    def __init__(self, cluster: Cluster, settings: dict | None = None):
         self.connection = {"bootstrap.servers": cluster.brokers, "log_level": 0, "allow.auto.create.topics": False}
+        self.connection |= settings or {}
         self.admin = AdminClient(self.connection)
         # Joins in Kafka Streams rely on Java's partitioner.
         self.producer = Producer(self.connection | {"enable.idempotence": True, "partitioner": "murmur2_random"})
@@ -110,8 +111,9 @@ class ReferenceClient:
     def end_offsets(self, topic: str) -> dict[int, int]:
         return self._offsets(topic, OffsetSpec.latest())
 
-    def _offsets(self, topic: str, which: OffsetSpec) -> dict[int, int]:
-        responses = self.admin.list_offsets({TopicPartition(topic, number): which for number in self.partitions(topic)})
+    def _offsets(self, topic: str, which: OffsetSpec, **options) -> dict[int, int]:
+        request = {TopicPartition(topic, number): which for number in self.partitions(topic)}
+        responses = self.admin.list_offsets(request, **options)
         return {key.partition: response.result().offset for key, response in responses.items()}
 
     def committed_offsets(self, group: str, topic: str) -> dict[int, int]:

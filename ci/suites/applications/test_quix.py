@@ -1,18 +1,13 @@
 """Quix Streams, a stream processor for Python."""
 
-from pathlib import Path
-
+from applications.drivers import build_quix
 from applications.failover import leader_killed_under_load
 from applications.waiting import eventually
 from applications.workloads import WindowedCount, WordCount, check_all, write_all
-from fixtures import ROOT, run
-
-QUIX = Path(__file__).parent / "quix"
 
 
 def test_results_are_exact_after_a_killed_leader_and_a_restart_with_empty_state(cluster, client, start, tmp_path):
-    venv = run(ROOT / "ci/lib/venv", "quix", "-r", QUIX / "requirements.txt", timeout=900).strip()
-    command = [f"{venv}/bin/python", QUIX / "application.py", cluster.brokers]
+    command = [*build_quix(), cluster.brokers]
     workloads = [WordCount(client), WindowedCount(client)]
 
     def progress():

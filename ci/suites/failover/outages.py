@@ -45,3 +45,8 @@ def cut_off_from_the_nodes(node: Node, others: list[Node]):
 
 def cut_off_from_all(node: Node, others: list[Node]):
     return dropped([*between(node, others), f"-p tcp --dport {node.port}", f"-p tcp --sport {node.port}"])
+
+
+def leads(node: Node) -> bool:
+    """Asks only this node, so it does not wait for one that is silent."""
+    return any(server["name"] == node.name and server["is_leader"] for server in node.http("/v1/servers")["servers"])

@@ -2,9 +2,9 @@
 
 import pytest
 
-from failover.outages import cut_off_from_all, cut_off_from_the_nodes, killed, paused
+from failover.outages import cut_off_from_all, cut_off_from_the_nodes, killed, leads, paused
 from failover.producers import PARTITIONS, TOPIC, Producer
-from fixtures import Node, SeedlogCluster, run, until
+from fixtures import SeedlogCluster, run, until
 
 # The clients in pure Python are much slower.
 RECORDS = {"confluent-kafka": 900_000, "kafka-python": 50_000, "aiokafka": 50_000}
@@ -76,10 +76,6 @@ def interrupt_leader(cluster: SeedlogCluster, producers: list[Producer], outage,
         if length == "long":
             wait_for_writes(producers)
     wait_for_writes(producers)
-
-
-def leads(node: Node) -> bool:
-    return any(server["name"] == node.name and server["is_leader"] for server in node.http("/v1/servers")["servers"])
 
 
 def wait_for_progress(producers: list[Producer], fraction: float) -> None:

@@ -1,13 +1,16 @@
-"""Counts words, and clicks per window, with Quix Streams. Arguments: BROKERS STATE_DIRECTORY."""
+"""Counts words, and clicks per window, with Quix Streams. Arguments: BROKERS STATE_DIRECTORY [OPTIONS_AS_JSON]."""
 
+import json
 import sys
 from datetime import timedelta
 
 from quixstreams import Application, State
 from quixstreams.models import Serializer
 
+options = json.loads(sys.argv[3]) if sys.argv[3:] else {}
 # By default, a new application would skip the input that was written while it started.
-application = Application(sys.argv[1], consumer_group="shop", state_dir=sys.argv[2], auto_offset_reset="earliest")
+options["auto_offset_reset"] = "earliest"
+application = Application(sys.argv[1], consumer_group="shop", state_dir=sys.argv[2], **options)
 
 
 class CountSerializer(Serializer):
