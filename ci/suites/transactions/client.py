@@ -1,0 +1,51 @@
+"""The client with which the tests see what has become of transactions."""
+
+from confluent_kafka import IsolationLevel
+from confluent_kafka.admin import OffsetSpec
+
+from applications.reference_client import Record, ReferenceClient
+from applications.waiting import eventually
+from fixtures import SeedlogCluster
+from fixtures.compaction import Update, read_updates
+from fixtures.lines import assert_same_lines
+
+# By default, librdkafka waits 30 s or more for a node that is silent.
+SHORT_TIMEOUTS = {"request.timeout.ms": 3000, "socket.timeout.ms": 3000, "socket.connection.setup.timeout.ms": 3000}
+
+
+class Client(ReferenceClient):
+    """Reads committed records. `uncommitted` also reads those of open and aborted transactions."""
+
+    def __init__(self, cluster: SeedlogCluster):
+        super().__init__(cluster, SHORT_TIMEOUTS | {"isolation.level": "read_committed"})
+        self.uncommitted = ReferenceClient(cluster, SHORT_TIMEOUTS | {"isolation.level": "read_uncommitted"})
+        self.cluster = cluster
+
+    def close(self) -> None:
+        self.uncommitted.close()
+        super().close()
+
+    def stable_offsets(self, topic: str) -> dict[int, int]:
+        return self._offsets(topic, OffsetSpec.latest(), isolation_level=IsolationLevel.READ_COMMITTED)
+
+    def has_open_transaction(self, topic: str) -> bool:
+        ends = self.end_offsets(topic)
+        return any(offset < ends[partition] for partition, offset in self.stable_offsets(topic).items())
+
+    def aborted_so_far(self, topic: str) -> list[Record]:
+        """The records that the reader of committed records has skipped. The topic must not be compacted."""
+        committed = self.records_so_far(topic)
+        last_offsets = {record.partition: record.offset for record in committed}
+        others = set(self.uncommitted.records_so_far(topic)) - set(committed)
+        return [record for record in others if record.offset < last_offsets.get(record.partition, 0)]
+
+    def check_aborted_records_are_hidden(self, topic: str) -> None:
+        """The topic has aborted records, and each node hides the same ones from `seedlog consume` as from this client.
+
+        Call this when the client has read all committed records.
+        """
+        eventually(f"{topic} has aborted records", lambda: self.aborted_so_far(topic))
+        committed = sorted(Update(it.partition, it.offset, it.key, it.value) for it in self.records_so_far(topic))
+
+        for node in self.cluster.nodes:
+            assert_same_lines(read_updates(self.cluster, topic, node), committed)
