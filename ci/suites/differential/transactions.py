@@ -37,7 +37,11 @@ class Producer:
         response = run.system.retry("InitProducerId", **init_request(run, name, **fields))
         self.id = response["producer_id"]
         self.epoch = response["producer_epoch"]
-        self.identity = {"transactional_id": self.transactional_id, "producer_id": self.id, "producer_epoch": self.epoch}
+        self.identity = {
+            "transactional_id": self.transactional_id,
+            "producer_id": self.id,
+            "producer_epoch": self.epoch,
+        }
         run.normalizer.placeholder("producer", self.id)
 
     def wrong_identities(self) -> dict[str, dict]:

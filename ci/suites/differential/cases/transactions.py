@@ -32,7 +32,8 @@ def instances(run):
 @case("InitProducerId", short=True)
 def transaction_timeouts(run):
     for minutes in (-1, 0, 15, 60, 61):
-        run.compare(f"{minutes} minutes", **init_request(run, str(minutes), transaction_timeout_ms=minutes * MINUTE_MS))
+        request = init_request(run, str(minutes), transaction_timeout_ms=minutes * MINUTE_MS)
+        run.compare(f"{minutes} minutes", **request)
 
 
 @case("InitProducerId", short=True)
