@@ -242,6 +242,26 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
             {"delay": "max(seedlog_compaction_delay_seconds{NODES})"},
         ),
     ],
+    "Transactions": [
+        (
+            "Open transactions",
+            "short",
+            "Transactions of Kafka producers that have not ended. `seedlog transaction list` shows them.",
+            {"open": "max(seedlog_transactions_open{NODES})"},
+        ),
+        (
+            "Oldest open transaction",
+            "s",
+            "For how long a transaction has held back the consumers of its partitions.",
+            {"age": "min(seedlog_transaction_oldest_open_seconds{NODES})"},
+        ),
+        (
+            "Transactional ids",
+            "short",
+            "The ids that the cluster remembers. It forgets idle ones after seven days, or when it needs the space.",
+            {"ids": "max(seedlog_transactional_ids{NODES})"},
+        ),
+    ],
     "Consumer groups": [
         (
             "Lag by group",

@@ -131,6 +131,14 @@ groups:
         annotations:
           summary: Compaction in the cluster {{ $labels.job }} is blocked or cannot keep up
           runbook_url: docs/runbook.md#seedlogcompactionbehind
+      - alert: SeedlogTransactionOpenLong
+        # Flink keeps a transaction open until its next checkpoint. Raise the limit if yours are further apart.
+        expr: min without (instance, pod) (seedlog_transaction_oldest_open_seconds) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: An open transaction in the cluster {{ $labels.job }} has held back consumers for over ten minutes
+          runbook_url: docs/runbook.md#seedlogtransactionopenlong
       - alert: SeedlogGroupLagGrows
         # A busy group always has some lag. The lag of a group that keeps up returns to its earlier minimum.
         expr: >-

@@ -216,6 +216,23 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogLimitNear"}' }
 
+  - name: a transaction stays open for half an hour, and a node that is cut off does not learn of its end
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_transaction_oldest_open_seconds{instance="a"}', values: 0+60x30 0x30 }
+      - { series: 'seedlog_transaction_oldest_open_seconds{instance="b"}', values: 0+60x60 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogTransactionOpenLong"}' }
+      - expr: *firing
+        eval_time: 40m
+        exp_samples: []
+
   - name: compaction is blocked, recovers, and then falls more than an hour behind
     interval: 1m
     input_series:

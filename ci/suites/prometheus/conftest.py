@@ -19,7 +19,7 @@ def pytest_addoption(parser):
 
 @pytest.fixture(scope="session", autouse=True)
 def machine():
-    need("mount", "prometheus")
+    need("mount", "prometheus", "kcat")
     # On a busy machine, a healthy node would otherwise seem to be down.
     os.nice(-10)
 

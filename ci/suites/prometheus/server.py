@@ -20,6 +20,7 @@ SHORTER = {
     r"offset \d+m": "offset 5s",
     r"24 \* 3600": "30",
     r"> 3600": "> 2",
+    r"oldest_open_seconds\) > 600": "oldest_open_seconds) > 2",
 }
 
 

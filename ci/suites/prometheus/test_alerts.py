@@ -3,9 +3,10 @@
 import json
 import os
 import shutil
+import subprocess
 from pathlib import Path
 
-from fixtures import Node, until
+from fixtures import Node, running, until
 from fixtures.background import repeating
 from fixtures.faults import injected
 from fixtures.seedlog_cluster import reports_ready
@@ -20,6 +21,7 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
 
     fill_partitions(cluster, prometheus)
     overload_compaction(cluster, prometheus)
+    leave_transaction_open(cluster, prometheus)
 
     third.kill()
     prometheus.wait_for_alert("SeedlogNodeDown", third)
@@ -60,6 +62,24 @@ def overload_compaction(cluster, prometheus) -> None:
         cluster.seedlog("topic", "set", "table", "--config=max.compaction.lag.ms=1", "--yes")
         prometheus.wait_for_alert("SeedlogCompactionBehind", "seedlog")
     cluster.seedlog("topic", "delete", "table", "--yes")
+
+
+def leave_transaction_open(cluster, prometheus) -> None:
+    """kcat commits only at the end of its input."""
+    settings = {
+        "transactional.id": "stuck",
+        "security.protocol": "SSL",
+        "ssl.ca.location": cluster.certs / "ca.pem",
+        "ssl.certificate.location": cluster.certs / "root-client.pem",
+        "ssl.key.location": cluster.certs / "root-client-key.pem",
+    }
+    flags = [f"-X{name}={value}" for name, value in settings.items()]
+    with running("kcat", "-P", "-b", cluster.brokers, "-t", "held", *flags, stdin=subprocess.PIPE) as kcat:
+        # kcat reads its input in blocks.
+        kcat.stdin.write(b"record\n" * 1000)
+        kcat.stdin.flush()
+        prometheus.wait_for_alert("SeedlogTransactionOpenLong", "seedlog")
+    cluster.seedlog("topic", "delete", "held", "--yes")
 
 
 def segments(node: Node) -> list[Path]:

@@ -1,6 +1,6 @@
-//! What the description of a topic says about compaction.
+//! What the description of a topic says about compaction and transactions.
 
-use crate::v1::Topic;
+use crate::v1::{GroupPartition, Partition, Topic};
 
 impl Topic {
     /// Whether the cleanup policy includes `compact`.
@@ -8,8 +8,23 @@ impl Topic {
         self.cleanup_policy.contains("compact")
     }
 
-    /// Whether the topic is or was compacted, so that it may have fewer records than offsets.
+    /// Whether the topic may have fewer records than offsets: it is or was compacted, or has aborted transactions.
     pub fn may_have_gaps(&self) -> bool {
-        self.is_compacted() || self.partitions.iter().any(|it| it.first_offset < it.clean_end.max(it.source_clean_end))
+        let has_gaps = |it: &Partition| it.first_offset < it.clean_end.max(it.source_clean_end).max(it.gaps_end);
+        self.is_compacted() || self.partitions.iter().any(has_gaps)
+    }
+}
+
+impl Partition {
+    /// The offset at which reads end now: that of the oldest open transaction, or else the next offset.
+    pub fn stable_end(&self) -> u64 {
+        self.first_open_offset.unwrap_or(self.next_offset)
+    }
+}
+
+impl GroupPartition {
+    /// As [`Partition::stable_end`].
+    pub fn stable_end(&self) -> u64 {
+        self.first_open_offset.unwrap_or(self.next_offset)
     }
 }

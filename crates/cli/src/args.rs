@@ -81,6 +81,9 @@ pub enum Command {
     /// List, describe or delete consumer groups, or reset offsets
     #[command(subcommand)]
     Group(GroupCommand),
+    /// List or abort the open transactions of Kafka producers
+    #[command(subcommand)]
+    Transaction(TransactionCommand),
     /// Manage cluster membership and leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -140,6 +143,15 @@ pub enum GroupCommand {
     Seek(crate::group::change::Seek),
     /// Delete an empty group and its committed offsets
     Delete(crate::group::change::Delete),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum TransactionCommand {
+    /// List open transactions
+    #[command(after_help = crate::transaction::LIST_HELP)]
+    List(Connection),
+    /// Abort an open transaction that holds back consumers
+    Abort(crate::transaction::Abort),
 }
 
 #[derive(Debug, Subcommand)]

@@ -45,9 +45,13 @@ mod table;
 mod tls;
 mod topic;
 mod trace;
+mod transaction;
 mod verify;
 
-use args::{BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand};
+use args::{
+    BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand,
+    TransactionCommand,
+};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use failure::Exit;
@@ -124,6 +128,8 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         Command::Group(GroupCommand::Describe(args)) => runtime::run(group::show::describe(args, format)),
         Command::Group(GroupCommand::Seek(args)) => runtime::run(group::change::seek(args, format)),
         Command::Group(GroupCommand::Delete(args)) => runtime::run(group::change::delete(args, format)),
+        Command::Transaction(TransactionCommand::List(args)) => runtime::run(transaction::list(args, format)),
+        Command::Transaction(TransactionCommand::Abort(args)) => runtime::run(transaction::abort(args, format)),
         Command::Completions(args) => shell::completions(args, args::command()),
         Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, format),

@@ -5,14 +5,23 @@ use std::io::{self, IsTerminal as _};
 
 /// Asks whether to delete `what`.
 pub fn confirm(what: &str) -> Result<(), Failure> {
+    confirm_action("delete", "deleted", what, "This can only be undone from a backup.")
+}
+
+/// Asks whether to do `verb` with `what`. `participle` is the verb as in "nothing was deleted".
+pub fn confirm_action(verb: &str, participle: &str, what: &str, warning: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Err(Failure::usage(format!("nothing was deleted: to delete {what}, use --yes")));
+        return Err(Failure::usage(format!("nothing was {participle}: to {verb} {what}, use --yes")));
     }
-    eprint!("delete {what}? This can only be undone from a backup. [y/N] ");
+    eprint!("{verb} {what}? {warning} [y/N] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer);
     read.map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
-    if matches!(answer.trim(), "y" | "Y" | "yes") { Ok(()) } else { Err(Failure::new("nothing was deleted")) }
+    if matches!(answer.trim(), "y" | "Y" | "yes") {
+        Ok(())
+    } else {
+        Err(Failure::new(format!("nothing was {participle}")))
+    }
 }
 
 /// As [`confirm`], for an amount that other clients can change during the prompt. `what` returns the current amount

@@ -48,6 +48,7 @@ mod produced;
 mod tail;
 mod target;
 mod topics;
+mod transactions;
 
 pub use bookmarks::Bookmarks;
 pub use client::{Client, Fetch, Page, Start};
@@ -62,10 +63,11 @@ pub use produce_stream::{ProduceResults, ProduceSender};
 pub use produced::Produced;
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
-    BackupResponse, Bookmark, Certainty, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse,
-    Fencing, Finding, GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack,
-    LimitWarning, ListTopicsResponse, Liveness, MirrorConditions, Partition, PartitionOffset, ProducerPosition, Record,
-    Retention, Role, ScrubResponse, Server, Setting, Topic, TopicChange, TopicConfig, TopicOffsets,
+    BackupResponse, BlockingTransaction, Bookmark, Certainty, CommitOffsetsRequest, ConfigChange,
+    DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, Gossip, Group, GroupMember,
+    GroupPartition, GroupTopic, Header, HeldBack, LimitWarning, ListTopicsResponse, Liveness, MirrorConditions,
+    Partition, PartitionOffset, ProducerPosition, Record, Retention, Role, ScrubResponse, Server, Setting, Topic,
+    TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,

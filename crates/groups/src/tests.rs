@@ -17,6 +17,9 @@ const LIMITS: StateLimits = StateLimits {
     group_bytes: 2_000_000,
     extents: 0,
     compaction_keys: 0,
+    transaction_bytes: 0,
+    transactional_id_idle_ms: 0,
+    ranges: 0,
 };
 
 /// A coordinator and its log, with the group `g`. The reply of a request is the id of its member.

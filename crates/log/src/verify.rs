@@ -41,6 +41,8 @@ pub struct LogEnd {
     /// By topic, the number of old records whose relocation the node has not received, although their segments are
     /// gone.
     pub lacking: BTreeMap<String, u64>,
+    /// The transactions that have not ended in this log.
+    pub open_transactions: usize,
     /// The append time of the last record, or a later time.
     pub time_ms: u64,
     /// Payload of the newest membership entry; empty if there is none.
@@ -152,7 +154,11 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
 fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
     let first = checked.segments[0].before.as_ref().expect("it was scanned");
     let after = &checked.tail().after;
-    let mut topics = (*after.state.topics).clone();
+    // A recovery aborts them before it trims.
+    let mut state = after.state.clone();
+    state.reset_transactions();
+    let open_transactions = after.state.transactions.open().count();
+    let mut topics = (*state.topics).clone();
     let mut lacking = BTreeMap::new();
     for (id, first_offset) in after.lacking(first) {
         if let Some(partition) = topics.partition(id)
@@ -176,6 +182,7 @@ fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, Open
         kept_records: topics.kept_records(),
         topics: topics.infos(),
         lacking,
+        open_transactions,
         time_ms: after.state.time_ms,
         membership: after.membership.clone(),
     })

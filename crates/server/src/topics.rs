@@ -241,6 +241,7 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         tombstones_end: partition.compaction.tombstones_end,
         source_clean_end: partition.compaction.source_clean_end,
         first_open_offset: partition.first_open_offset,
+        gaps_end: partition.gaps_end,
     });
     Topic {
         name,

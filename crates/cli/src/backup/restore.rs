@@ -96,7 +96,7 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     let founded = blocking(move || new.found(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
 
     print_warnings(&restored);
-    let Restored { cluster_id: old, topics, lacking, time_ms, .. } = restored;
+    let Restored { cluster_id: old, topics, lacking, aborted, time_ms, .. } = restored;
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
@@ -104,6 +104,7 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         "old_cluster_id": old,
         "topics": report::topics_json(&topics),
         "lacking": report::offsets_json(&lacking),
+        "aborted_transactions": aborted,
         "last_time_ms": time_ms,
     });
 
@@ -137,7 +138,10 @@ fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
 }
 
 fn print_warnings(restored: &Restored) {
-    let Restored { topics, lacking, ends_early, .. } = restored;
+    let Restored { topics, lacking, ends_early, aborted, .. } = restored;
+    for id in aborted {
+        print_message("WARN", format_args!("the transaction of {id:?} was open at that time, so it is aborted"));
+    }
     if *ends_early {
         let result = "the deleted topic has all of its records, but other topics lack what happened later";
         print_message("WARN", format_args!("the log ends before a gap of the backup, not at the deletion: {result}"));

@@ -158,11 +158,11 @@ async fn tail(
     budget: Arc<Budget>,
 ) -> Result<Recorder, Error> {
     let mut recorder = Recorder::new();
-    let filled = (0..).zip(&*partitions).filter(|(_, partition)| partition.first_offset < partition.next_offset);
+    let filled = (0..).zip(&*partitions).filter(|(_, partition)| partition.first_offset < partition.stable_end());
     for (number, partition) in filled.collect::<Vec<_>>().into_iter().cycle() {
         let mut tail = client.partition(number).consume_stream(Start::Offset(partition.first_offset)).await?;
         let mut position = partition.first_offset;
-        let end = partition.next_offset;
+        let end = partition.stable_end();
         while position < end {
             if !budget.next().await {
                 return Ok(recorder);

@@ -1,4 +1,4 @@
-//! `--from -N` in a compacted partition, where the last N offsets may have fewer than N records.
+//! `--from -N` in a partition with gaps, where the last N offsets may have fewer than N records.
 
 use seedlog_client::{Error, Fetch, Page, Partition, Start};
 use std::collections::VecDeque;
@@ -13,7 +13,7 @@ pub async fn start_of_last(
 ) -> Result<Start, Error> {
     let mut missing = count;
     let mut width = count;
-    let mut end = partition.next_offset;
+    let mut end = partition.stable_end();
     while missing > 0 && end > partition.first_offset {
         let start = end.saturating_sub(width).max(partition.first_offset);
 

@@ -29,7 +29,7 @@ impl Local {
     /// Adds the records of `partition` from `start` on. A start past the end is no error, because other nodes may have
     /// this offset.
     pub async fn add(&mut self, number: u32, partition: &Partition, start: Start) -> Result<(), Error> {
-        let end = partition.next_offset;
+        let end = partition.stable_end();
         let first = match start {
             Start::Offset(offset) => offset,
             Start::Earliest => partition.first_offset,

@@ -191,9 +191,14 @@ async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_
     let mut parts = VecDeque::new();
     for &PartitionStart { number, partition, start } in starts {
         let reader = cluster.partition(number);
-        let end = partition.next_offset;
+        let end = partition.stable_end();
+        let next = partition.next_offset;
+        if end < next {
+            tracing::warn!(partition = number, "offsets {end}..{next} are not shown until an open transaction ends");
+        }
+
         let offset = match start {
-            Start::Offset(asked) if asked > end => return Err(Failure::new(past_the_end(asked, number, end))),
+            Start::Offset(asked) if asked > next => return Err(Failure::new(past_the_end(asked, number, next))),
             Start::Offset(asked) => asked,
             Start::Earliest => partition.first_offset,
             Start::Latest => end,
@@ -266,9 +271,9 @@ fn start_in(partition: &Partition, from: StartAt, now_ms: u64) -> Start {
     let Partition { first_offset, next_offset, last_time_ms, .. } = *partition;
     match from {
         StartAt::Earliest => Start::Earliest,
-        StartAt::Latest => Start::Offset(next_offset),
+        StartAt::Latest => Start::Offset(partition.stable_end()),
         StartAt::Offset(offset) => Start::Offset(offset),
-        StartAt::Last(count) => Start::Offset(next_offset.saturating_sub(count).max(first_offset)),
+        StartAt::Last(count) => Start::Offset(partition.stable_end().saturating_sub(count).max(first_offset)),
         StartAt::Time(moment) => match moment.unix_ms(now_ms) {
             // A tail with an offset notices a trim of the records that it waits for.
             ms if last_time_ms < ms && ms <= now_ms.cast_signed() => Start::Offset(next_offset),

@@ -135,15 +135,15 @@ async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<
 async fn offset_of(to: StartAt, of: &GroupPartition, topic: &Client, now_ms: u64) -> Result<u64, Error> {
     Ok(match to {
         StartAt::Earliest => of.first_offset,
-        StartAt::Latest => of.next_offset,
+        StartAt::Latest => of.stable_end(),
         StartAt::Offset(offset) => offset,
-        StartAt::Last(count) => of.next_offset.saturating_sub(count).max(of.first_offset),
+        StartAt::Last(count) => of.stable_end().saturating_sub(count).max(of.first_offset),
         StartAt::Time(moment) => {
             let start = Start::Time(moment.unix_ms(now_ms));
             let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
             match topic.partition(of.partition).fetch(fetch).await {
-                Err(error) if error.out_of_range().is_some() => of.next_offset,
-                found => found?.first().map_or(of.next_offset, |record| record.offset.min(of.next_offset)),
+                Err(error) if error.out_of_range().is_some() => of.stable_end(),
+                found => found?.first().map_or(of.stable_end(), |record| record.offset.min(of.next_offset)),
             }
         }
     })

@@ -60,6 +60,10 @@ pub fn run(args: Recover, format: Output) -> Exit {
 
     let survivor = Survivor::read(&disk, &from)?;
     print_message("WARN", &survivor);
+    if survivor.end.open_transactions > 0 {
+        let open = output::counted(survivor.end.open_transactions as u64, "open transaction");
+        print_message("WARN", format_args!("the new cluster aborts {open}, which the old one may have committed"));
+    }
     if !args.yes {
         confirm()?;
     }

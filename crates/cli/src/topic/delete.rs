@@ -55,9 +55,13 @@ pub struct Delete {
 
 pub async fn trim(args: Trim, format: Output) -> Exit {
     let Opened { addr, client, topic, .. } = args.topic.open().await?;
-    let (number, &Partition { first_offset, next_offset, .. }) = partition(&topic, args.partition)?;
+    let (number, &Partition { first_offset, next_offset, first_open_offset, .. }) = partition(&topic, args.partition)?;
     if args.offset > next_offset {
         return Err(Failure::usage(format!("offset {} is past the partition's end, {next_offset}", args.offset)));
+    }
+    if let Some(open) = first_open_offset.filter(|open| args.offset > *open) {
+        let hint = "trim up to there, or see `seedlog transaction list`";
+        return Err(Failure::new(format!("nothing was deleted: an open transaction begins at offset {open}; {hint}")));
     }
 
     let unit = if topic.may_have_gaps() { "offset" } else { "record" };

@@ -7,15 +7,16 @@ use crate::moment::{self, Age};
 use crate::output::{self, Output, counted};
 use crate::size::Size;
 use crate::table::table;
+use crate::transaction::age_text;
 use clap::Args;
 use indicatif::DecimalBytes;
-use seedlog_client::{Fencing, ListTopicsResponse, Partition, Retention, Topic, TopicConfig};
+use seedlog_client::{BlockingTransaction, Fencing, ListTopicsResponse, Partition, Retention, Topic, TopicConfig};
 use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
 Lists the topics that you have access to. SIZE is the size of the live records on each node; after a trim it is an
 estimate. RELOCATED is how much of the topic the leader has rewritten to reclaim disk space from other topics. For
-a compacted topic, RECORDS is only an upper bound.
+a topic with compaction or aborted transactions, RECORDS is only an upper bound.
 
 Examples:
   seedlog topic list
@@ -74,6 +75,7 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     json["record_bytes_max"] = described.record_bytes_max.into();
     json["batch_bytes_max"] = described.batch_bytes_max.into();
     json["configs"] = described.configs.iter().map(config_json).collect();
+    json["blocking_transactions"] = described.blocking_transactions.iter().map(blocking_json).collect();
 
     let qualifier = if described.message_bytes_max().is_some() { " without compression" } else { "" };
     let mut settings = vec![
@@ -99,7 +101,36 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     };
     let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered(&topic).map(row));
     let configs = configs_table(&described.configs);
-    output::result(format, &json, &format!("{settings}\n{configs}{partitions}"))
+    let transactions = blocking_table(&topic, &described.blocking_transactions);
+    output::result(format, &json, &format!("{settings}\n{configs}{partitions}{transactions}"))
+}
+
+/// An empty line and the partitions that an open transaction holds back. Nothing if there are none.
+fn blocking_table(topic: &Topic, transactions: &[BlockingTransaction]) -> String {
+    let mut rows = Vec::new();
+    for it in transactions {
+        let id = if it.transactional_id.is_empty() { "(no access)" } else { &it.transactional_id };
+        for number in &it.partitions {
+            let Some(partition) = topic.partitions.get(*number as usize) else { continue };
+            let offsets = format!("{}..{}", partition.stable_end(), partition.next_offset);
+            let timeout = Age(it.timeout_ms.into()).to_string();
+            rows.push([number.to_string(), offsets, id.to_owned(), age_text(it.age_ms), timeout]);
+        }
+    }
+
+    if rows.is_empty() {
+        return String::new();
+    }
+    format!("\n{}", table(["PARTITION", "HELD BACK", "BY TRANSACTION", "OPEN FOR", "TIMEOUT"], rows))
+}
+
+fn blocking_json(transaction: &BlockingTransaction) -> Value {
+    json!({
+        "transactional_id": Some(&transaction.transactional_id).filter(|id| !id.is_empty()),
+        "age_ms": transaction.age_ms,
+        "timeout_ms": transaction.timeout_ms,
+        "partitions": transaction.partitions,
+    })
 }
 
 fn compaction_text(topic: &Topic) -> String {
@@ -134,7 +165,7 @@ pub fn bound(topic: &Topic) -> &'static str {
     if topic.may_have_gaps() && records(topic) > 0 { "at most " } else { "" }
 }
 
-/// The number of records in all partitions, including those that compaction has removed.
+/// The number of records in all partitions, including those that were aborted or removed by compaction.
 pub fn records(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.next_offset.saturating_sub(partition.first_offset)).sum()
 }
@@ -197,6 +228,7 @@ pub fn as_json(topic: &Topic) -> Value {
             "partition": number,
             "first_offset": partition.first_offset,
             "next_offset": partition.next_offset,
+            "stable_end": partition.stable_end(),
             "bytes": partition.bytes,
             "relocated_bytes": partition.relocated_bytes,
             "clean_end": partition.clean_end,

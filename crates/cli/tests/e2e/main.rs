@@ -23,3 +23,4 @@ mod observability;
 mod produce;
 mod recovery;
 mod tls;
+mod transactions;

@@ -267,6 +267,19 @@ impl Cluster {
         Ok(self.offsets().await?.end)
     }
 
+    /// The offset at which a read from [`Start::Latest`] begins: the next offset, or that of the oldest open transaction.
+    ///
+    /// # Errors
+    /// If no node responds.
+    pub async fn stable_end(&self) -> Result<u64, Error> {
+        let fetch = Fetch { start: Start::Latest, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+        match self.fetch_page(fetch).await {
+            // Records have arrived during the call.
+            Ok(page) => Ok(page.records.first().map_or(page.next_offset, |record| record.offset)),
+            Err(error) => error.out_of_range().map(|valid| valid.end).ok_or(error),
+        }
+    }
+
     /// The offsets of the records that the partition has now, as the leader knows them.
     ///
     /// # Errors

@@ -60,7 +60,7 @@ impl Position {
         let starts_at_end = match self.read_from {
             Start::Offset(_) => false,
             Start::Earliest => is_empty,
-            Start::Latest => true,
+            Start::Latest => return self.move_to(partition.stable_end()),
             Start::Time(since_ms) => is_empty || partition.last_time_ms < since_ms,
         };
         if starts_at_end {

@@ -183,7 +183,7 @@ impl ClusterTail {
             self.cluster.target.topic_id = Some(Box::pin(self.cluster.info()).await?.id);
         }
         if self.position.read_from() == Start::Latest {
-            let end = Box::pin(self.cluster.next_offset()).await?;
+            let end = Box::pin(self.cluster.stable_end()).await?;
             self.position.move_to(end);
         }
 

@@ -87,7 +87,7 @@ impl Place {
 
     fn described(mut position: Position, partition: &Partition) -> Place {
         position.note_description(partition);
-        let end = partition.next_offset;
+        let end = partition.stable_end();
         let is_unchecked = position.offset().is_some_and(|offset| offset > end);
         Place { position, is_unchecked, first: partition.first_offset, end, is_planned: false }
     }
@@ -299,7 +299,7 @@ impl TopicTail {
                 continue;
             }
             let place = self.places.entry(number).or_insert_with(|| Place::described(self.start, partition));
-            place.end = partition.next_offset;
+            place.end = partition.stable_end();
         }
         self.plan_all();
         // All records of a partition that is added later are new.

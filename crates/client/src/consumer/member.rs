@@ -40,6 +40,8 @@ pub struct AddedPartition {
     pub start: u64,
     /// The offsets that the partition has.
     pub offsets: Range<u64>,
+    /// Where its committed records end.
+    pub stable_end: u64,
 }
 
 struct Member {
@@ -284,13 +286,14 @@ async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result
     let mut starts = Vec::new();
     let mut positions = Vec::new();
     let mut others = Vec::new();
-    for GroupPartition { partition, offset: committed, first_offset, next_offset, .. } in partitions {
+    for found in partitions {
+        let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = found;
         let processed = if has_lost_offsets {
             reached.get(&partition).copied().unwrap_or(first_offset)
         } else if let Some(committed) = committed {
             committed
         } else {
-            resolve_start(shared, partition, start, first_offset..next_offset).await?
+            resolve_start(shared, partition, start, first_offset..found.stable_end()).await?
         };
 
         let reached_before = reached.insert(partition, processed);
@@ -303,7 +306,8 @@ async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result
             {
                 tracing::warn!(partition, "offsets {known}..{processed} were deleted before the group read them");
             }
-            starts.push(AddedPartition { partition, start: processed, offsets: first_offset..next_offset });
+            let offsets = first_offset..next_offset;
+            starts.push(AddedPartition { partition, start: processed, offsets, stable_end: found.stable_end() });
             positions.push((partition, Position { processed, committed }));
         } else if start != Start::Earliest {
             others.push((partition, processed));

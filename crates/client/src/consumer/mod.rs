@@ -242,9 +242,9 @@ impl Consumer {
     fn apply(&mut self, change: Change) {
         match change {
             Change::Assigned(added) => {
-                for AddedPartition { partition, start, offsets } in added {
+                for AddedPartition { partition, start, offsets, stable_end } in added {
                     self.tail.seek(partition, start);
-                    self.ends.insert(partition, offsets.end);
+                    self.ends.insert(partition, stable_end);
                     if start > offsets.end {
                         let error = Error::Server(ApiError::OffsetOutOfRange {
                             asked: start,

@@ -47,7 +47,7 @@ impl Pair {
         self.source.partitions.iter().enumerate().map(move |(number, source)| PartitionStatus {
             topic: self.source.name.clone(),
             partition: number as u32,
-            source: offsets(source),
+            source: source.first_offset..source.stable_end(),
             destination: self.copy.as_ref().and_then(|copy| copy.partitions.get(number)).map_or(0..0, offsets),
         })
     }

@@ -12,7 +12,7 @@ const GAP_MAX: u32 = i32::MAX.cast_unsigned();
 /// What one request appends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Piece {
-    /// The number of offsets before the batch whose records compaction has removed.
+    /// The number of offsets before the batch whose records were removed by compaction, or aborted.
     pub gap: u32,
     /// Has no producer. After a gap, it may be empty.
     pub batch: Batch,

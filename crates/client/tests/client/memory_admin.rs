@@ -35,6 +35,8 @@ admin_without! {
     delete_topic(DeleteTopicRequest) -> DeleteTopicResponse;
     trim(TrimRequest) -> TrimResponse;
     continue_at(ContinueAtRequest) -> ContinueAtResponse;
+    list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
+    abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
     remove_server(RemoveServerRequest) -> RemoveServerResponse;
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     replace_server(ReplaceServerRequest) -> ReplaceServerResponse;

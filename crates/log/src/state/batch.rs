@@ -47,6 +47,7 @@ pub struct AppendHeader {
     pub is_transactional: bool,
     /// The number of offsets: the gap and the span of the batch.
     pub count: u32,
+    pub has_gap: bool,
     /// The length of the batch with its header.
     pub batch_bytes: usize,
     /// The largest timestamp of the records, in milliseconds since 1970. 0 if it is negative.
@@ -113,6 +114,7 @@ impl Append {
             producer: Batch::producer_of(batch),
             is_transactional: Batch::is_transactional_of(batch),
             count,
+            has_gap: gap > 0,
             batch_bytes: batch.len(),
             timestamp_ms_max,
         })
@@ -178,8 +180,16 @@ mod tests {
             let batch_bytes = append.batch.bytes().len();
             let bytes = append.encode();
             assert_eq!(Append::decode(&bytes), Ok(append));
-            let header =
-                AppendHeader { partition: 9, conditions, producer, count: gap + 2, batch_bytes, timestamp_ms_max: 0 };
+            let header = AppendHeader {
+                partition: 9,
+                conditions,
+                producer,
+                is_transactional: false,
+                count: gap + 2,
+                has_gap: gap > 0,
+                batch_bytes,
+                timestamp_ms_max: 0,
+            };
             assert_eq!(Append::inspect(&bytes), Ok(header));
             assert!((0..bytes.len()).all(|end| Append::decode(&bytes.slice(..end)).is_err()));
         }

@@ -45,6 +45,8 @@ pub struct PartitionState {
     pub compaction: CompactionState,
     /// The first offset of the oldest open transaction.
     pub first_open_offset: Option<u64>,
+    /// Before this offset, an aborted transaction or a mirror may have left offsets without a record.
+    pub gaps_end: u64,
 }
 
 /// Which records a reader gets.

@@ -97,6 +97,7 @@ enum Effect {
     Append {
         producer: Option<ProducerSequence>,
         is_transactional: bool,
+        has_gap: bool,
         timestamp_ms_max: u64,
     },
     Command(Box<Command>),
@@ -127,8 +128,8 @@ impl State {
                 match self.decide_records(append).unwrap_or_else(Outcome::Refused) {
                     Outcome::Appended { first_offset, count: count @ 1.. } => {
                         placement = Placement { partition: append.partition, first_offset, count };
-                        let AppendHeader { producer, is_transactional, timestamp_ms_max, .. } = append;
-                        Effect::Append { producer, is_transactional, timestamp_ms_max }
+                        let AppendHeader { producer, is_transactional, has_gap, timestamp_ms_max, .. } = append;
+                        Effect::Append { producer, is_transactional, has_gap, timestamp_ms_max }
                     }
                     outcome => Effect::Unchanged(outcome),
                 }
@@ -189,9 +190,12 @@ impl State {
                 }
                 outcome.unwrap_or_else(Outcome::Refused)
             }
-            Effect::Append { producer, is_transactional, timestamp_ms_max } => {
+            Effect::Append { producer, is_transactional, has_gap, timestamp_ms_max } => {
                 let bytes = FRAME_HEADER_BYTES + padded(entry.payload.len());
                 self.topics_mut().append(placement, bytes as u64, time_ms, timestamp_ms_max);
+                if has_gap {
+                    self.topics_mut().note_gap(placement.partition);
+                }
                 match producer {
                     Some(producer) if is_transactional => self.note_transactional_batch(producer, placement),
                     Some(producer) => {

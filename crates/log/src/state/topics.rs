@@ -173,6 +173,16 @@ impl Topics {
             Ending::Commit => ranges.commit(producer_id),
             Ending::Abort => ranges.abort(producer_id, next_offset),
         });
+        if ending == Ending::Abort {
+            self.note_gap(id);
+        }
+    }
+
+    /// Some of the partition's last offsets have no record for a reader.
+    pub(crate) fn note_gap(&mut self, id: PartitionId) {
+        if let Some(partition) = self.partitions.get_mut(&id) {
+            partition.gaps_end = partition.next_offset;
+        }
     }
 
     /// Keeps the count of all ranges and the partition's stable end up to date.

@@ -81,6 +81,7 @@ pub fn committed(group: Option<&log::Group>, state: &PartitionState) -> GroupPar
         is_copied: committed.is_some_and(|it| it.is_copied),
         first_offset: state.first_offset,
         next_offset: state.next_offset,
+        first_open_offset: state.first_open_offset,
         lag: committed.and_then(|it| lag(it, state)),
         ..GroupPartition::default()
     }

@@ -75,6 +75,8 @@ struct PartitionOut {
     dirty_bytes: u64,
     tombstones_end: u64,
     source_clean_end: u64,
+    stable_end: u64,
+    gaps_end: u64,
 }
 
 #[derive(Serialize)]
@@ -184,6 +186,8 @@ fn topic_json(topic: Topic) -> TopicOut {
             dirty_bytes: partition.dirty_bytes,
             tombstones_end: partition.tombstones_end,
             source_clean_end: partition.source_clean_end,
+            stable_end: partition.stable_end(),
+            gaps_end: partition.gaps_end,
         })
         .collect();
     TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy }

@@ -3,6 +3,7 @@
 //! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
 //! have their responses. A malformed request closes the connection, because the protocol has no response for it.
 
+use super::awaited_offsets::AwaitedOffsets;
 use super::fetch::Fetches;
 use super::frame::Frame;
 use super::handler::Handler;
@@ -43,6 +44,7 @@ async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> 
         writes: Writes::default(),
         fetches: Fetches::default(),
         software: Software::default(),
+        awaited_offsets: None,
     };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
     let _ = clock::timeout(LINGER_MAX, discard_input(&mut reader)).await;
@@ -60,6 +62,7 @@ struct Connection {
     fetches: Fetches,
     software: Software,
     seen: Seen,
+    awaited_offsets: Option<AwaitedOffsets>,
 }
 
 impl Connection {
@@ -81,13 +84,14 @@ impl Connection {
             let frame = select! {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
+                () = AwaitedOffsets::overdue(self.awaited_offsets.take(), &service) => return Ok(()),
             };
             self.handle(frame, &succession).await?;
         }
     }
 
     async fn handle(&mut self, mut frame: Frame<'_>, succession: &Succession) -> io::Result<()> {
-        let Connection { service, responses, writes, fetches, software, seen } = self;
+        let Connection { service, responses, writes, fetches, software, seen, awaited_offsets } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -139,7 +143,10 @@ impl Connection {
             }
             Api::InitProducerId => respond!(produce::init_producer_id, seen),
             Api::AddPartitionsToTxn => respond!(transactions::add_partitions, seen),
-            Api::AddOffsetsToTxn => respond!(transactions::add_offsets, seen),
+            Api::AddOffsetsToTxn => respond!(|handler, request| {
+                *awaited_offsets = software.is_librdkafka().then(|| AwaitedOffsets::of(&request));
+                Box::pin(transactions::add_offsets(handler, request, seen)).await
+            }),
             Api::TxnOffsetCommit => respond!(transactions::commit_offsets, seen),
             Api::EndTxn => respond!(transactions::end, seen),
             Api::ListTransactions => respond!(describe_transactions::list),

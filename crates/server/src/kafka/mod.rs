@@ -2,6 +2,7 @@
 //! docs/internals/kafka.md has the reasons.
 
 mod alter_configs;
+mod awaited_offsets;
 mod brokers;
 mod commits;
 mod connection;

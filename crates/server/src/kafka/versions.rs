@@ -18,8 +18,15 @@ impl Software {
     /// Whether the library is known to return to the leader when its preferred read replica fails. franz-go, KafkaJS
     /// and Sarama, for example, can keep trying a dead follower for minutes.
     pub fn returns_from_followers(&self) -> bool {
-        let known = ["rdkafka", "confluent-kafka", "apache-kafka-java"];
-        self.0.as_ref().is_some_and(|software| known.iter().any(|name| software.contains(name)))
+        self.is_librdkafka() || self.has_name("apache-kafka-java")
+    }
+
+    pub fn is_librdkafka(&self) -> bool {
+        self.has_name("rdkafka") || self.has_name("confluent-kafka")
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        self.0.as_ref().is_some_and(|software| software.contains(name))
     }
 }
 

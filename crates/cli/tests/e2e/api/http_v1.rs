@@ -179,8 +179,12 @@ fn the_servers_equal_those_that_the_command_prints() {
     assert_eq!((status, &servers["servers"][0]["role"]), (200, &json!("leader")));
     let printed = must(&["status", "--output", "json", "--addr", &node.rpc], b"");
     let printed = &serde_json::from_slice::<Value>(&printed).unwrap()["members"][0];
-    let server = servers["servers"][0].as_object().unwrap();
-    assert!(server.iter().all(|(name, value)| printed[name] == *value), "{server:?} {printed}");
+
+    // Between the two calls, the leader may commit entries of its own, and other programs may use the disk.
+    let can_change = |name: &str| name.ends_with("_index") || ["disk_free_bytes", "sync_us"].contains(&name);
+    for (name, value) in servers["servers"][0].as_object().unwrap() {
+        assert!(printed.get(name).is_some_and(|it| it == value || can_change(name)), "{name}: {value} {printed}");
+    }
     assert_eq!(servers["non_members"], json!([]));
 }
 

@@ -54,6 +54,8 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/SetTopic", b"", &[("PATCH /v1/topics/default", "{}")]),
     (ADMIN, "log.v1.AdminService/DeleteTopic", b"", &[("DELETE /v1/topics/default", "")]),
     (ADMIN, "log.v1.AdminService/ContinueAt", b"", &[]),
+    (ANY, "log.v1.AdminService/ListTransactions", b"", &[]),
+    (ADMIN, "log.v1.AdminService/AbortTransaction", b"\x0a\x01t", &[]),
     (ANY, "log.v1.GroupService/ListGroups", b"", &[("GET /v1/groups", "")]),
     (CONSUME, "log.v1.GroupService/GetOffsets", b"\x0a\x01g", &[("GET /v1/groups/g/offsets", "")]),
     (CONSUME, "log.v1.GroupService/CommitOffsets", b"\x0a\x01g", &[("PUT /v1/groups/g/offsets", r#"{"offsets":[]}"#)]),

@@ -12,6 +12,9 @@ const LIMITS: StateLimits = StateLimits {
     groups: 20,
     group_bytes: 8000,
     extents: 0,
+    transaction_bytes: 0,
+    transactional_id_idle_ms: 0,
+    ranges: 0,
 };
 
 struct Leader {

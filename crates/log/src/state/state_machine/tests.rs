@@ -90,6 +90,7 @@ fn check(entries: &str, outcomes: &str) {
         assert!(state.topics.is_consistent() && (state == before || !matches!(outcome, Outcome::Refused(_))), "{word}");
         given.push(match outcome {
             Outcome::Nothing => "nothing".to_owned(),
+            Outcome::Transaction(_) => "transaction".to_owned(),
             Outcome::Relocated { .. } => "relocated".to_owned(),
             Outcome::Appended { first_offset, .. } => format!("at{first_offset}"),
             Outcome::Repeated { first_offset, .. } => format!("again{first_offset}"),
