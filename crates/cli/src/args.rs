@@ -6,7 +6,7 @@ use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 /// The top-level help fits on one screen. The help of each command lists the global options.
-const TEMPLATE: &str = "{about}\n\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
+const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
 const AFTER_HELP: &str = "Start with `seedlog dev`. For options and examples: `seedlog COMMAND --help`.\n\
 Exit codes: 0 success, 1 failure, 2 usage error; see `seedlog man` for more.";
 

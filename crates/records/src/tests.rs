@@ -91,7 +91,7 @@ fn each_error_names_the_value_and_what_was_expected() {
         (count(2), "record count of the batch is 2, expected 3"),
         (count(4), "record count of the batch is 4, expected 3"),
         (Batch::from_iter([""; 0]).bytes().to_vec(), "is 0, expected at least 1"),
-        (changed(&[(batch::ATTRIBUTES + 1, 0x10)]), "0x0010"),
+        (changed(&[(batch::ATTRIBUTES + 1, 0x30)]), "0x0030"),
         (changed(&[(batch::ATTRIBUTES + 1, 0x20)]), "0x0020"),
         (changed(&[(batch::ATTRIBUTES + 1, 5)]), "0x0005"),
         (changed(&[(63, 0x80)]), "invalid attribute byte"),
