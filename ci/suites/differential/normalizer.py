@@ -98,6 +98,8 @@ class Normalizer:
                 return self.roles(value, struct["leader_id"])
             case "isr_nodes":
                 return sorted(self.roles(value, struct["leader_id"]))
+            case "partitions" if value and isinstance(value[0], int):
+                return sorted(value)
             case "log_dir" if value.startswith("/"):
                 return "<directory>"
             case "topic_id" if value:
