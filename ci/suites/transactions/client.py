@@ -1,6 +1,8 @@
 """The client with which the tests see what has become of transactions."""
 
-from confluent_kafka import IsolationLevel
+import contextlib
+
+from confluent_kafka import IsolationLevel, KafkaException
 from confluent_kafka.admin import OffsetSpec
 
 from applications.reference_client import Record, ReferenceClient
@@ -27,6 +29,19 @@ class Client(ReferenceClient):
 
     def stable_offsets(self, topic: str) -> dict[int, int]:
         return self._offsets(topic, OffsetSpec.latest(), isolation_level=IsolationLevel.READ_COMMITTED)
+
+    def _offsets(self, topic: str, which: OffsetSpec, **options) -> dict[int, int]:
+        """The admin client does not retry after its short timeout, nor when it has asked a former leader."""
+
+        def attempt() -> dict[int, int] | None:
+            with contextlib.suppress(KafkaException):
+                return ReferenceClient._offsets(self, topic, which, **options)
+
+        return eventually(f"a node lists the offsets of {topic}", attempt)
+
+    def committed_offsets(self, group: str, topic: str) -> dict[int, int]:
+        """Uses a new client, because an old one may wait for a former coordinator (librdkafka#5511)."""
+        return ReferenceClient(self.cluster).committed_offsets(group, topic)
 
     def has_open_transaction(self, topic: str) -> bool:
         ends = self.end_offsets(topic)

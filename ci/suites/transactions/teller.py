@@ -17,9 +17,6 @@ PRODUCER = {
     "transaction.timeout.ms": 5000,
     "request.timeout.ms": 3000,
     "partitioner": "murmur2_random",
-    # If the group's coordinator has left the list of brokers, librdkafka looks for the new one only when a connection
-    # opens or closes. Until then, send_offsets_to_transaction hangs (librdkafka#5511).
-    "connections.max.idle.ms": 2000,
 }
 CONSUMER = {
     "group.id": "bank",

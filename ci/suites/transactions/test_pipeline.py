@@ -103,6 +103,7 @@ def test_each_transfer_is_booked_once_and_the_sum_never_changes(teller, command,
         pipeline.abort_transaction_by(pipeline.pause_until_replaced, "bob")
         pipeline.interrupt_leader(cut_off_from_the_nodes)
         pipeline.abort_transaction_by(pipeline.pause_all_for_audit, "ada")
+        # After this outage, librdkafka can wait forever for the old coordinator of the group (librdkafka#5511).
         pipeline.interrupt_leader(cut_off_from_all)
 
     bank.check_each_transfer_is_booked_once()
