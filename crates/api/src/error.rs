@@ -18,7 +18,7 @@ errors! {
     OffsetOutOfRange { asked: u64, first: u64, next: u64, bookmark: Option<Bookmark> }
         = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
     /// A read of one record. `next` is where to continue: the offset of the next record, unless the gap is very long.
-    #[error("the record at offset {asked} was removed by compaction, or its transaction was aborted; continue at offset {next}")]
+    #[error("the record at offset {asked} was aborted, or removed by compaction; continue at offset {next}")]
     RecordRemoved { asked: u64, next: u64 } = "RECORD_REMOVED", NotFound, 404;
     #[error("record {index} has no key, but the topic is compacted (cleanup.policy=compact), so each record needs one")]
     KeyRequired { index: usize } = "KEY_REQUIRED", InvalidArgument, 400;

@@ -188,6 +188,7 @@ fn failed(error: MirrorError) -> Failure {
 fn log() -> impl FnMut(MirrorEvent) + Send {
     let mut last: Option<(MirrorError, Instant)> = None;
     let mut is_announced = false;
+    let mut waited_at: Option<Instant> = None;
     move |news| match news {
         MirrorEvent::Began(status) => {
             let MirrorStatus { source_id, destination_id, partitions, .. } = &status;
@@ -196,6 +197,13 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
             if !is_announced {
                 is_announced = true;
                 tracing::info!("mirroring {partitions} of {source_id} into {destination_id}, lag {lag}");
+            }
+        }
+        MirrorEvent::HeldBack(PartitionStatus { topic, partition, source, .. }) => {
+            if waited_at.is_none_or(|at| at.elapsed() >= TROUBLE_EVERY) {
+                waited_at = Some(clock::now());
+                let hint = "see `seedlog transaction list` at the source";
+                tracing::warn!(topic, partition, "waiting for an open transaction at offset {}; {hint}", source.end);
             }
         }
         MirrorEvent::Skipped { topic, partition, trimmed } => {
@@ -256,6 +264,7 @@ fn status_json(status: &MirrorStatus) -> Value {
             "position": it.destination.end,
             "source_first": it.source.start,
             "source_end": it.source.end,
+            "held_back": it.held_back,
             "lag": it.lag(),
             "trimmed": it.trimmed().map(|trimmed| [trimmed.start, trimmed.end]),
         })
@@ -281,6 +290,13 @@ fn status_text(status: &MirrorStatus) -> String {
         rows.push(("behind", format!("{name}: at offset {} of {}", it.destination.end, it.source.end)));
         rows.extend(it.trimmed().map(|trimmed| ("trimmed", format!("{name}: {trimmed:?}, before they were copied"))));
     }
+    for it in status.partitions.iter().filter(|it| it.held_back > 0) {
+        let offsets = it.source.end..it.source.end + it.held_back;
+        rows.push((
+            "held back",
+            format!("{}, partition {}: {offsets:?}, by an open transaction", it.topic, it.partition),
+        ));
+    }
     rows.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect()
 }
 
@@ -297,7 +313,8 @@ mod tests {
 
     #[test]
     fn the_standing_names_the_trimmed_offsets() {
-        let partitions = vec![PartitionStatus { topic: "t".into(), partition: 1, source: 5..9, destination: 0..2 }];
+        let partitions =
+            vec![PartitionStatus { topic: "t".into(), partition: 1, source: 5..9, held_back: 0, destination: 0..2 }];
         let status = MirrorStatus { source_id: "a".into(), destination_id: "b".into(), partitions, gap: None };
         assert!(status_text(&status).contains("t, partition 1: 2..5"), "{}", status_text(&status));
         assert_eq!(status_json(&status)["lag"], 4);

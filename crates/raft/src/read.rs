@@ -191,8 +191,8 @@ impl Partition {
     }
 
     /// The offsets from the first record appended at or after `time_ms` (milliseconds since 1970) to the readable
-    /// end. The range is empty if there is no such record yet. It includes all records that were acknowledged before this
-    /// call.
+    /// end. The range is empty if there is no such record yet. It includes all records that were acknowledged before
+    /// this call.
     ///
     /// # Errors
     /// As [`Partition::read`].

@@ -137,6 +137,16 @@ impl Service {
 
     /// Returns the new first offset. The line in the node's log has what an operator needs to restore the records.
     pub(crate) async fn trim_partition(&self, topic: &str, target: &Target, offset: u64) -> Result<u64, ApiError> {
+        // The stable end only grows, so the trim cannot stop early after this check.
+        let blocked_at = || target.partition.state().ok()?.first_open_offset.filter(|open| *open < offset);
+        if blocked_at().is_some() {
+            self.confirm().await?;
+        }
+        if let Some(open) = blocked_at() {
+            let what = format!("cannot trim up to offset {offset}: an open transaction begins at offset {open}");
+            return Err(ApiError::TopicRefused { what });
+        }
+
         let (before, next_offset) = target.partition.range();
         let first_offset = target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))?;
         if offset > before {
@@ -242,6 +252,7 @@ fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
         source_clean_end: partition.compaction.source_clean_end,
         first_open_offset: partition.first_open_offset,
         gaps_end: partition.gaps_end,
+        first_reset_offset: partition.first_reset_offset,
     });
     Topic {
         name,

@@ -241,7 +241,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Error::out_of_range`] returns the valid offsets if `offset` is not one of them.
-    /// [`ApiError::RecordRemoved`](crate::ApiError::RecordRemoved) if compaction has removed the record.
+    /// [`ApiError::RecordRemoved`](crate::ApiError::RecordRemoved) if the record was aborted or compacted away.
     pub async fn consume(&self, offset: u64) -> Result<Record, Error> {
         self.read(|client| async move { client.consume(offset).await }).await
     }
@@ -267,7 +267,7 @@ impl Cluster {
         Ok(self.offsets().await?.end)
     }
 
-    /// The offset at which a read from [`Start::Latest`] begins: the next offset, or that of the oldest open transaction.
+    /// Where a read from [`Start::Latest`] begins: at the next offset, or at that of the oldest open transaction.
     ///
     /// # Errors
     /// If no node responds.

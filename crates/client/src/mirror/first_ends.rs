@@ -18,13 +18,13 @@ struct Goal {
 }
 
 fn end(topic: Option<&Topic>, partition: u32) -> u64 {
-    topic.and_then(|topic| topic.partitions.get(partition as usize)).map_or(0, |it| it.stable_end())
+    topic.and_then(|topic| topic.partitions.get(partition as usize)).map_or(0, |it| it.next_offset)
 }
 
 impl FirstEnds {
     pub fn of(topics: impl IntoIterator<Item = Topic>) -> FirstEnds {
         let goals = topics.into_iter().map(|first| {
-            let ends = first.partitions.iter().map(|partition| partition.stable_end().into()).collect();
+            let ends = first.partitions.iter().map(|partition| partition.next_offset.into()).collect();
             (first.id, Goal { first, ends, is_copied: false })
         });
         FirstEnds(goals.collect())

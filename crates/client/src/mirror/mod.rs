@@ -6,6 +6,7 @@
 //! but do no harm. Batches stay whole and compressed. Only the term and the append time are those of the destination.
 //! The mirror also copies the committed offsets of consumer groups, about once a second.
 
+mod compare;
 mod copy;
 mod error;
 mod first_ends;
@@ -76,6 +77,8 @@ pub struct Progress {
 pub enum MirrorEvent {
     /// The mirror starts or continues to copy.
     Began(MirrorStatus),
+    /// A mirror that ends waits for an open transaction of the source, because acknowledged records may follow it.
+    HeldBack(PartitionStatus),
     /// The source deleted these offsets before they were copied, and the mirror skips them.
     Skipped { topic: String, partition: u32, trimmed: Range<u64> },
     /// The source no longer lists this topic. The destination keeps its copy.

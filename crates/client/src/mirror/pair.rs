@@ -11,8 +11,10 @@ use std::ops::Range;
 pub struct PartitionStatus {
     pub topic: String,
     pub partition: u32,
-    /// The offsets that the source has.
+    /// The offsets that the source has, up to its oldest open transaction.
     pub source: Range<u64>,
+    /// The number of later offsets at the source. They can be copied when that transaction has ended.
+    pub held_back: u64,
     /// The offsets that the destination has. Their end is the position of the mirror.
     pub destination: Range<u64>,
 }
@@ -25,7 +27,7 @@ impl PartitionStatus {
 
     /// The number of offsets that are still to be copied.
     pub fn lag(&self) -> u64 {
-        self.source.end.saturating_sub(self.destination.end.max(self.source.start))
+        self.source.end.saturating_sub(self.destination.end.max(self.source.start)) + self.held_back
     }
 }
 
@@ -48,6 +50,7 @@ impl Pair {
             topic: self.source.name.clone(),
             partition: number as u32,
             source: source.first_offset..source.stable_end(),
+            held_back: source.next_offset.saturating_sub(source.stable_end()),
             destination: self.copy.as_ref().and_then(|copy| copy.partitions.get(number)).map_or(0..0, offsets),
         })
     }
@@ -199,7 +202,7 @@ mod tests {
 
     #[test]
     fn only_records_trimmed_before_they_were_copied_count_as_trimmed() {
-        let at = |source| PartitionStatus { topic: "t".into(), partition: 0, source, destination: 0..3 };
+        let at = |source| PartitionStatus { topic: "t".into(), partition: 0, source, held_back: 0, destination: 0..3 };
         let found = [0..9, 3..9, 5..9].map(at).map(|it| (it.trimmed(), it.lag()));
         assert_eq!(found, [(None, 6), (None, 6), (Some(3..5), 4)]);
     }

@@ -29,6 +29,8 @@ struct Run {
     new_copies: BTreeSet<String>,
     offsets_copied: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
+    /// A partition that, in the last round, had not reached its first end because of an open transaction.
+    held_back: Option<PartitionStatus>,
 }
 
 impl Run {
@@ -59,8 +61,14 @@ impl Mirror {
             }
 
             match round {
-                Ok(0) if self.options.ends_at_end => return Ok(()),
-                Ok(0) => clock::sleep(self.options.poll_interval).await,
+                Ok(0) => {
+                    match run.held_back.take() {
+                        Some(status) => report(MirrorEvent::HeldBack(status)),
+                        None if self.options.ends_at_end => return Ok(()),
+                        None => {}
+                    }
+                    clock::sleep(self.options.poll_interval).await;
+                }
                 Ok(_) => {}
                 Err(error) if !error.is_transient() => return Err(error),
                 Err(error) => {
@@ -78,6 +86,7 @@ impl Mirror {
         let mut pairs = self.checked_pairs(run, report).await?;
         run.forget_deleted(&pairs, report);
 
+        run.held_back = None;
         let mut turns = Vec::new();
         for pair in &mut pairs {
             for status in self.prepare(run, pair, report).await? {
@@ -89,7 +98,7 @@ impl Mirror {
         let turn_count = turns.len();
 
         let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
-        let is_last_round = turn_count == 0 && self.options.ends_at_end;
+        let is_last_round = turn_count == 0 && self.options.ends_at_end && run.held_back.is_none();
         if is_due || is_last_round {
             let copied = self.copy_offsets(&pairs, &mut run.refused_groups, report).await;
             // Many groups take long, and the records must get their turn in between.
@@ -140,7 +149,9 @@ impl Mirror {
                 Some(first_ends) if self.options.ends_at_end => first_ends.end(pair.source.id, status.partition),
                 _ => status.source.end,
             };
-            if status.destination.end < goal {
+            if (status.source.end..goal).contains(&status.destination.end) {
+                run.held_back = Some(status);
+            } else if status.destination.end < goal {
                 self.skip_trimmed(pair, &mut status, run.new_copies.contains(name), report).await?;
                 lagging.push(status);
             }

@@ -1,13 +1,11 @@
-//! Asks both clusters for their topics, and compares their last records. This module changes nothing.
+//! Asks both clusters for their topics, and how far the copies are. This module changes nothing.
 
 use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus, was_written};
 use super::{Mirror, MirrorError, Side};
 use crate::cluster::Cluster;
 use crate::error::Error;
-use futures_util::future::try_join;
-use seedlog_api::ApiError;
-use seedlog_api::v1::{Record, Topic};
+use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
 
 /// The progress of a copy.
@@ -106,36 +104,6 @@ impl Mirror {
         let bound =
             |cluster: &Cluster, topic: &Topic| cluster.topic(&topic.name).topic_id(topic.id).partition(partition);
         (bound(&self.source, &pair.source), bound(&self.destination, pair.existing_copy()))
-    }
-
-    /// Checks that the source has the last record of the copy at the same offset.
-    pub(super) async fn compare(&self, pair: &Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
-        let PartitionStatus { topic, partition, source, destination } = status.clone();
-        let Some(offset) = destination.end.checked_sub(1) else { return Ok(()) };
-        if !source.contains(&offset) || destination.is_empty() {
-            return compare_ids(pair);
-        }
-
-        let (from, to) = self.sides(pair, partition);
-        let (original, copy) =
-            try_join(content(from, Side::Source, offset), content(to, Side::Destination, offset)).await?;
-        let (Some(original), Some(copy)) = (original, copy) else { return compare_ids(pair) };
-        if original == copy { Ok(()) } else { Err(MirrorError::Diverged { topic, partition, offset }) }
-    }
-}
-
-/// If one side has deleted the last record of a copy, only the ids of cluster and topic identify its source.
-fn compare_ids(pair: &Pair) -> Result<(), MirrorError> {
-    let Some(copy) = pair.foreign_copy() else { return Ok(()) };
-    Err(MirrorError::OtherSource { topic: copy.name.clone(), mirror_of: copy.mirror_of.clone() })
-}
-
-/// The record at `offset` without the fields that differ in a copy. `None` if compaction has removed it.
-async fn content(partition: Cluster, side: Side, offset: u64) -> Result<Option<Record>, MirrorError> {
-    match partition.consume(offset).await {
-        Ok(record) => Ok(Some(Record { term: 0, append_time_ms: 0, ..record })),
-        Err(Error::Server(ApiError::RecordRemoved { .. })) => Ok(None),
-        Err(error) => Err(MirrorError::at(side)(error)),
     }
 }
 

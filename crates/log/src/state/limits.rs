@@ -19,8 +19,8 @@ use std::ops::{AddAssign, SubAssign};
 /// A change of a group must fit into a message of 8 MiB.
 pub const GROUP_BYTES_MAX: usize = 8_000_000;
 
-/// The last quarter of the limit of ranges is for partitions with fewer ranges than this. So one application that aborts
-/// all the time does not stop the others.
+/// The last quarter of the limit of ranges is for partitions with fewer ranges than this. So one application that
+/// aborts all the time does not stop the others.
 const FEW_RANGES: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -47,6 +47,9 @@ pub struct PartitionState {
     pub first_open_offset: Option<u64>,
     /// Before this offset, an aborted transaction or a mirror may have left offsets without a record.
     pub gaps_end: u64,
+    /// The first offset of the transactions that a restore or a recovery has aborted. The earlier cluster may have
+    /// committed them.
+    pub first_reset_offset: Option<u64>,
 }
 
 /// Which records a reader gets.

@@ -178,6 +178,14 @@ impl Topics {
         }
     }
 
+    /// A new cluster is about to abort all open transactions.
+    pub(crate) fn note_reset(&mut self) {
+        for id in self.ranges.keys() {
+            let partition = &mut self.partitions[id];
+            partition.first_reset_offset = partition.first_reset_offset.or(partition.first_open_offset);
+        }
+    }
+
     /// Some of the partition's last offsets have no record for a reader.
     pub(crate) fn note_gap(&mut self, id: PartitionId) {
         if let Some(partition) = self.partitions.get_mut(&id) {

@@ -360,7 +360,7 @@ impl Cursor {
         while read.batches.is_empty() && read.next_offset < end && began.elapsed() < READING_MAX {
             read = handler.batches(&self.reader, read.next_offset, limits, memory_of).await?;
         }
-        // Only a batch moves a client past a gap. Kafka Streams, Connect and Flink wait until they have reached the end.
+        // Only a batch moves a client past a gap. Kafka Streams, Connect and Flink wait until they reach the end.
         if read.batches.is_empty() {
             let marker = Batch::commit_marker();
             size.bytes += marker.bytes().len();

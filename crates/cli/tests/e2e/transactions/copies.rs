@@ -1,10 +1,11 @@
 //! Mirrors and backups have no half of a transaction.
 
 use crate::fixtures::backup::start;
-use crate::fixtures::compaction::consume;
-use crate::fixtures::node::Node;
+use crate::fixtures::compaction::{consume, produce};
+use crate::fixtures::node::{Node, SOON};
 use crate::fixtures::transactions::Transactor;
-use crate::fixtures::user::User;
+use crate::fixtures::user::{User, follow};
+use crate::fixtures::wait::within;
 use seedlog_client::kafka::ErrorCode;
 
 #[test]
@@ -20,12 +21,38 @@ fn a_mirror_copies_only_committed_records_with_their_offsets() {
     producer.abort();
     producer.write("t", "d:1");
 
-    assert_eq!(copy.json(&mirror)["copied"], 1);
+    let mut waiting = follow(&copy, &mirror);
+    within(SOON, || waiting.log.read().contains("waiting for an open transaction at offset 3").then_some(()));
     assert_eq!(consume(&copy, "t"), "0:a:1");
+    assert_eq!(copy.json(&mirror.replace("--once", "--status"))["lag"], 1);
 
     assert_eq!(producer.commit(), ErrorCode::NONE);
-    copy.must(&mirror);
+    assert!(within(SOON, || waiting.child.try_wait().unwrap()).success());
     assert_eq!(consume(&copy, "t --from -2"), "0:a:1 3:d:1");
+}
+
+#[test]
+fn a_mirror_continues_from_a_restored_source_unless_the_restore_has_aborted_copied_records() {
+    let nodes = [Node::start_with(&[]), Node::start_with(&[])];
+    let [source, copy] = nodes.each_ref().map(|node| User::of(&node.rpc));
+    let [mut committing, mut aborting] = ["a", "b"].map(|id| Transactor::start(&source.addr, id));
+    for (topic, producer) in [("committed", &mut committing), ("aborted", &mut aborting)] {
+        source.must(&format!("topic create {topic}"));
+        producer.write(topic, "a:1");
+        produce(&source, topic, &["b:1"]);
+        producer.write(topic, "c:1");
+    }
+    produce(&source, "committed", &["d:1"]);
+    source.must("backup create backup");
+    assert_eq!(committing.commit(), ErrorCode::NONE);
+    aborting.abort();
+    copy.must(&format!("mirror --once --from {}", source.addr));
+
+    source.must("backup restore backup restored");
+    let restored = start(source.path("restored").to_str().unwrap());
+    let mirror = format!("mirror --once --from {}", restored.rpc);
+    copy.fails(&format!("{mirror} -t committed"), 1, "different records at offset 0");
+    copy.must(&format!("{mirror} -t aborted"));
 }
 
 #[test]

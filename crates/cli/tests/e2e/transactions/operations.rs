@@ -27,6 +27,7 @@ fn an_open_transaction_is_shown_and_can_be_aborted() {
     assert!(metrics.get("transactions_open") == 1.0 && metrics.get("transaction_oldest_open_seconds") > 0.0);
 
     user.fails("topic trim t 2 --yes", 1, "an open transaction begins at offset 1");
+    assert_eq!(node.curl("POST", "/v1/topics/t/trim", r#"{"first_offset":2}"#).status, 412);
     user.fails("transaction abort billing", 2, "nothing was aborted");
     user.must("transaction abort billing --yes");
     assert_eq!(producer.commit(), ErrorCode::PRODUCER_FENCED);

@@ -157,6 +157,7 @@ impl State {
 
     /// Aborts all open transactions, and forgets all transactional ids.
     pub(crate) fn reset_transactions(&mut self) {
+        Arc::make_mut(&mut self.topics).note_reset();
         let old = std::mem::take(&mut self.transactions);
         for (_, transactional, _) in old.open() {
             self.close(transactional, Ending::Abort);
