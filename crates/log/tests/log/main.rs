@@ -11,4 +11,5 @@ mod repair;
 mod repair_bounds;
 mod segments;
 mod test_disk;
+mod transactions;
 mod unreadable_index;

@@ -35,7 +35,8 @@ fn compaction_replaces_a_value_only_by_a_committed_one() {
 #[test]
 #[ignore = "writes 13,000 batches one by one: ci/nightly runs it"]
 fn many_aborted_transactions_are_removed_from_topics_that_keep_all_records() {
-    let node = Node::start_with(&["--memory=256MiB"]);
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::agent(&["--data-dir", dir.path().to_str().unwrap(), "--bootstrap", "--memory=256MiB"], &[]);
     let user = User::of(&node.rpc);
     produce(&user, "t", &["a:1 a:2"]);
     let mut producer = Transactor::start(&node.rpc, "billing");
