@@ -93,12 +93,12 @@ def test_grpc_http_and_a_mirror_have_only_committed_records(cluster, topic, star
 
     assert values(native.read_grpc(cluster, topic)) == {1: b"committed"}
     assert values(until("the node has a record", lambda: native.read_http(cluster, topic))) == {1: b"committed"}
+
+    # `mirror --once` would wait for the open transaction. The abort fails if a reader has waited until its timeout.
+    producer.abort()
     with SeedlogCluster(1, [STABLE_LEADER]) as destination:
         destination.seedlog("mirror", "--once", "--from", cluster.brokers, "-t", topic)
         assert values(native.read_grpc(destination, topic)) == {1: b"committed"}
-
-    # No reader has waited for the transaction to expire.
-    producer.commit()
 
 
 def test_an_operator_finds_and_aborts_the_transaction_that_holds_back_a_partition(
