@@ -75,6 +75,7 @@ pub use state::extents::Location;
 pub use state::generation::{Generation, GroupMember};
 pub use state::groups::{
     Committed, Committer, Group, GroupChange, Groups, METADATA_BYTES_MAX, OFFSET_BYTES, REBALANCES_KEPT,
+    TransactionOffsets,
 };
 pub use state::history::{Bookmark, History};
 pub use state::level::FeatureLevel;
@@ -95,8 +96,8 @@ pub use state::settings::{
 pub use state::state_machine::{Outcome, State, Step};
 pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};
 pub use state::transactions::{
-    Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionOffsets, TransactionProgress,
-    TransactionStatus, Transactional, Transactions, Turns,
+    Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionProgress, TransactionStatus, Transactional,
+    Transactions, Turns,
 };
 pub use state::usage::{Limit, Usage, User};
 pub use values::{Value, values};

@@ -3,6 +3,8 @@
 
 mod pending;
 
+pub use pending::TransactionOffsets;
+
 use crate::state::codec;
 use crate::state::generation::{Generation, GroupMember};
 use crate::state::partition::{PartitionId, TopicId};

@@ -4,12 +4,22 @@ use super::{Committed, Committer, Group, Groups, Now, check_committer, check_met
 use crate::state::partition::PartitionId;
 use crate::state::refusal::{BadGroup, Refusal};
 use crate::state::topics::Topics;
-use crate::state::transactions::{Ending, TransactionOffsets};
+use crate::state::transactions::Ending;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What a pending offset takes in a checkpoint beyond a committed one, at most.
 const PENDING_BYTES: usize = 20;
+
+/// The offsets of a consumer group that a transaction commits.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionOffsets {
+    pub group: String,
+    /// `None` if the client names no member (before KIP-447). The offsets then pass even if the group has members.
+    pub by: Option<Committer>,
+    pub offsets: BTreeMap<PartitionId, Committed>,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Key {

@@ -1,7 +1,8 @@
 //! The rules of transactions. All checks of a rule come before its first effect.
 
-use super::{Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionOffsets, TransactionProgress};
+use super::{Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionProgress};
 use super::{TransactionStatus, Transactional, Transactions, Turns};
+use crate::state::groups::TransactionOffsets;
 use crate::state::partition::{DEFAULT_PARTITION, PartitionId, Placement};
 use crate::state::ranges::Start;
 use crate::state::refusal::{BadTransaction, Refusal};

@@ -1,31 +1,8 @@
 //! The commands that change a transactional id, and their outcome.
 
-use crate::state::groups::{Committed, Committer};
-use crate::state::partition::PartitionId;
+use super::terms::{Ending, ProducerEpoch, Turns};
+use crate::state::groups::TransactionOffsets;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-/// One incarnation of a transactional producer. A higher epoch fences all lower ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ProducerEpoch {
-    pub id: u64,
-    pub epoch: u16,
-}
-
-/// Counters that number the requests of an epoch, because Kafka's protocol does not say to which transaction a request
-/// belongs. A request must name the current turn, and raises it. So a delayed copy cannot act on a later transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Turns {
-    pub end: u64,
-    /// A separate counter, because a client may send its offsets on another connection.
-    pub offsets: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ending {
-    Commit,
-    Abort,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TransactionChange {
@@ -58,15 +35,6 @@ pub enum TransactionChange {
     Expire {
         index: u64,
     },
-}
-
-/// The offsets of a consumer group that a transaction commits.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TransactionOffsets {
-    pub group: String,
-    /// `None` if the client names no member (before KIP-447). The offsets then pass even if the group has members.
-    pub by: Option<Committer>,
-    pub offsets: BTreeMap<PartitionId, Committed>,
 }
 
 /// A transactional id after a [`TransactionChange`].

@@ -6,8 +6,10 @@
 mod apply;
 mod change;
 mod eviction;
+mod terms;
 
-pub use change::{Ending, ProducerEpoch, TransactionChange, TransactionOffsets, TransactionProgress, Turns};
+pub use change::{TransactionChange, TransactionProgress};
+pub use terms::{Ending, ProducerEpoch, Turns};
 
 use crate::state::codec;
 use crate::state::partition::PartitionId;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::TransactionOffsets;
 use crate::{Append, BadGroup, BadTransaction, Checkpoint, Command, Committed, Committer, Decoded, Entry, EntryId};
 use crate::{Generation, GroupChange, GroupMember, Growth, Kind, Outcome, Refusal, StateLimits, TopicChange};
 use bytes::Bytes;
