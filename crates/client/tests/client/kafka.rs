@@ -147,7 +147,8 @@ async fn fetches_and_searches_by_time_find_the_record_between_two_gaps() {
             log.produce(v1::ProduceRequest { topic: "copy".into(), ..request }).await.unwrap();
         }
 
-        for (offset, expected) in [(0, &[20][..]), (21, &[20]), (23, &[])] {
+        // In the last gap, a commit marker moves the consumer to the end.
+        for (offset, expected) in [(0, [20]), (21, [20]), (23, [32])] {
             let mut request = fetch(offset, 1, 0);
             request.topics[0].name = "copy".into();
             connection.send(&request).await.unwrap();
