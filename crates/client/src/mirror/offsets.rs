@@ -1,23 +1,50 @@
 //! Copies the committed offsets of consumer groups. Records keep their offsets, so a group can continue at the
 //! destination.
+//!
+//! A commit can mean that the outputs of its records are written, in any topic. So offsets reach the destination only
+//! after all records that the source had when they were read. Otherwise a moved application would lose outputs.
 
 use super::pair::Pair;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, GroupTopic, PartitionOffset, TopicOffsets};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
+/// The groups of the source at one moment.
+pub(super) struct SourceOffsets {
+    groups: Vec<Group>,
+    /// The ends of the partitions by topic id, from the first list of topics after that moment.
+    ends: Option<BTreeMap<u32, Vec<u64>>>,
+}
+
+impl SourceOffsets {
+    /// Whether the copy has all records that precede the offsets. `pairs` must have been listed after the groups.
+    pub fn are_reached(&mut self, pairs: &[Pair]) -> bool {
+        let ends_of = |pair: &Pair| pair.source.partitions.iter().map(|it| it.next_offset).collect();
+        let ends = self.ends.get_or_insert_with(|| pairs.iter().map(|pair| (pair.source.id, ends_of(pair))).collect());
+        pairs.iter().all(|pair| {
+            let wanted = ends.get(&pair.source.id).into_iter().flatten();
+            wanted.zip(&pair.existing_copy().partitions).all(|(end, copy)| *end <= copy.next_offset)
+        })
+    }
+}
+
 impl Mirror {
+    pub(super) async fn source_offsets(&self) -> Result<SourceOffsets, MirrorError> {
+        let groups = self.source.list_groups().await.map_err(MirrorError::at(Side::Source))?;
+        Ok(SourceOffsets { groups, ends: None })
+    }
+
     /// `refused` has the groups whose refusal was reported. A refused group stops neither the records nor other groups.
     pub(super) async fn copy_offsets(
         &self,
+        SourceOffsets { groups, .. }: &SourceOffsets,
         pairs: &[Pair],
         refused: &mut BTreeSet<String>,
         report: &mut (dyn FnMut(MirrorEvent) + Send),
     ) -> Result<(), MirrorError> {
-        let groups = self.source.list_groups().await.map_err(MirrorError::at(Side::Source))?;
         if groups.is_empty() {
             return Ok(());
         }
@@ -26,7 +53,7 @@ impl Mirror {
 
         let mut commits = Vec::new();
         let mut refusals = Vec::new();
-        for group in &groups {
+        for group in groups {
             let Some(commit) = commit(group, copy_of(group), pairs, self.options.fencing_token) else { continue };
             if copy_of(group).is_none_or(|copy| copy.members.is_empty()) {
                 commits.push(commit);

@@ -1,6 +1,7 @@
 //! Runs a mirror in rounds. Each round asks both clusters for their topics, and gives each partition that lags a turn.
 
 use super::first_ends::FirstEnds;
+use super::offsets::SourceOffsets;
 use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
@@ -27,6 +28,8 @@ struct Run {
     is_compared: bool,
     /// The copies that this run has begun, until they have moved to the first offsets of their sources.
     new_copies: BTreeSet<String>,
+    /// The group offsets that wait for their records.
+    offsets: Option<SourceOffsets>,
     offsets_copied: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
     /// A partition that, in the last round, had not reached its first end because of an open transaction.
@@ -83,6 +86,10 @@ impl Mirror {
 
     /// Returns the number of partitions that had records to copy.
     async fn round(&self, run: &mut Run, report: Report<'_>) -> Result<usize, MirrorError> {
+        let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
+        if is_due && run.offsets.is_none() {
+            run.offsets = Some(self.source_offsets().await?);
+        }
         let mut pairs = self.checked_pairs(run, report).await?;
         run.forget_deleted(&pairs, report);
 
@@ -97,13 +104,18 @@ impl Mirror {
         self.for_each(&turns, |(pair, status)| self.copy(pair, status, first_ends)).await?;
         let turn_count = turns.len();
 
-        let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
-        let is_last_round = turn_count == 0 && self.options.ends_at_end && run.held_back.is_none();
-        if is_due || is_last_round {
-            let copied = self.copy_offsets(&pairs, &mut run.refused_groups, report).await;
+        let Some(offsets) = &mut run.offsets else { return Ok(turn_count) };
+        let are_reached = if self.options.ends_at_end {
+            // The offsets were read before the first ends.
+            turn_count == 0 && run.held_back.is_none()
+        } else {
+            offsets.are_reached(&pairs)
+        };
+        if are_reached {
+            self.copy_offsets(offsets, &pairs, &mut run.refused_groups, report).await?;
+            run.offsets = None;
             // Many groups take long, and the records must get their turn in between.
             run.offsets_copied = Some(clock::now());
-            copied?;
         }
         Ok(turn_count)
     }

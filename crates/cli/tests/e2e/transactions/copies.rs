@@ -32,6 +32,30 @@ fn a_mirror_copies_only_committed_records_with_their_offsets() {
 }
 
 #[test]
+fn a_mirror_copies_no_group_offset_before_the_outputs_that_precede_it() {
+    let nodes = [Node::start_with(&[]), Node::start_with(&[])];
+    let [source, copy] = nodes.each_ref().map(|node| User::of(&node.rpc));
+    produce(&source, "inputs", &["a:1"]);
+    source.must("topic create outputs");
+    let mut other = Transactor::start(&source.addr, "other");
+    other.write("outputs", "x:1");
+    produce(&source, "outputs", &["a:2"]);
+    source.must("consume -t inputs --group workers");
+
+    let _mirror = follow(&copy, &format!("mirror --from {}", source.addr));
+    let has_topic = |name| copy.must("topic list").contains(name).then_some(());
+    within(SOON, || has_topic("outputs"));
+    // Only a later round finds this topic, so the first one has ended.
+    source.must("topic create later");
+    within(SOON, || has_topic("later"));
+    assert!(!copy.must("group list").contains("workers"));
+
+    other.abort();
+    within(SOON, || copy.must("group list").contains("workers").then_some(()));
+    assert_eq!(consume(&copy, "outputs"), "1:a:2");
+}
+
+#[test]
 fn a_mirror_continues_from_a_restored_source_unless_the_restore_has_aborted_copied_records() {
     let nodes = [Node::start_with(&[]), Node::start_with(&[])];
     let [source, copy] = nodes.each_ref().map(|node| User::of(&node.rpc));
