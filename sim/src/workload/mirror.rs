@@ -183,7 +183,7 @@ impl Here {
             world.event(format!("mirror: {news:?}"));
             match news {
                 MirrorEvent::Began(status) if copied(&status) > 0 => world.fired("mirror_went_on"),
-                MirrorEvent::Began(_) | MirrorEvent::SourceDeleted { .. } => {}
+                MirrorEvent::Began(_) | MirrorEvent::HeldBack(_) | MirrorEvent::SourceDeleted { .. } => {}
                 MirrorEvent::OffsetsRefused { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
                 MirrorEvent::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
                 MirrorEvent::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),

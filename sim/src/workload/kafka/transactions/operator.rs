@@ -5,6 +5,7 @@ use super::*;
 use crate::workload::changelog::admin::{config, create_topic};
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::{AbortTransactionRequest, ListTransactionsRequest};
+use seedlog_client::{ApiError, Error};
 use seedlog_runtime::rpc::channel;
 use std::collections::BTreeMap;
 
@@ -58,14 +59,18 @@ async fn list_and_abort(maker: &mut Maker) -> Option<()> {
     Some(())
 }
 
-/// Half of the trims ask for the end of the partition, and must stop at an open transaction.
+/// Half of the trims ask for the end of the partition, which a node must refuse behind an open transaction.
 async fn trim(maker: &mut Maker) {
     let place = outputs(&maker.world).expect("the topics stay")[maker.rng.random_range(0..2usize)];
     let offsets = view(&maker.world, place, |it| it.start()..=it.end());
     let offset = if maker.rng.random_bool(0.5) { *offsets.end() } else { maker.rng.random_range(offsets) };
 
     let client = Caller::of(&maker.plan, maker.rng.random_range(1..=maker.plan.nodes)).at(place).fresh();
-    if topics::in_time(client.trim(offset)).await.is_ok() && maker.world.starts_at(place) < offset {
-        maker.world.fired("trim_stopped_by_a_transaction");
+    match topics::in_time(client.trim(offset)).await {
+        Ok(first) if first < offset => {
+            maker.world.complain("retention", format!("a trim up to offset {offset} of {place} succeeded at {first}"));
+        }
+        Err(Error::Server(ApiError::TopicRefused { .. })) => maker.world.fired("trim_stopped_by_a_transaction"),
+        _ => {}
     }
 }
