@@ -16,11 +16,11 @@ impl Client {
     /// # Errors
     /// If the node cannot be reached or ends the call.
     pub async fn scrub(&self, mut progress: impl FnMut(&ScrubResponse)) -> Result<ScrubResponse, Error> {
-        let mut admin = self.admin.clone();
-        let responses = admin.scrub(wire(ScrubRequest::default())?).await?.into_inner();
+        let request = self.request(wire(ScrubRequest::default())?)?;
+        let responses = self.admin.clone().scrub(request).await.map_err(|status| self.error(status))?.into_inner();
         let mut responses = std::pin::pin!(wire_stream(responses));
         while let Some(response) = responses.next().await {
-            let response = response?;
+            let response = response.map_err(|status| self.error(status))?;
             if response.done {
                 return Ok(response);
             }
@@ -38,9 +38,10 @@ impl Client {
         &self,
         from_index: u64,
     ) -> Result<impl Stream<Item = Result<BackupResponse, Error>> + Send + use<>, Error> {
-        let request = BackupRequest { from_index };
-        let responses = self.admin.clone().backup(wire(request)?).await?.into_inner();
-        Ok(wire_stream(responses).map_err(Error::from))
+        let request = self.request(wire(BackupRequest { from_index })?)?;
+        let responses = self.admin.clone().backup(request).await.map_err(|status| self.error(status))?.into_inner();
+        let client = self.clone();
+        Ok(wire_stream(responses).map_err(move |status| client.error(status)))
     }
 
     /// Removes the node with this id from the cluster. [`Client::servers`] lists the ids.

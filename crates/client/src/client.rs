@@ -18,7 +18,7 @@ use seedlog_api::v1::{
 };
 use seedlog_api::{ApiError, BOOKMARK, LEADER};
 use seedlog_runtime::clock;
-use seedlog_runtime::rpc::{BadAddress, MESSAGE_BYTES_MAX, wire};
+use seedlog_runtime::rpc::{BadAddress, Login, MESSAGE_BYTES_MAX, PasswordWithoutTls, wire};
 use seedlog_trace::{Context, TRACEPARENT, TRACESTATE};
 use std::future::Future;
 use std::sync::Arc;
@@ -31,6 +31,9 @@ use tonic::{Request, Response, Status};
 /// A client of one node. Clones share its connection.
 #[derive(Debug, Clone)]
 pub struct Client {
+    address: Arc<str>,
+    /// The header with the login, if there is one.
+    authorization: Result<Option<AsciiMetadataValue>, PasswordWithoutTls>,
     log: LogClient<Channel>,
     pub(crate) admin: AdminClient<Channel>,
     pub(crate) groups: GroupServiceClient<Channel>,
@@ -135,6 +138,8 @@ impl Client {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         Ok(Client {
+            address: address.into(),
+            authorization: options.dialer.login().map(|login| login.map(Login::basic_header)),
             log,
             admin,
             groups,
@@ -188,9 +193,12 @@ impl Client {
         CallBookmarks::begin(self.bookmarks.as_ref())
     }
 
-    /// Adds the expected cluster, and the headers of W3C Trace Context.
-    fn request<Q>(&self, request: Q) -> Request<Q> {
+    /// Adds the login, the expected cluster, and the headers of W3C Trace Context.
+    pub(crate) fn request<Q>(&self, request: Q) -> Result<Request<Q>, Error> {
         let mut request = Request::new(request);
+        if let Some(header) = self.authorization.clone()? {
+            request.metadata_mut().insert("authorization", header);
+        }
         if let Some(id) = &self.cluster {
             request.metadata_mut().insert(seedlog_api::CLUSTER, id.clone());
         }
@@ -204,14 +212,14 @@ impl Client {
                 }
             }
         }
-        request
+        Ok(request)
     }
 
     /// Sends the deadline to the node, which can then drop a request that no client waits for.
-    fn timed<Q>(&self, request: Q, deadline: Duration) -> Request<Q> {
-        let mut request = self.request(request);
+    fn timed<Q>(&self, request: Q, deadline: Duration) -> Result<Request<Q>, Error> {
+        let mut request = self.request(request)?;
         request.set_timeout(deadline);
-        request
+        Ok(request)
     }
 
     /// Notifies `hints` whenever a produce reached a node that does not lead.
@@ -254,8 +262,8 @@ impl Client {
 
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout;
-        let request = self.timed(request, deadline);
-        let response = with_timeout(deadline, self.hinted(log.produce(request))).await?;
+        let request = self.timed(request, deadline)?;
+        let response = self.with_timeout(deadline, self.hinted(log.produce(request))).await?;
         bookmarks.note_response(response.bookmark);
         produced(wire(response)?)
     }
@@ -316,7 +324,7 @@ impl Client {
 
         let mut log = self.log.clone();
         let deadline = self.options.response_timeout + Duration::from_millis(request.wait_ms.into());
-        let result = with_timeout(deadline, log.consume(self.timed(request, deadline))).await;
+        let result = self.with_timeout(deadline, log.consume(self.timed(request, deadline)?)).await;
 
         match &result {
             Ok(response) => bookmarks.note_response(response.bookmark),
@@ -337,15 +345,16 @@ impl Client {
         })?;
 
         let mut log = self.log.clone();
+        // The node gets no deadline, because it would apply the deadline to the whole stream.
+        let request = self.request(request)?;
         let call = async {
-            // The node gets no deadline, because it would apply the deadline to the whole stream.
-            let response = log.consume_stream(self.request(request)).await?;
+            let response = log.consume_stream(request).await?;
             let header = response.metadata().get(BOOKMARK);
             bookmarks.note_response(header.and_then(|value| value.to_str().ok()?.parse().ok()));
             Ok(response)
         };
-        let responses = with_timeout(self.options.response_timeout, call).await?;
-        Ok(Tail::new(responses, bookmarks))
+        let responses = self.with_timeout(self.options.response_timeout, call).await?;
+        Ok(Tail::new(self.address.clone(), responses, bookmarks))
     }
 
     /// Opens a stream of produce requests, which need not wait for each other's responses. Drop the sender after the
@@ -353,9 +362,19 @@ impl Client {
     pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
         let mut log = self.log.clone();
         let call = |requests| async move {
-            with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(self.request(requests)))).await
+            let request = self.request(requests)?;
+            self.with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(request))).await
         };
-        produce_stream::open(&self.options, self.target.clone(), self.trace.clone(), self.call_bookmarks(), call).await
+        let bookmarks = self.call_bookmarks();
+        produce_stream::open(
+            self.address.clone(),
+            &self.options,
+            self.target.clone(),
+            self.trace.clone(),
+            bookmarks,
+            call,
+        )
+        .await
     }
 
     /// The nodes of the cluster, as this node knows them.
@@ -366,16 +385,16 @@ impl Client {
     /// The nodes of the cluster, and the non-members that this node knows by gossip.
     pub async fn members(&self) -> Result<GetServersResponse, Error> {
         let mut log = self.log.clone();
-        let request = wire(GetServersRequest {})?;
         let deadline = self.options.response_timeout;
+        let request = self.timed(wire(GetServersRequest {})?, deadline)?;
 
         let call = async {
-            let response = log.get_servers(self.timed(request, deadline)).await?;
+            let response = log.get_servers(request).await?;
             let Some(refusal) = response.metadata().get_bin(seedlog_api::REFUSAL) else { return Ok(response) };
             let what = String::from_utf8_lossy(&refusal.to_bytes().unwrap_or_default()).into_owned();
             Err(ApiError::PermissionDenied { what }.into())
         };
-        let response = with_timeout(deadline, call).await?;
+        let response = self.with_timeout(deadline, call).await?;
         Ok(wire(response)?)
     }
 
@@ -389,18 +408,24 @@ impl Client {
         F: Future<Output = Result<Response<A>, Status>>,
     {
         let deadline = self.options.response_timeout;
-        let request = self.timed(wire(request)?, deadline);
-        let response = with_timeout(deadline, call(request)).await?;
+        let request = self.timed(wire(request)?, deadline)?;
+        let response = self.with_timeout(deadline, call(request)).await?;
         Ok(wire(response)?)
     }
-}
 
-async fn with_timeout<A>(
-    deadline: Duration,
-    call: impl Future<Output = Result<Response<A>, Status>>,
-) -> Result<A, Error> {
-    let response = clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
-    Ok(response?.into_inner())
+    async fn with_timeout<A>(
+        &self,
+        deadline: Duration,
+        call: impl Future<Output = Result<Response<A>, Status>>,
+    ) -> Result<A, Error> {
+        let response =
+            clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
+        response.map(Response::into_inner).map_err(|status| self.error(status))
+    }
+
+    pub(crate) fn error(&self, status: Status) -> Error {
+        Error::from(status).at_node(&self.address)
+    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use seedlog_api::ApiError;
 use seedlog_api::v1::StreamError;
+use seedlog_runtime::rpc::PasswordWithoutTls;
 use std::time::Duration;
 use tonic::{Code, Status};
 
@@ -118,6 +119,26 @@ impl Error {
         }
     }
 
+    /// Whether the client's credentials are missing or wrong, or cannot be sent. All nodes would refuse all its calls.
+    pub fn is_login_refused(&self) -> bool {
+        match self {
+            Error::Server(ApiError::LoginRequired | ApiError::LoginFailed) => true,
+            Error::Status { code, .. } => *code == Code::Unauthenticated,
+            Error::Unsettled { last } => last.is_login_refused(),
+            _ => false,
+        }
+    }
+
+    /// Names the node in a denied permission. Each node has its own policy file, so another one may decide otherwise.
+    pub(crate) fn at_node(self, address: &str) -> Error {
+        match self {
+            Error::Server(ApiError::PermissionDenied { what }) => {
+                Error::Server(ApiError::PermissionDenied { what: format!("{address}: {what}") })
+            }
+            error => error,
+        }
+    }
+
     /// The valid offsets, if the error says that the requested offset is not one of them.
     pub fn out_of_range(&self) -> Option<std::ops::Range<u64>> {
         match self {
@@ -137,6 +158,12 @@ impl From<Status> for Error {
             None if (status.code(), status.message()) == BROKEN => Error::ConnectionBroken,
             None => Error::Status { code: status.code(), message: status.message().to_owned() },
         }
+    }
+}
+
+impl From<PasswordWithoutTls> for Error {
+    fn from(error: PasswordWithoutTls) -> Error {
+        Error::Status { code: Code::Unauthenticated, message: error.to_string() }
     }
 }
 

@@ -1,10 +1,11 @@
 //! A Kafka protocol connection, for diagnostics and tests. Applications should use a Kafka client.
 
 use prost::bytes::Buf as _;
-use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest};
+use seedlog_api::ApiError;
+use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 pub use seedlog_kafka::{Api, Batches, ErrorCode, Request, Uuid, consumer, messages};
 use seedlog_kafka::{decode_response, request_frame};
-use seedlog_runtime::rpc::{ByteReader, ByteWriter, Dialer, MESSAGE_BYTES_MAX};
+use seedlog_runtime::rpc::{ByteReader, ByteWriter, Dialer, Login, MESSAGE_BYTES_MAX};
 use std::io;
 
 /// Uses the newest version of each API that both sides have. No method has a timeout. After an error or a cancelled
@@ -20,17 +21,40 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects, and asks the node for its versions.
+    /// Connects, asks the node for its versions, and logs in if the dialer has a login.
     ///
     /// # Errors
-    /// If no node responds at `address` (`host:port`).
+    /// If no node responds at `address` (`host:port`). After a wrong user name or password, the error has the kind
+    /// `PermissionDenied` and wraps [`ApiError::LoginFailed`].
     pub async fn open(dialer: &Dialer, address: &str) -> io::Result<Connection> {
+        let login = dialer.login().map_err(io::Error::other)?;
         let (reader, writer) = dialer.connect(address).await?;
         // Every node has version 0 of ApiVersions.
         let offered = vec![ApiVersions { key: Api::ApiVersions as i16, min: 0, max: 0 }];
         let mut connection = Connection { reader, writer, sent: 0, received: 0, offered };
         connection.offered = connection.call(&ApiVersionsRequest::default()).await?.apis;
+        if let Some(login) = login {
+            connection.log_in(login).await?;
+        }
         Ok(connection)
+    }
+
+    /// Uses PLAIN. SCRAM would hide nothing, because the client's gRPC calls send the password to the same nodes.
+    async fn log_in(&mut self, login: &Login) -> io::Result<()> {
+        let handshake = self.call(&SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }).await?;
+        if handshake.error != ErrorCode::NONE {
+            let what = format!("the node does not accept passwords: {}", handshake.error.name());
+            return Err(io::Error::new(io::ErrorKind::Unsupported, what));
+        }
+
+        let response = self.call(&SaslAuthenticateRequest { auth_bytes: login.plain_message() }).await?;
+        match response.error {
+            ErrorCode::NONE => Ok(()),
+            ErrorCode::SASL_AUTHENTICATION_FAILED => {
+                Err(io::Error::new(io::ErrorKind::PermissionDenied, ApiError::LoginFailed))
+            }
+            code => Err(io::Error::other(format!("cannot log in: {}", code.name()))),
+        }
     }
 
     /// From now on, uses at most this version of `api`, as an older client would. No such request may be in flight.

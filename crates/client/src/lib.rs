@@ -32,6 +32,7 @@
 //! Complete programs are in `examples/`: `produce` (exactly once), `pour` (many records at a time), `tail`, `worker` (a
 //! member of a consumer group), `copy` (one partition into another) and `lock` (compare-and-append).
 
+mod access;
 mod admin;
 mod bookmarks;
 mod client;
@@ -63,16 +64,17 @@ pub use produce_stream::{ProduceResults, ProduceSender};
 pub use produced::Produced;
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
-    BackupResponse, BlockingTransaction, Bookmark, Certainty, CommitOffsetsRequest, ConfigChange,
-    DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, Gossip, Group, GroupMember,
-    GroupPartition, GroupTopic, Header, HeldBack, LimitWarning, ListTopicsResponse, Liveness, MirrorConditions,
-    Partition, PartitionOffset, ProducerPosition, Record, Retention, Role, ScrubResponse, Server, Setting, Topic,
-    TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic,
+    AccessControl, Acl, BackupResponse, BlockingTransaction, Bookmark, Certainty, CheckAccessRequest,
+    CheckAccessResponse, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse, Fencing, Finding,
+    GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, LimitWarning,
+    ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset, ProducerPosition, Record,
+    ResourceType, Retention, Role, ScrubResponse, Server, SetUserResponse, Setting, Topic, TopicChange, TopicConfig,
+    TopicOffsets, Transaction, TransactionTopic, User,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,
 };
-pub use seedlog_runtime::rpc::{BadAddress, Dialer};
+pub use seedlog_runtime::rpc::{BadAddress, Dialer, Login};
 pub use seedlog_runtime::tls;
 pub use seedlog_trace::Context as TraceContext;
 pub use tail::Tail;

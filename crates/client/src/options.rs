@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Options of a [`Client`](crate::Client).
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// How to connect: without TLS by default.
+    /// How to connect: without TLS and without a login by default.
     pub dialer: Dialer,
     /// How long the node may take to respond to a call. In a produce stream: how long after the previous response.
     pub response_timeout: Duration,

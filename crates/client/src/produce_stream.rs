@@ -41,6 +41,8 @@ const TRACED_MAX: u32 = 100;
 /// The results of a produce stream: one for each request, in the same order.
 #[derive(Debug)]
 pub struct ProduceResults {
+    /// The address of the node.
+    address: Arc<str>,
     responses: Streaming<ProduceResponse>,
     bookmarks: CallBookmarks,
     sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
@@ -60,6 +62,7 @@ type Received = Result<Option<ProduceResponse>, Status>;
 
 /// Opens a stream. `call` gives the requests to the transport, and returns the responses.
 pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, Error>>>(
+    address: Arc<str>,
     options: &Options,
     target: Target,
     trace: Option<Context>,
@@ -74,6 +77,7 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
     let Options { response_timeout, continue_on_error, compression, .. } = *options;
 
     let results = ProduceResults {
+        address,
         responses: call(ReceiverStream::new(requested)).await?,
         bookmarks,
         sent: sent_in_order,
@@ -160,7 +164,7 @@ impl ProduceResults {
 
         let result = self.receive(deadline).await;
         self.awaited = None;
-        Some(result)
+        Some(result.map_err(|error| error.at_node(&self.address)))
     }
 
     /// Why the stream ended, if it ended while no request was outstanding. The sender accepts no more requests. A
@@ -187,7 +191,7 @@ impl ProduceResults {
 
         let why = match self.early.take() {
             Some(Ok(Some(_))) => Error::BadResponse { what: "a response without a request" },
-            Some(Err(status)) => Error::from(status),
+            Some(Err(status)) => Error::from(status).at_node(&self.address),
             Some(Ok(None)) | None => Error::StreamBroken { why: "the node closed the stream".to_owned() },
         };
         self.window.close();

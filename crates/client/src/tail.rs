@@ -6,6 +6,7 @@ use seedlog_api::v1::{ConsumeResponse, Record, StoredBatch};
 use seedlog_records::Batch;
 use seedlog_runtime::rpc::wire;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use tonic::Streaming;
 
 pub(crate) const UNDECODABLE: Error = Error::BadResponse { what: "a batch that does not decode" };
@@ -15,6 +16,8 @@ pub(crate) const WRONG_NEXT_OFFSET: Error = Error::BadResponse { what: "a respon
 /// The records of a partition in order, including future records.
 #[derive(Debug)]
 pub struct Tail {
+    /// The address of the node.
+    address: Arc<str>,
     responses: Streaming<ConsumeResponse>,
     received: Received,
     /// The offset after the received records and gaps.
@@ -24,8 +27,8 @@ pub struct Tail {
 }
 
 impl Tail {
-    pub(crate) fn new(responses: Streaming<ConsumeResponse>, bookmarks: CallBookmarks) -> Tail {
-        Tail { responses, received: Received::default(), received_end: 0, topic_id: None, bookmarks }
+    pub(crate) fn new(address: Arc<str>, responses: Streaming<ConsumeResponse>, bookmarks: CallBookmarks) -> Tail {
+        Tail { address, responses, received: Received::default(), received_end: 0, topic_id: None, bookmarks }
     }
 
     /// The topic id, from the first record on. A later stream should name it, so that it reads the same topic.
@@ -70,7 +73,8 @@ impl Tail {
 
     /// Waits for the next response, which continues at the offset `from` if this is known. `None` is the stream's end.
     pub(crate) async fn receive(&mut self, from: Option<u64>) -> Result<Option<Fetched>, Error> {
-        let Some(response) = self.responses.message().await? else { return Ok(None) };
+        let received = self.responses.message().await.map_err(|status| Error::from(status).at_node(&self.address));
+        let Some(response) = received? else { return Ok(None) };
         let response = wire(response)?;
 
         self.bookmarks.note_response(response.bookmark);

@@ -29,7 +29,7 @@ impl Coordinator {
     /// response, and the reason if the response has one. A request that `waits` for other members has no time limit.
     ///
     /// # Errors
-    /// If no leader has responded within the call timeout.
+    /// If no leader has responded within the call timeout, or if the login is refused.
     pub async fn call<R: Request>(
         &mut self,
         request: &R,
@@ -68,10 +68,15 @@ impl Coordinator {
                 Err(error) => error,
             };
 
-            if !tries.again(&self.cluster.resolver).await {
+            if error.is_login_refused() || !tries.again(&self.cluster.resolver).await {
                 return Err(error);
             }
         }
+    }
+
+    /// The node that gave the response of the last call. Empty if that call has failed.
+    pub fn address(&self) -> &str {
+        self.connected.as_ref().map_or("", |(address, _)| address)
     }
 
     /// Takes the connection, so that a cancelled call leaves none with an unread response.
@@ -84,7 +89,10 @@ impl Coordinator {
         let open = Connection::open(&picked.client.options.dialer, &picked.address);
         let error = match clock::timeout(self.attempt_timeout, open).await {
             Ok(Ok(connection)) => return Ok((picked.address, connection)),
-            Ok(Err(error)) => Error::Status { code: Code::Unavailable, message: error.to_string() },
+            Ok(Err(error)) => match error.downcast::<ApiError>() {
+                Ok(refusal) => return Err(Error::Server(refusal)),
+                Err(error) => Error::Status { code: Code::Unavailable, message: error.to_string() },
+            },
             Err(elapsed) => Error::Deadline { after: elapsed.after },
         };
         self.cluster.resolver.failed(&picked.address);

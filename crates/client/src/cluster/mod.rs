@@ -145,7 +145,7 @@ impl Cluster {
     /// Waits until the client knows the leader.
     ///
     /// # Errors
-    /// If no node has named a leader within `timeout`.
+    /// If no node has named a leader within `timeout`, or as soon as a node refuses the login.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Error> {
         self.resolver.resolved(clock::now() + timeout).await
     }

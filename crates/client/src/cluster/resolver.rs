@@ -10,6 +10,7 @@ use crate::error::Error;
 use crate::options::Options;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use seedlog_api::ApiError;
 use seedlog_runtime::clock::Instant;
 use seedlog_runtime::rpc::{BadAddress, check_address};
 use seedlog_runtime::{JoinHandle, clock, watch};
@@ -44,6 +45,8 @@ struct Shared {
     seeds: Vec<String>,
     options: ClusterOptions,
     view: watch::Sender<View>,
+    /// Set if a node has refused the login in the last round.
+    refusal: watch::Sender<Option<LoginRefusal>>,
     known: Mutex<Known>,
     ask: Arc<Notify>,
 }
@@ -70,11 +73,18 @@ struct ResolvedSeed {
     address: String,
 }
 
+#[derive(Debug)]
+struct LoginRefusal {
+    asked_at: Instant,
+    error: Error,
+}
+
 /// The result of asking one node for the members.
 enum Report {
     View(View),
     /// The node responded, but knows no leader.
     NoLeader(String),
+    LoginRefused(LoginRefusal),
     Failed(String),
 }
 
@@ -143,8 +153,9 @@ impl Resolver {
         }
 
         let view = watch::channel(View::default()).0;
+        let refusal = watch::channel(None).0;
         let known = Mutex::default();
-        let shared = Arc::new(Shared { seeds, options, view, known, ask: Arc::default() });
+        let shared = Arc::new(Shared { seeds, options, view, refusal, known, ask: Arc::default() });
         let asking = seedlog_runtime::spawn(refresh_loop(shared.clone()));
         Ok(Resolver { shared, asking })
     }
@@ -223,16 +234,36 @@ impl Resolver {
         result
     }
 
-    /// Waits until a leader is known.
+    /// Waits until a leader is known, or a node refuses the login.
     pub async fn resolved(&self, deadline: Instant) -> Result<(), Error> {
         let mut view = self.shared.view.subscribe();
         let timeout = deadline - clock::now();
-        match clock::timeout(timeout, view.wait_for(|view| view.leader.is_some())).await {
-            Ok(_) => Ok(()),
+        let resolving = async {
+            seedlog_runtime::select! {
+                _ = view.wait_for(|view| view.leader.is_some()) => Ok(()),
+                error = self.next_login_refusal() => Err(error),
+            }
+        };
+        match clock::timeout(timeout, resolving).await {
+            Ok(result) => result,
             Err(_) => {
                 let why = self.shared.known().last_error.clone();
                 Err(Error::NoServer { why: why.unwrap_or_else(|| "no reachable node knows a leader".to_owned()) })
             }
+        }
+    }
+
+    /// Waits until a node refuses a login that begins from now on. The user may have been added since an earlier one.
+    async fn next_login_refusal(&self) -> Error {
+        let since = clock::now();
+        let mut refusal = self.shared.refusal.subscribe();
+        loop {
+            match &*refusal.borrow_and_update() {
+                Some(refusal) if refusal.asked_at >= since => return refusal.error.clone(),
+                Some(_) => self.request_refresh(),
+                None => {}
+            }
+            refusal.changed().await.expect("the resolver has the sender");
         }
     }
 
@@ -288,6 +319,7 @@ impl Shared {
     /// Asks all nodes. A leader that was cut off still claims to lead; only the higher term of the others corrects
     /// it.
     async fn ask_all(&self) {
+        self.refusal.send_if_modified(|refusal| refusal.take().is_some());
         let resolved = self.resolve().await;
         let mut addresses: Vec<String> = self.view.borrow().addresses().cloned().collect();
         let seeds = resolved.iter().map(|resolved| &resolved.address).filter(|address| !addresses.contains(address));
@@ -314,6 +346,10 @@ impl Shared {
                     self.known().last_error = admitted.err();
                 }
                 Report::NoLeader(last_error) => self.known().last_error = Some(last_error),
+                Report::LoginRefused(refusal) => {
+                    self.known().last_error = Some(format!("{address}: {}", refusal.error));
+                    self.refusal.send(Some(refusal));
+                }
                 Report::Failed(last_error) => {
                     self.failed(&address);
                     self.known().last_error = Some(last_error);
@@ -328,11 +364,14 @@ impl Shared {
             Err(bad) => return Report::Failed(bad.to_string()),
         };
 
+        let asked_at = clock::now();
         match clock::timeout(ASK_MAX, client.members()).await {
             Ok(Ok(response)) => match View::of_servers(&response.servers) {
                 Some(view) => Report::View(view),
                 None => Report::NoLeader(no_leader(address, &response)),
             },
+            Ok(Err(error)) if error.is_login_refused() => Report::LoginRefused(LoginRefusal { asked_at, error }),
+            Ok(Err(Error::Server(ApiError::PermissionDenied { what }))) => Report::Failed(what),
             Ok(Err(error)) => Report::Failed(format!("{address}: {error}")),
             Err(elapsed) => Report::Failed(format!("{address}: no response within {:?}", elapsed.after)),
         }
@@ -367,7 +406,8 @@ async fn refresh_loop(shared: Arc<Shared>) {
     loop {
         shared.ask_all().await;
         let is_resolved = shared.view.borrow().leader.is_some();
-        let pause = if is_resolved { shared.options.refresh_every } else { ASK_AGAIN };
+        let is_refused = shared.refusal.borrow().is_some();
+        let pause = if is_resolved || is_refused { shared.options.refresh_every } else { ASK_AGAIN };
         seedlog_runtime::select! {
             () = shared.ask.notified() => {}
             () = clock::sleep(pause) => {}

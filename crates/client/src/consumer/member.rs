@@ -239,14 +239,16 @@ impl Member {
         loop {
             let heartbeats = async {
                 loop {
-                    if let Err(Setback::Removed) = self.heartbeat_after_pause().await {
-                        break;
+                    match self.heartbeat_after_pause().await {
+                        Err(Setback::Removed) => break Setback::Removed,
+                        Err(Setback::Failed(error)) if error.is_login_refused() => break Setback::Failed(error),
+                        _ => {}
                     }
                 }
             };
             let result = select! {
                 result = work() => result,
-                () = heartbeats => return Err(Setback::Removed),
+                setback = heartbeats => return Err(setback),
             };
             match result {
                 Ok(done) => return Ok(done),

@@ -167,7 +167,9 @@ impl Session {
             ErrorCode::NONE => return Ok(()),
             ErrorCode::REBALANCE_IN_PROGRESS => Setback::Rebalance,
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION => Setback::Removed,
-            ErrorCode::GROUP_AUTHORIZATION_FAILED => Error::Server(ApiError::PermissionDenied { what: what() }).into(),
+            ErrorCode::GROUP_AUTHORIZATION_FAILED => {
+                Error::Server(ApiError::PermissionDenied { what: what() }).at_node(self.coordinator.address()).into()
+            }
             _ => Error::Server(ApiError::GroupRefused { name: self.shared.group.clone(), what: what() }).into(),
         })
     }

@@ -37,6 +37,13 @@ admin_without! {
     continue_at(ContinueAtRequest) -> ContinueAtResponse;
     list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
     abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
+    set_user(SetUserRequest) -> SetUserResponse;
+    list_users(ListUsersRequest) -> ListUsersResponse;
+    delete_user(DeleteUserRequest) -> DeleteUserResponse;
+    create_acls(CreateAclsRequest) -> CreateAclsResponse;
+    list_acls(ListAclsRequest) -> ListAclsResponse;
+    delete_acls(DeleteAclsRequest) -> DeleteAclsResponse;
+    check_access(CheckAccessRequest) -> CheckAccessResponse;
     remove_server(RemoveServerRequest) -> RemoveServerResponse;
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     replace_server(ReplaceServerRequest) -> ReplaceServerResponse;

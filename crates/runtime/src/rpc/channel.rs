@@ -1,5 +1,6 @@
 //! Dials a gRPC server.
 
+use super::login::{Login, PasswordWithoutTls};
 use super::stream::{self, ByteReader, ByteWriter};
 use crate::tls::ClientTls;
 use std::io;
@@ -21,17 +22,43 @@ pub struct BadAddress {
     pub address: String,
 }
 
-/// How to connect to servers: with or without TLS. Cheap to clone.
+/// How to connect to servers: with or without TLS, and as which user. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Dialer {
     tls: Option<Arc<ClientTls>>,
     /// The name of the servers, as `host:port`.
     name: Option<Arc<str>>,
+    login: Option<Login>,
 }
 
 impl Dialer {
     pub fn with_tls(tls: impl Into<Arc<ClientTls>>) -> Dialer {
-        Dialer { tls: Some(tls.into()), name: None }
+        Dialer { tls: Some(tls.into()), ..Dialer::default() }
+    }
+
+    /// Makes clients log in as a user, which takes precedence over a certificate. Without TLS, all their calls fail.
+    #[must_use]
+    pub fn with_login(self, login: Login) -> Dialer {
+        Dialer { login: Some(login), ..self }
+    }
+
+    /// The login that a client must send on the connections of this dialer.
+    ///
+    /// # Errors
+    /// If there is a login, but no TLS.
+    pub fn login(&self) -> Result<Option<&Login>, PasswordWithoutTls> {
+        if self.login.is_some() {
+            self.check_protects_passwords()?;
+        }
+        Ok(self.login.as_ref())
+    }
+
+    /// Checks that a password may be sent. It always may in the simulation, which has no TLS.
+    ///
+    /// # Errors
+    /// If the connections are not encrypted.
+    pub fn check_protects_passwords(&self) -> Result<(), PasswordWithoutTls> {
+        if self.has_tls() || cfg!(madsim) { Ok(()) } else { Err(PasswordWithoutTls) }
     }
 
     /// For the addresses to which `name` (`host:port`) resolves: TLS expects a certificate for this host, and each call

@@ -33,7 +33,7 @@ const FOLLOW_EVERY: Duration = Duration::from_secs(2);
 pub struct ClientFiles {
     /// The server CA.
     pub ca: PathBuf,
-    /// The client's certificate and key. A seedlog server refuses a client without them.
+    /// The client's certificate and key. A seedlog server requires them unless it accepts passwords.
     pub own: Option<TlsFiles>,
 }
 

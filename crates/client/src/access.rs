@@ -1,0 +1,87 @@
+//! Calls that manage the users and ACLs of the cluster. Any node accepts them.
+
+use crate::client::Client;
+use crate::error::Error;
+use seedlog_api::v1::{
+    Acl, CheckAccessRequest, CheckAccessResponse, CreateAclsRequest, DeleteAclsRequest, DeleteUserRequest,
+    ListAclsRequest, ListUsersRequest, SetUserRequest, SetUserResponse, User,
+};
+
+impl Client {
+    /// Adds a user, who has no permissions yet.
+    ///
+    /// # Errors
+    /// [`ApiError::UserExists`](crate::ApiError::UserExists) if the user has another password. Without TLS, the call
+    /// fails before it sends the password. It is safe to retry the call.
+    pub async fn add_user(&self, name: &str, password: &str) -> Result<SetUserResponse, Error> {
+        self.send_password(SetUserRequest { name: name.into(), password: password.into(), replace: false }).await
+    }
+
+    /// Like [`Client::add_user`], but replaces the password if the user exists. This ends the user's streams and
+    /// connections, and keeps its ACLs.
+    pub async fn set_user(&self, name: &str, password: &str) -> Result<SetUserResponse, Error> {
+        self.send_password(SetUserRequest { name: name.into(), password: password.into(), replace: true }).await
+    }
+
+    async fn send_password(&self, request: SetUserRequest) -> Result<SetUserResponse, Error> {
+        self.options.dialer.check_protects_passwords()?;
+        let call = |request| async { self.admin.clone().set_user(request).await };
+        self.unary(request, call).await
+    }
+
+    /// Returns all users, sorted by name.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn list_users(&self) -> Result<Vec<User>, Error> {
+        let call = |request| async { self.admin.clone().list_users(request).await };
+        Ok(self.unary(ListUsersRequest {}, call).await?.users)
+    }
+
+    /// Deletes a user and its ACLs, and ends its streams and connections on all nodes. Returns the number of the ACLs.
+    ///
+    /// # Errors
+    /// [`ApiError::UnknownUser`](crate::ApiError::UnknownUser). If [`Error::outcome`] is unknown, the user may be
+    /// deleted.
+    pub async fn delete_user(&self, name: &str) -> Result<u32, Error> {
+        let call = |request| async { self.admin.clone().delete_user(request).await };
+        Ok(self.unary(DeleteUserRequest { name: name.to_owned() }, call).await?.deleted_acls)
+    }
+
+    /// Adds all of the ACLs, or none. An ACL that already exists is not an error.
+    ///
+    /// # Errors
+    /// [`ApiError::AccessRefused`](crate::ApiError::AccessRefused) with the reason. It is safe to retry the call.
+    pub async fn create_acls(&self, acls: Vec<Acl>) -> Result<(), Error> {
+        let call = |request| async { self.admin.clone().create_acls(request).await };
+        self.unary(CreateAclsRequest { acls }, call).await.map(drop)
+    }
+
+    /// Returns the ACLs of one principal, such as `User:billing`, or all ACLs. The policy file is not included.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn list_acls(&self, principal: Option<&str>) -> Result<Vec<Acl>, Error> {
+        let request = ListAclsRequest { principal: principal.unwrap_or_default().to_owned() };
+        let call = |request| async { self.admin.clone().list_acls(request).await };
+        Ok(self.unary(request, call).await?.acls)
+    }
+
+    /// Removes exactly these ACLs, and returns those that existed.
+    ///
+    /// # Errors
+    /// If [`Error::outcome`] is unknown, the ACLs may be removed. It is safe to retry the call.
+    pub async fn delete_acls(&self, acls: Vec<Acl>) -> Result<Vec<Acl>, Error> {
+        let call = |request| async { self.admin.clone().delete_acls(request).await };
+        Ok(self.unary(DeleteAclsRequest { acls }, call).await?.deleted)
+    }
+
+    /// Tells which ACLs, and which rule of this node's policy file, allow an operation.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn check_access(&self, request: CheckAccessRequest) -> Result<CheckAccessResponse, Error> {
+        let call = |request| async { self.admin.clone().check_access(request).await };
+        self.unary(request, call).await
+    }
+}
