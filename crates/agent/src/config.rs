@@ -8,7 +8,7 @@ use seedlog_runtime::disk::open_files_max;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_runtime::tls::ServerTls;
 use seedlog_runtime::watch;
-use seedlog_server::{BadLimit, ClientAddrs, Limits, Program};
+use seedlog_server::{BadLimit, ClientAddrs, Limits, Passwords, Program};
 use seedlog_trace::Tracer;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -54,6 +54,8 @@ pub struct Config {
     pub dialer: Dialer,
     /// The access control list. None: every client that reaches a port may do everything.
     pub acl: Option<Acl>,
+    /// Logins with a password. They need `acl`, and a `tls` that makes the client's certificate optional.
+    pub passwords: Passwords,
     /// The gossip addresses of other nodes, `host:port`. Names are resolved each time.
     pub join: Vec<String>,
     /// Whether a node that hears other new nodes listens for an older cluster before it bootstraps one, as a node that
@@ -119,6 +121,7 @@ impl Config {
             tls: None,
             dialer: Dialer::default(),
             acl: None,
+            passwords: Passwords::default(),
             join: Vec::new(),
             founders_listen: true,
             dead_server_grace: Duration::from_secs(24 * 3600),

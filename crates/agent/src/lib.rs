@@ -29,4 +29,4 @@ pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
 pub use seedlog_raft::{
     FoundError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_small_files,
 };
-pub use seedlog_server::{ClientAddrs, FILE_DAMAGED, Limits, Program, finding};
+pub use seedlog_server::{ClientAddrs, FILE_DAMAGED, Limits, Passwords, Program, finding};

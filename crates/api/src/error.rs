@@ -154,6 +154,21 @@ errors! {
     /// The call needs a client certificate. The HTTP status 401 would ask for a password.
     #[error("the call needs TLS and a certificate signed by the client CA")]
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated, 403;
+    /// The node accepts passwords, and the caller has presented neither a password nor a certificate.
+    #[error("the call needs a user name and a password, or a client certificate")]
+    LoginRequired = "LOGIN_REQUIRED", Unauthenticated, 401;
+    /// Also ends a stream whose user was deleted, or has a new password.
+    #[error("authentication failed: invalid user name or password")]
+    LoginFailed = "LOGIN_FAILED", Unauthenticated, 401;
+    #[error("there is no user {name:?}")]
+    UnknownUser { name: String } = "UNKNOWN_USER", NotFound, 404;
+    #[error("the user {name:?} already exists")]
+    UserExists { name: String } = "USER_EXISTS", AlreadyExists, 409;
+    /// A change of users or ACLs exceeds a limit, or could override a rule of the policy file that denies.
+    #[error("{what}")]
+    AccessRefused { what: String } = "ACCESS_REFUSED", FailedPrecondition, 412;
+    #[error("the node runs without TLS and access control, so every client may do everything, and ACLs have no effect")]
+    SecurityDisabled = "SECURITY_DISABLED", FailedPrecondition, 412;
     /// `what` names the caller and the action.
     #[error("{what}")]
     PermissionDenied { what: String } = "PERMISSION_DENIED", PermissionDenied, 403;

@@ -4,7 +4,9 @@ use crate::action::Action;
 use crate::decisions::Decisions;
 use crate::identity::Identity;
 use crate::object::shown;
+use crate::permission::Permission;
 use crate::rules::{BadPolicy, Rules};
+use seedlog_log::access::Access;
 use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
@@ -34,14 +36,45 @@ pub struct Counters {
     pub policies_rejected: u64,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    AllowedByFiles,
+    AllowedByBinding,
+    /// Neither the files nor a binding allow the call.
+    NoBinding,
+    /// The files do not allow the call, and no binding could.
+    DeniedByFiles,
+}
+
+impl Decision {
+    pub fn is_allowed(self) -> bool {
+        matches!(self, Decision::AllowedByFiles | Decision::AllowedByBinding)
+    }
+
+    /// Whether other bindings could have led to another decision.
+    pub fn depends_on_bindings(self) -> bool {
+        matches!(self, Decision::AllowedByBinding | Decision::NoBinding)
+    }
+}
+
 /// The error for a caller that lacks a permission.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the access control list does not allow {subject:?} the action {} on {}", listed(.actions), shown(.object))]
 pub struct Refused {
-    pub subject: String,
-    /// Each of them would have been enough.
-    pub actions: Vec<Action>,
-    pub object: String,
+    who: Identity,
+    permission: Permission,
+    object: String,
+}
+
+impl Display for Refused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Refused { who, permission, object } = self;
+        write!(f, "the access control list does not allow {:?} ", who.subject())?;
+        // Users mostly get their permissions from bindings, so the message has the terms of those.
+        match permission.missing_operation(object).filter(|_| who.user_name().is_some()) {
+            Some((operation, object)) => write!(f, "the operation {operation:?} on {}", shown(object)),
+            None => write!(f, "the action {} on {}", listed(permission.actions()), shown(object)),
+        }
+    }
 }
 
 fn listed(actions: &[Action]) -> String {
@@ -97,25 +130,49 @@ impl Acl {
     /// Whether the policy allows `who` to do this with `object`: a topic's name, [`crate::CLUSTER`] or
     /// [`crate::ANY_TOPIC`]. Takes less than a microsecond, if the decision is cached.
     pub fn allows(&self, who: &Identity, action: Action, object: &str) -> bool {
-        let decisions = self.shared.current.read().unwrap_or_else(PoisonError::into_inner).clone();
-        decisions.allow(who.subject(), action, object)
+        self.decisions().allow(who.subject(), action, object)
     }
 
-    /// Whether the policy allows `who` to do one of the `actions` with `object`, as [`Acl::allows`]. A refusal is
-    /// counted, and is one line in the log with the target `audit`. `from` is the caller's address.
-    ///
-    /// # Errors
-    /// If the policy allows none of them.
-    pub fn check(&self, who: &Identity, actions: &[Action], object: &str, from: impl Display) -> Result<(), Refused> {
-        if actions.iter().any(|action| self.allows(who, *action, object)) {
-            return Ok(());
+    /// Asks the files, as [`Acl::allows`], and then the bindings of `access`.
+    pub fn decide(&self, who: &Identity, permission: Permission, object: &str, access: &Access) -> Decision {
+        if permission.actions().iter().any(|action| self.allows(who, *action, object)) {
+            return Decision::AllowedByFiles;
         }
+        if permission.is_only_for_files() || self.can_deny() {
+            return Decision::DeniedByFiles;
+        }
+        if permission.is_granted(who, object, access) { Decision::AllowedByBinding } else { Decision::NoBinding }
+    }
 
+    /// Counts a refusal, and writes one line to the log with the target `audit`. `from` is the caller's address.
+    pub fn refuse(&self, who: &Identity, permission: Permission, object: &str, from: impl Display) -> Refused {
         self.shared.refused.fetch_add(1, Ordering::Relaxed);
         let subject = who.subject();
-        let action = listed(actions);
-        tracing::warn!(target: "audit", subject, action, object, address = %from, "refused");
-        Err(Refused { subject: subject.to_owned(), actions: actions.to_vec(), object: object.to_owned() })
+        let action = listed(permission.actions());
+        let operation = permission.missing_operation(object).map(|(operation, _)| tracing::field::debug(operation));
+        tracing::warn!(target: "audit", subject, action, object, address = %from, operation, "refused");
+        Refused { who: who.clone(), permission, object: object.to_owned() }
+    }
+
+    /// Whether the model can deny. Bindings do not count then, so that none overrides a denial.
+    pub fn can_deny(&self) -> bool {
+        self.decisions().rules.can_deny
+    }
+
+    /// A rule of the files that gives the permission, such as `line 3: p, web, orders, consume`. Blocks the thread
+    /// about ten times as long as [`Acl::new`].
+    pub fn allowing_line(&self, who: &Identity, permission: Permission, object: &str) -> Option<String> {
+        let decisions = self.decisions();
+        permission.actions().iter().find_map(|action| decisions.rules.allowing_line(who.subject(), *action, object))
+    }
+
+    /// 12 hex digits that identify the model and the policy in effect. Comments and blank lines do not count.
+    pub fn digest(&self) -> String {
+        self.decisions().rules.digest.clone()
+    }
+
+    fn decisions(&self) -> Arc<Decisions> {
+        self.shared.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub fn counters(&self) -> Counters {
@@ -147,7 +204,9 @@ impl WeakAcl {
 mod tests {
     use super::*;
     use crate::model::MODEL;
+    use crate::object::CLUSTER;
     use crate::rules::tests::POLICY;
+    use seedlog_log::access::{AccessChange, AccessUpdate, Binding, Operation, ResourceType};
 
     #[test]
     fn a_new_policy_replaces_remembered_decisions_and_a_broken_one_changes_nothing() {
@@ -169,14 +228,66 @@ mod tests {
     #[test]
     fn a_refusal_is_counted_and_tells_the_caller_what_it_may_not_do() {
         let acl = Acl::new(MODEL, POLICY).unwrap();
-        assert_eq!(acl.check(&Identity::new("root"), &[Action::Admin, Action::Produce], "", "10.0.0.1:7"), Ok(()));
-        for (actions, named) in [
-            (&[Action::Produce][..], "produce on the topic \"orders\""),
-            (&[Action::Consume, Action::Admin], "consume or admin on the topic \"orders\""),
+        for (who, permission, named) in [
+            ("nobody", Permission::WRITE, "action produce on the topic \"orders\""),
+            ("nobody", Permission::DESCRIBE_GROUP, "action consume or admin on the topic \"orders\""),
+            ("user:ann", Permission::CREATE_ON_FIRST_USE, "operation Create on the topic \"orders\""),
+            ("user:ann", Permission::DESCRIBE_CLUSTER, "operation Describe on the cluster"),
         ] {
-            let refused = acl.check(&Identity::new("nobody"), actions, "orders", "10.0.0.1:7").unwrap_err().to_string();
-            assert_eq!(refused, format!("the access control list does not allow \"nobody\" the action {named}"));
+            let refused = acl.refuse(&Identity::new(who), permission, "orders", "10.0.0.1:7").to_string();
+            assert_eq!(refused, format!("the access control list does not allow {who:?} the {named}"));
         }
-        assert_eq!(acl.counters().refused, 2);
+        assert_eq!(acl.counters().refused, 4);
+    }
+
+    /// The principal may do everything with all resources of these types.
+    fn granting_all(principal: &str, types: &[ResourceType]) -> Access {
+        let all = |resource_type: &ResourceType| Binding {
+            principal: principal.parse().unwrap(),
+            resource_type: *resource_type,
+            is_prefix: false,
+            name: "*".to_owned(),
+            operation: Operation::All,
+        };
+        let changes = types.iter().map(all).map(AccessChange::AddBinding).collect();
+        Access::default().updated(AccessUpdate { revision: 0, random: Default::default(), changes }).unwrap()
+    }
+
+    #[test]
+    fn a_user_and_a_certificate_of_the_same_name_share_no_permission() {
+        let acl = Acl::new(MODEL, POLICY).unwrap();
+        let callers = [Identity::new("web"), Identity::of_user("web"), Identity::of_user("root")];
+        for (principal, expected) in
+            [("User:CN=web", [true, false, false]), ("User:web", [false, true, false]), ("User:*", [true; 3])]
+        {
+            let access = granting_all(principal, &[ResourceType::Topic]);
+            let allowed = callers.each_ref().map(|who| acl.decide(who, Permission::READ, "a", &access).is_allowed());
+            assert_eq!(allowed, expected, "{principal}");
+        }
+    }
+
+    #[test]
+    fn a_binding_grants_no_other_resource_type_and_never_a_backup_or_a_place_in_the_cluster() {
+        let acl = Acl::new(MODEL, POLICY).unwrap();
+        let web = Identity::new("web");
+        let topics = granting_all("User:*", &[ResourceType::Topic]);
+        for object in ["group:a", "transaction:a", CLUSTER] {
+            assert_eq!(acl.decide(&web, Permission::ALTER, object, &topics), Decision::NoBinding, "{object}");
+        }
+
+        let all = granting_all("User:*", &ResourceType::ALL);
+        assert_eq!(acl.decide(&web, Permission::ALTER, CLUSTER, &all), Decision::AllowedByBinding);
+        for permission in [Permission::BACKUP, Permission::PEER] {
+            assert_eq!(acl.decide(&web, permission, CLUSTER, &all), Decision::DeniedByFiles);
+        }
+    }
+
+    #[test]
+    fn no_binding_overrides_a_rule_that_denies() {
+        let model = MODEL.replace("p = sub, obj, act", "p = sub, obj, act, eft");
+        let model = model.replace("p.eft == allow))", "p.eft == allow)) && !some(where (p.eft == deny))");
+        let acl = Acl::new(&model, "p, web, secret, consume, deny").unwrap();
+        let access = granting_all("User:*", &ResourceType::ALL);
+        assert_eq!(acl.decide(&Identity::new("web"), Permission::READ, "secret", &access), Decision::DeniedByFiles);
     }
 }

@@ -11,7 +11,7 @@ const OBJECT_BYTES_MAX: usize = 256;
 
 /// A new policy gets new `Decisions`. So no decision outlives its policy.
 pub struct Decisions {
-    rules: Rules,
+    pub rules: Rules,
     cached: RwLock<Cache>,
 }
 

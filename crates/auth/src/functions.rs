@@ -3,6 +3,8 @@
 //! They replace those of casbin 2.20, whose `keyMatch` panics on a name with non-ASCII characters, and whose
 //! `regexMatch` compiles its pattern for each call and panics on a wrong one.
 
+use crate::identity::USER;
+use crate::object::{GROUP, TRANSACTION};
 use casbin::function_map::{OperatorFunction, dynamic_to_str};
 use casbin::rhai::Dynamic;
 use regex::Regex;
@@ -23,15 +25,21 @@ pub fn add_pattern(pattern: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// A `*` in the pattern matches any suffix.
+/// A `*` in the pattern matches any suffix. A prefix applies to one kind of name: `g*` matches the topic `games`, but
+/// not `group:billing`.
 fn key_match(key: Dynamic, pattern: Dynamic) -> Dynamic {
     let key = dynamic_to_str(&key);
     let pattern = dynamic_to_str(&pattern);
     let is_match = match pattern.split_once('*') {
-        Some((prefix, _)) => key.starts_with(prefix),
+        Some(("", _)) => true,
+        Some((prefix, _)) => key.starts_with(prefix) && kind_of(prefix) == kind_of(&key),
         None => key == pattern,
     };
     is_match.into()
+}
+
+fn kind_of(name: &str) -> Option<&'static str> {
+    [GROUP, TRANSACTION, USER].into_iter().find(|kind| name.starts_with(kind))
 }
 
 fn regex_match(text: Dynamic, pattern: Dynamic) -> Dynamic {

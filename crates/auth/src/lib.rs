@@ -1,16 +1,16 @@
-//! Who calls ([`Identity`]), what they want to do ([`Action`]), and whether the access control list allows it
+//! Who calls ([`Identity`]), what a call needs ([`Permission`]), and whether the access control list allows it
 //! ([`Acl`]).
 //!
 //! ```text
-//! certificate --> Identity --+
-//!                            +--> Acl::check --> allowed, or refused with a line in the log
-//! call --> Action, topic ----+        ^
-//!                                     |
-//!               model.conf, policy.csv: read at the start and after each change
+//! certificate or password --> Identity --+
+//!                                        +--> Acl::decide --> allowed by the files, by a binding, or denied
+//! call --> Permission, object -----------+      ^     ^
+//!                                               |     +-- the ACL bindings in the state of the cluster
+//!                                               +-- model.conf, policy.csv: read at the start and after each change
 //! ```
 //!
-//! The crate `casbin` reads the model and decides. This crate knows neither gRPC nor TLS: the node asks it once for
-//! each call.
+//! The crate `casbin` evaluates the files. [`scram`] and [`Password`] verify logins. This crate knows neither gRPC nor
+//! TLS: the node asks it once for each call.
 
 mod acl;
 mod action;
@@ -20,14 +20,19 @@ mod functions;
 mod identity;
 mod model;
 mod object;
+mod password;
+mod permission;
 mod rules;
+pub mod scram;
 
-pub use acl::{Acl, Counters, Refused};
+pub use acl::{Acl, Counters, Decision, Refused};
 pub use action::Action;
 pub use files::{BadFile, Files};
 pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;
-pub use model::MODEL;
-pub use object::{ANY_TOPIC, CLUSTER, group, transaction};
+pub use model::{MODEL, PREFIX_MODEL};
+pub use object::{ANY_TOPIC, CLUSTER, group, object_of, transaction};
+pub use password::{BadLogin, Password};
+pub use permission::Permission;
 pub use rules::BadPolicy;

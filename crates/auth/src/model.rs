@@ -28,6 +28,22 @@ e = some(where (p.eft == allow))
 m = r.sub == p.sub && r.obj == p.obj && r.act == p.act
 ";
 
+/// The model that seedlog generates. It extends [`MODEL`] by prefixes, such as `shop.*`.
+pub const PREFIX_MODEL: &str = "\
+[request_definition]
+r = sub, obj, act
+
+[policy_definition]
+p = sub, obj, act
+
+[policy_effect]
+e = some(where (p.eft == allow))
+
+# With keyMatch, the object of a rule can be a prefix, such as shop.*
+[matchers]
+m = r.sub == p.sub && keyMatch(r.obj, p.obj) && r.act == p.act
+";
+
 /// As casbin stores them.
 const EFFECTS: [&str; 4] = [
     "some(where (p_eft == allow))",
@@ -47,6 +63,8 @@ pub struct Model {
     pub actions: Vec<usize>,
     pub patterns: Vec<usize>,
     pub prefixes: Vec<usize>,
+    /// The positions of a rule's values that are compared with the object only by `==`.
+    pub literals: Vec<usize>,
     /// The values of `eft` that the model's effect heeds.
     pub effects: &'static [&'static str],
     /// Only the rules with the caller as their first value can allow a call.
@@ -110,6 +128,8 @@ impl Model {
             && in_rule(&format!(r"^{subject}\s*==\s*@\s*&&[^|]*$")) == [0];
 
         let prefixes = in_rule(r"keyMatch\([^,]*,\s*@\b");
+        let mut literals = in_rule(&format!(r"{object}\s*==\s*@\b|@\s*==\s*{object}\b"));
+        literals.retain(|at| !prefixes.contains(at) && !patterns.contains(at));
         let effects = if effect == EFFECTS[0] { &["allow"][..] } else { &["allow", "deny"] };
 
         // With these operators, a trial evaluates every part of the matcher.
@@ -121,7 +141,17 @@ impl Model {
         casbin.add_def("m", "m", &extend(&matcher, &object, has_eft));
 
         let names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
-        Ok(Model { casbin, names, has_roles: roles.is_some(), actions, patterns, prefixes, effects, is_by_subject })
+        Ok(Model {
+            casbin,
+            names,
+            has_roles: roles.is_some(),
+            actions,
+            patterns,
+            prefixes,
+            literals,
+            effects,
+            is_by_subject,
+        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! The object of a call: the name of a topic, or a text that no topic can have as its name.
 
+use seedlog_log::access::{CLUSTER_NAME, ResourceType};
+
 /// The object of calls that concern the whole cluster. Only a rule for all objects, such as `*`, applies to it.
 pub const CLUSTER: &str = "";
 
@@ -7,8 +9,8 @@ pub const CLUSTER: &str = "";
 /// narrower rules than `*` deny each topic that other rules allow.
 pub const ANY_TOPIC: &str = "any topic";
 
-const GROUP: &str = "group:";
-const TRANSACTION: &str = "transaction:";
+pub(crate) const GROUP: &str = "group:";
+pub(crate) const TRANSACTION: &str = "transaction:";
 
 /// The object of a consumer group.
 pub fn group(name: &str) -> String {
@@ -18,6 +20,27 @@ pub fn group(name: &str) -> String {
 /// The object of a transactional id.
 pub fn transaction(id: &str) -> String {
     format!("{TRANSACTION}{id}")
+}
+
+/// The object of a resource, whose name must be valid for its type.
+pub fn object_of(resource_type: ResourceType, name: &str) -> String {
+    match resource_type {
+        ResourceType::Topic => name.to_owned(),
+        ResourceType::Group => group(name),
+        ResourceType::Cluster => CLUSTER.to_owned(),
+        ResourceType::TransactionalId => transaction(name),
+    }
+}
+
+/// The inverse of [`object_of`].
+pub(crate) fn resource_of(object: &str) -> (ResourceType, &str) {
+    if let Some(name) = object.strip_prefix(GROUP) {
+        return (ResourceType::Group, name);
+    }
+    if let Some(id) = object.strip_prefix(TRANSACTION) {
+        return (ResourceType::TransactionalId, id);
+    }
+    if object == CLUSTER { (ResourceType::Cluster, CLUSTER_NAME) } else { (ResourceType::Topic, object) }
 }
 
 /// The object in a sentence.

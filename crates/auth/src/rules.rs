@@ -5,8 +5,9 @@
 use crate::action::Action;
 use crate::functions::add_pattern;
 use crate::model::{Model, enforcer};
-use crate::object::{ANY_TOPIC, CLUSTER};
+use crate::object::{ANY_TOPIC, CLUSTER, resource_of};
 use casbin::{CoreApi as _, Enforcer, Model as _};
+use seedlog_log::access::ResourceType;
 use std::collections::BTreeMap;
 
 /// Why a model or a policy cannot be used.
@@ -25,17 +26,23 @@ pub struct Rules {
     /// allows that.
     enforcers: BTreeMap<u8, Enforcer>,
     is_by_subject: bool,
+    /// Whether the model has rules that deny.
+    pub can_deny: bool,
+    /// See [`Acl::digest`](crate::Acl::digest).
+    pub digest: String,
+    model_text: String,
+    policy_text: String,
 }
 
 impl Rules {
-    pub fn read(model: &str, policy: &str) -> Result<Rules, BadPolicy> {
+    pub fn read(model_text: &str, policy: &str) -> Result<Rules, BadPolicy> {
         let bad_model = |why| BadPolicy::Model { why };
-        let model = Model::read(model).map_err(bad_model)?;
+        let model = Model::read(model_text).map_err(bad_model)?;
 
         let mut parts = BTreeMap::new();
         let mut has_rule = false;
         for (index, text) in policy.lines().enumerate() {
-            if text.trim().is_empty() || text.trim().starts_with('#') {
+            if !has_content(text) {
                 continue;
             }
 
@@ -57,7 +64,33 @@ impl Rules {
         for (key, part) in parts {
             enforcers.insert(key, enforcer(part).map_err(bad_model)?);
         }
-        Ok(Rules { enforcers, is_by_subject: model.is_by_subject })
+        let can_deny = model.effects.contains(&"deny");
+        Ok(Rules {
+            enforcers,
+            is_by_subject: model.is_by_subject,
+            can_deny,
+            digest: digest(model_text, policy, can_deny),
+            model_text: model_text.to_owned(),
+            policy_text: policy.to_owned(),
+        })
+    }
+
+    /// A line of the policy that allows the action, with its number. casbin does not report it, so this searches for
+    /// the shortest beginning of the policy that is enough.
+    pub fn allowing_line(&self, subject: &str, action: Action, object: &str) -> Option<String> {
+        if !self.allow(subject, action, object) {
+            return None;
+        }
+
+        let lines: Vec<&str> = self.policy_text.lines().collect();
+        let allows_up_to = |last: usize| {
+            let roles = lines[last + 1..].iter().filter(|line| values(line)[0] == "g");
+            let policy: Vec<&str> = lines[..=last].iter().chain(roles).copied().collect();
+            Rules::read(&self.model_text, &policy.join("\n")).is_ok_and(|rules| rules.allow(subject, action, object))
+        };
+        let indexes = Vec::from_iter(0..lines.len() - 1);
+        let index = indexes.partition_point(|last| !allows_up_to(*last));
+        Some(format!("line {}: {}", index + 1, lines[index].trim()))
     }
 
     /// A matcher that fails allows nothing.
@@ -69,6 +102,25 @@ impl Rules {
         let object = if is_any { CLUSTER } else { object };
         enforcer.enforce((subject, object, action.name(), is_any)).unwrap_or(false)
     }
+}
+
+fn has_content(line: &str) -> bool {
+    !line.trim().is_empty() && !line.trim().starts_with('#')
+}
+
+/// The order of the rules matters only if some of them can deny.
+fn digest(model: &str, policy: &str, can_deny: bool) -> String {
+    let model: Vec<&str> = model.lines().filter(|line| has_content(line)).map(str::trim).collect();
+    let mut rules: Vec<String> =
+        policy.lines().filter(|line| has_content(line)).map(|line| values(line).join("\0")).collect();
+    if !can_deny {
+        rules.sort();
+        rules.dedup();
+    }
+
+    let text = format!("{}\n{}", model.join("\n"), rules.join("\n"));
+    let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    hash.as_ref()[..6].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// An enforcer takes about 10 KiB, so there are at most 256.
@@ -99,6 +151,9 @@ fn check_rule(model: &Model, values: &[String]) -> Result<(), String> {
     for &at in &model.prefixes {
         check_prefix(&values[at])?;
     }
+    for &at in &model.literals {
+        check_literal(&values[at])?;
+    }
 
     let effect = model.names.iter().position(|name| name == "eft").map(|at| &*values[at]);
     if let Some(effect) = effect
@@ -119,6 +174,19 @@ fn check_prefix(pattern: &str) -> Result<(), String> {
         None | Some((_, "")) => Ok(()),
         Some((_, rest)) => Err(format!("keyMatch would ignore {rest:?} after the `*` of {pattern:?}; use regexMatch")),
     }
+}
+
+/// `shop.*` would match nothing.
+fn check_literal(object: &str) -> Result<(), String> {
+    let is_topic = resource_of(object).0 == ResourceType::Topic;
+    let is_pattern = object.ends_with('*') || (is_topic && object.contains('*'));
+    if is_pattern && object != "*" {
+        return Err(format!(
+            "the model compares objects with `==`, so {object:?} is not a pattern; for prefixes, use \
+             `keyMatch(r.obj, p.obj)` in the model's matcher"
+        ));
+    }
+    Ok(())
 }
 
 /// A misspelt action would never match.
@@ -148,7 +216,7 @@ fn values(line: &str) -> Vec<String> {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use crate::model::MODEL;
+    use crate::model::{MODEL, PREFIX_MODEL};
     use Action::{Admin, Consume, Peer, Produce};
 
     /// The policy of the book.
@@ -262,6 +330,36 @@ pub mod tests {
     }
 
     #[test]
+    fn in_the_generated_model_a_prefix_matches_names_of_its_own_kind() {
+        let policy = "p, web, shop.*, consume\np, web, g*, consume\np, web, group:shop*, consume\np, root, *, consume";
+        let rules = Rules::read(PREFIX_MODEL, policy).unwrap();
+        for object in ["shop.orders", "games", "group:shop-1", ANY_TOPIC] {
+            assert!(allows(&rules, "web", Consume, object), "{object}");
+        }
+        for object in ["shop", "group:billing", "transaction:shop.1", CLUSTER] {
+            assert!(!allows(&rules, "web", Consume, object) && allows(&rules, "root", Consume, object), "{object}");
+        }
+    }
+
+    #[test]
+    fn the_line_that_allows_is_found_also_through_a_role() {
+        let model = MODEL.replace("[matchers]", "[role_definition]\ng = _, _\n[matchers]");
+        let model = model.replace("r.sub == p.sub", "g(r.sub, p.sub)");
+        let policy = "# shop\np, ops, a, admin\np, ops, b, admin\ng, ann, ops\np, ann, c, admin";
+        let rules = Rules::read(&model, policy).unwrap();
+        let lines = ["a", "b", "c", "d"].map(|topic| rules.allowing_line("ann", Admin, topic).unwrap_or_default());
+        assert_eq!(lines, ["line 2: p, ops, a, admin", "line 3: p, ops, b, admin", "line 5: p, ann, c, admin", ""]);
+    }
+
+    #[test]
+    fn the_digest_ignores_comments_spaces_and_order() {
+        let digest = |model, policy| Rules::read(model, policy).unwrap().digest;
+        assert_eq!(digest(MODEL, POLICY), digest(MODEL, "# root\r\np,root,*,consume\r\n\r\np, root, *, produce"));
+        assert_ne!(digest(MODEL, POLICY), digest(MODEL, "p, root, *, consume"));
+        assert_ne!(digest(MODEL, POLICY), digest(PREFIX_MODEL, POLICY));
+    }
+
+    #[test]
     fn roles_in_a_circle_end() {
         let model = MODEL.replace("[matchers]", "[role_definition]\ng = _, _\n[matchers]");
         let model = model.replace("r.sub == p.sub", "g(r.sub, p.sub)");
@@ -278,6 +376,7 @@ pub mod tests {
         for (model, line, why) in [
             (MODEL, "p, web, *", "it has 2 values after `p`, and the model has 3: sub, obj, act"),
             (MODEL, "p, web, *, produce, allow", "it has 4 values after `p`"),
+            (MODEL, "p, billing, shop.*, consume", "\"shop.*\" is not a pattern"),
             (MODEL, "root, *, produce", "must begin with `p`"),
             (MODEL, "g, ann, operator", "must begin with `p`"),
             (

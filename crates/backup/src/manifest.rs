@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_log::{Checkpoint, atomic_file};
 use serde::{Deserialize, Serialize};
 
-const MAGIC: [u8; 8] = *b"SLBACKU7";
+const MAGIC: [u8; 8] = *b"SLBACKU8";
 pub const CHUNK_SUFFIX: &str = ".chunk";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -41,15 +41,24 @@ macro_rules! with_apis {
             AddOffsetsToTxn = 25, 0..=3, 3, AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
             EndTxn = 26, 0..=3, 3, EndTxnRequest, EndTxnResponse;
             TxnOffsetCommit = 28, 0..=3, 3, TxnOffsetCommitRequest, TxnOffsetCommitResponse;
+            DescribeAcls = 29, 1..=3, 2, DescribeAclsRequest, DescribeAclsResponse;
+            CreateAcls = 30, 1..=3, 2, CreateAclsRequest, CreateAclsResponse;
+            DeleteAcls = 31, 1..=3, 2, DeleteAclsRequest, DeleteAclsResponse;
             DescribeConfigs = 32, 0..=4, 4, DescribeConfigsRequest, DescribeConfigsResponse;
             AlterConfigs = 33, 0..=2, 2, AlterConfigsRequest, AlterConfigsResponse;
             DescribeLogDirs = 35, 0..=2, 2, DescribeLogDirsRequest, DescribeLogDirsResponse;
+            SaslAuthenticate = 36, 0..=2, 2, SaslAuthenticateRequest, SaslAuthenticateResponse;
             CreatePartitions = 37, 0..=3, 2, CreatePartitionsRequest, CreatePartitionsResponse;
             DeleteGroups = 42, 0..=2, 2, DeleteGroupsRequest, DeleteGroupsResponse;
             IncrementalAlterConfigs = 44, 0..=1, 1, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
             ListPartitionReassignments = 46, 0..=0, 0,
                 ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
             OffsetDelete = 47, 0..=0, NEVER, OffsetDeleteRequest, OffsetDeleteResponse;
+            DescribeClientQuotas = 48, 0..=1, 1, DescribeClientQuotasRequest, DescribeClientQuotasResponse;
+            DescribeUserScramCredentials = 50, 0..=0, 0,
+                DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
+            AlterUserScramCredentials = 51, 0..=0, 0,
+                AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
             DescribeCluster = 60, 0..=2, 0, DescribeClusterRequest, DescribeClusterResponse;
             DescribeProducers = 61, 0..=0, 0, DescribeProducersRequest, DescribeProducersResponse;
             DescribeTransactions = 65, 0..=0, 0, DescribeTransactionsRequest, DescribeTransactionsResponse;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"SLIDENT1";
 /// The number of the data format. This version reads no other one. Any change of a file's bytes needs a new number.
-const FORMAT: u32 = 11;
+const FORMAT: u32 = 12;
 
 /// A data directory that this process uses. The directory stays locked until this value is dropped.
 ///

@@ -64,6 +64,7 @@ pub use repair::survey::{DamageReport, EntrySource, Missing, diagnose};
 pub use seedlog_records::{DEFAULT_TOPIC, ProducerSequence};
 pub use segment::format;
 pub use segment::frames::{put_frame, take_frames};
+pub use state::access;
 pub use state::ages::Ages;
 pub use state::batch::{Append, AppendHeader, Conditions};
 pub use state::checked::CheckedBytes;
@@ -87,7 +88,7 @@ pub use state::payload::{Decoded, Unreadable};
 pub use state::pieces::{BadPiece, Pieces, ReceivedPieces};
 pub use state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES, Producers};
 pub use state::ranges::{Ranges, Start};
-pub use state::refusal::{BadGroup, BadTopic, BadTransaction, Refusal};
+pub use state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 pub use state::settings::{
     CONFIG_BYTES_MAX, CleanupPolicy, CompactionSettings, ConfigChange, ConfigDefinition, ConfigKey, Fence,

@@ -61,6 +61,8 @@ impl Admission {
                 Command::Transaction { .. } => Some(Purpose::Records),
                 Command::Relocate(_) => Some(Purpose::Freeing),
                 Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(Purpose::TopicChange),
+                // An operator must be able to lock out the client that fills the disk.
+                Command::Access(_) => Some(Purpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.
                 Command::Trim(points) => (!points.is_empty()).then_some(Purpose::Trim),
                 Command::DeleteTopic { .. }

@@ -21,12 +21,14 @@
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
 //! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` responds to them on the leader.
+//! - `access.rs` reads and changes the users and ACL bindings.
 //! - `transactions.rs` proposes the commands of transactions, and `transaction_expiry.rs` enforces their timeouts.
 //! - `backup.rs` reads the committed entries for a backup.
 //! - `append_time.rs` chooses the time of new entries.
 //! - `journal/`: the recent steps of the node with their times, and the spans of traced calls.
 //! - `measures.rs` measures how long writes, commits and applies take.
 
+mod access;
 mod admission;
 mod append_time;
 mod backlog;
@@ -83,6 +85,7 @@ mod trim_points;
 mod types;
 mod wire;
 
+pub use access::AccessStore;
 pub use backup::BackupPart;
 pub use compaction::{CompactionProblem, CompactionStatus};
 pub use disk_use::DiskUse;

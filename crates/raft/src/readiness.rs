@@ -6,6 +6,8 @@ use std::sync::atomic::AtomicBool;
 pub struct Readiness {
     /// Wakes the callers of [`Monitor::out_of_service`](crate::Monitor::out_of_service).
     pub is_out_of_service: watch::Sender<bool>,
+    /// This node has caught up with a leader since it started or was last out of service.
+    pub has_caught_up: AtomicBool,
     /// This node has been without a leader for longer than an election takes.
     pub is_leader_silent: AtomicBool,
     /// The disk was stalled at the last two checks. The node reports this to its leader or its followers.
@@ -20,6 +22,7 @@ impl Readiness {
     pub fn new(was_member: bool) -> Readiness {
         Readiness {
             is_out_of_service: watch::channel(false).0,
+            has_caught_up: AtomicBool::new(false),
             is_leader_silent: AtomicBool::new(false),
             is_disk_stalled: AtomicBool::new(false),
             was_member: AtomicBool::new(was_member),

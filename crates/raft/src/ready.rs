@@ -373,7 +373,11 @@ async fn check_periodically(node: &Node) {
         let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());
         readiness.is_leader_silent.store(is_silent, Ordering::Relaxed);
 
+        let is_ready = why.is_none();
         let is_out = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
+        if is_ready || is_out {
+            readiness.has_caught_up.store(is_ready, Ordering::Relaxed);
+        }
         readiness.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
 
         // Together with the time that the responses take, this is less than `silence_max`.

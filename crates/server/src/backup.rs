@@ -6,6 +6,7 @@ use bytes::BytesMut;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{BackupRequest, BackupResponse};
+use seedlog_auth::Permission;
 use seedlog_log::put_frame;
 use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
@@ -14,12 +15,12 @@ use tokio_stream::wrappers::ReceiverStream;
 /// The stream ends after the last entry, when the node stops or its disk hangs, or when the client no longer listens.
 ///
 /// # Errors
-/// If the caller may not administer the cluster.
+/// If the policy file does not make the caller an administrator of the cluster.
 pub fn backup(
     service: Service,
     request: BackupRequest,
 ) -> Result<impl Stream<Item = Result<BackupResponse, ApiError>>, ApiError> {
-    let node = service.open_cluster()?.clone();
+    let node = service.open_cluster_for(Permission::BACKUP)?.clone();
     let (responses, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
         // One response is in the channel, and the next one waits for it.
@@ -27,6 +28,7 @@ pub fn backup(
         let done = seedlog_runtime::select! {
             () = responses.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
+            revoked = service.revoked() => Err(revoked),
             sent = send(&service, &node, request.from_index, &responses) => sent,
         };
         if let Err(error) = done {

@@ -5,7 +5,7 @@ use crate::read::{ReadLimits, Reader, records_from};
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{Task, clock};
@@ -35,11 +35,11 @@ pub(crate) struct Fetched {
 
 impl Reader {
     pub async fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
-        let opened = service.open(Action::Consume, &request.topic)?;
+        let opened = service.open(Permission::READ, &request.topic)?;
         service.check_bookmarks(&request.bookmarks).await?;
         check_start(request)?;
         let target = opened.partition(request.topic_id, request.partition).await?;
-        Ok(Reader::new(Arc::new(service.clone()), &request.topic, target))
+        Ok(Reader::new(Arc::new(service.clone()), &request.topic, target, Permission::READ))
     }
 
     pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {

@@ -1,7 +1,7 @@
 //! What the node's ports serve. Before the log is open, the node reports that it is alive and why it does not serve
 //! yet. Then the same ports and connections serve the log.
 
-use crate::guard::guard;
+use crate::guard::{authenticator, guard};
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::Acl;
@@ -74,6 +74,7 @@ impl Endpoints {
 
     fn guarded(&self, service: Option<Service>) -> Services {
         Services::new()
+            .authenticated_by(service.clone().and_then(authenticator))
             .guarded_by(guard(self.acl.clone(), service))
             .with_single_requests(|path| path.starts_with("/log.v1.") && path != "/log.v1.Log/ProduceStream")
             .without_memory(|error| ApiError::NotReady { what: error.to_string() }.into())

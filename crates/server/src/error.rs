@@ -5,7 +5,7 @@ use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;
-use seedlog_log::{BadGroup, BadTopic, BadTransaction, Refusal};
+use seedlog_log::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
 use std::ops::Range;
 
@@ -150,6 +150,8 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
         ) => ApiError::StaleMember { name, what: bad.to_string() },
         Refusal::Group(bad) => ApiError::GroupRefused { name, what: bad.to_string() },
         Refusal::Transaction(bad) => refused_transaction(bad),
+        Refusal::Access(BadAccess::Outdated) => ApiError::NotReady { what: refusal.to_string() },
+        Refusal::Access(bad) => ApiError::AccessRefused { what: bad.to_string() },
     }
 }
 

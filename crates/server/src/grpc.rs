@@ -222,6 +222,34 @@ impl Admin for Grpc {
         self.hinted(Method::AbortTransaction, request, Service::abort_transaction).await
     }
 
+    async fn set_user(&self, request: Request<SetUserRequest>) -> Reply<SetUserResponse> {
+        self.hinted(Method::SetUser, request, Service::set_user).await
+    }
+
+    async fn list_users(&self, request: Request<ListUsersRequest>) -> Reply<ListUsersResponse> {
+        self.hinted(Method::ListUsers, request, Service::list_users).await
+    }
+
+    async fn delete_user(&self, request: Request<DeleteUserRequest>) -> Reply<DeleteUserResponse> {
+        self.hinted(Method::DeleteUser, request, Service::delete_user).await
+    }
+
+    async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
+        self.hinted(Method::CreateAcls, request, Service::create_acls).await
+    }
+
+    async fn list_acls(&self, request: Request<ListAclsRequest>) -> Reply<ListAclsResponse> {
+        self.hinted(Method::ListAcls, request, Service::list_acls).await
+    }
+
+    async fn delete_acls(&self, request: Request<DeleteAclsRequest>) -> Reply<DeleteAclsResponse> {
+        self.hinted(Method::DeleteAcls, request, Service::delete_acls).await
+    }
+
+    async fn check_access(&self, request: Request<CheckAccessRequest>) -> Reply<CheckAccessResponse> {
+        self.hinted(Method::CheckAccess, request, Service::check_access).await
+    }
+
     async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
         self.hinted(Method::RemoveServer, request, Service::remove_server).await
     }

@@ -4,6 +4,7 @@
 //! All end at the methods of [`Service`], which check a request, ask the node and translate the response. Handlers keep
 //! no state. "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 
+mod access;
 #[cfg(feature = "http")]
 mod activity;
 mod admin;
@@ -61,6 +62,7 @@ mod write;
 pub use client_addrs::{BadClientAddrs, ClientAddrs};
 pub use endpoints::{Endpoints, Stage};
 pub use grpc::add_log;
+pub use guard::Passwords;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
 pub use program::{FILE_DAMAGED, Program, finding};
 pub use servers::{shown_cluster_id, shown_id};

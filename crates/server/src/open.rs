@@ -1,4 +1,4 @@
-//! The only way from a caller to the log. A handler opens a topic, a group or the cluster for an action, and gets a
+//! The only way from a caller to the log. A handler opens a topic, a group or the cluster with a permission, and gets a
 //! handle or a refusal. `guard.rs` gives out the node only after a check, so a handler without one does not compile.
 //!
 //! A handle holds for one call. A stream opens again before each read or write, because the policy may have changed.
@@ -6,73 +6,72 @@
 //! The permission depends only on the name, and its check comes first. So a refusal does not tell whether a topic
 //! exists.
 
-use crate::guard::ANY;
 use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
-use seedlog_auth::{ANY_TOPIC, Action, CLUSTER, Identity};
+use seedlog_auth::{ANY_TOPIC, CLUSTER, Permission};
 use seedlog_log::{TopicChange, TopicId, TopicInfo, User, is_reserved};
 use seedlog_raft::{Group, Monitor, Node, Partition, Topic, Transaction};
 use seedlog_records::check_transactional_id;
 
-/// A caller who may do any of these with a group may list and describe it.
-pub(crate) const TO_DESCRIBE_A_GROUP: [Action; 2] = [Action::Consume, Action::Admin];
-/// The same for a transactional id.
-pub(crate) const TO_DESCRIBE_A_TRANSACTION: [Action; 2] = [Action::Produce, Action::Admin];
-
 impl Service {
-    /// Opens the name `topic` for `action`.
+    /// Opens the name `topic` for a caller with this permission.
     ///
     /// # Errors
     /// If the caller may not do this, expects another cluster, or gives a name that no topic can have.
-    pub(crate) fn open<'a>(&'a self, action: Action, topic: &'a str) -> Result<Opened<'a>, ApiError> {
-        self.open_for_one_of(&[action], topic)
-    }
-
-    /// As [`Service::open`], to describe the topic. Each permission for the topic allows that.
-    pub(crate) fn open_to_describe<'a>(&'a self, topic: &'a str) -> Result<Opened<'a>, ApiError> {
-        self.open_for_one_of(&ANY, topic)
-    }
-
-    fn open_for_one_of<'a>(&'a self, actions: &[Action], topic: &'a str) -> Result<Opened<'a>, ApiError> {
+    pub(crate) fn open<'a>(&'a self, permission: Permission, topic: &'a str) -> Result<Opened<'a>, ApiError> {
         if !topic.is_empty() {
             check_topic_name(topic).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
         }
         let name = name_or_default(topic);
-        Ok(Opened { node: self.check(actions, name)?, service: self, name })
+        Ok(Opened { node: self.check(permission, name)?, service: self, name })
     }
 
-    /// Opens the name of a group for a caller who may do one of the `actions` with it. The group need not exist.
-    pub(crate) fn open_group<'a>(&'a self, actions: &[Action], name: &'a str) -> Result<Group<'a>, ApiError> {
+    /// Opens the name of a group for a caller with this permission. The group need not exist.
+    pub(crate) fn open_group<'a>(&'a self, permission: Permission, name: &'a str) -> Result<Group<'a>, ApiError> {
         check_group_name(name).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
-        Ok(self.check(actions, &seedlog_auth::group(name))?.consumer_group(name))
+        Ok(self.check(permission, &seedlog_auth::group(name))?.consumer_group(name))
     }
 
     /// Whether the caller may learn that the group exists. A denial does not count as a refused call.
     pub(crate) fn may_see_group(&self, name: &str) -> bool {
-        self.may(&TO_DESCRIBE_A_GROUP, &seedlog_auth::group(name))
+        self.may(Permission::DESCRIBE_GROUP, &seedlog_auth::group(name))
     }
 
-    /// Opens a transactional id for a caller who may do one of the `actions` with it. The id need not exist.
-    pub(crate) fn open_transaction<'a>(&'a self, actions: &[Action], id: &'a str) -> Result<Transaction<'a>, ApiError> {
+    /// Opens a transactional id for a caller with this permission. The id need not exist.
+    pub(crate) fn open_transaction<'a>(
+        &'a self,
+        permission: Permission,
+        id: &'a str,
+    ) -> Result<Transaction<'a>, ApiError> {
         check_transactional_id(id).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
-        Ok(self.check(actions, &seedlog_auth::transaction(id))?.transaction(id))
+        Ok(self.check(permission, &seedlog_auth::transaction(id))?.transaction(id))
     }
 
     /// Whether the caller may learn that the transactional id exists. A denial does not count as a refused call.
     pub(crate) fn may_see_transaction(&self, id: &str) -> bool {
-        self.may(&TO_DESCRIBE_A_TRANSACTION, &seedlog_auth::transaction(id))
+        self.may(Permission::DESCRIBE_TRANSACTION, &seedlog_auth::transaction(id))
     }
 
     /// Opens the whole node, with all topics, for an administrator of the cluster.
     pub(crate) fn open_cluster(&self) -> Result<&Node, ApiError> {
-        self.check(&[Action::Admin], CLUSTER)
+        self.open_cluster_for(Permission::ALTER)
+    }
+
+    /// As [`Service::open_cluster`], with another permission for the cluster.
+    pub(crate) fn open_cluster_for(&self, permission: Permission) -> Result<&Node, ApiError> {
+        self.check(permission, CLUSTER)
     }
 
     /// Opens the status of the cluster for a caller with any permission. A response may name only the topics that pass
     /// [`Service::may_see`].
     pub(crate) fn open_status(&self) -> Result<&Monitor, ApiError> {
-        self.check(&ANY, ANY_TOPIC).map(Node::monitor)
+        self.open_status_for(Permission::ANY)
+    }
+
+    /// As [`Service::open_status`], for a request that needs a certain ACL binding.
+    pub(crate) fn open_status_for(&self, permission: Permission) -> Result<&Monitor, ApiError> {
+        self.check(permission, ANY_TOPIC).map(Node::monitor)
     }
 
     /// The topics that the caller may use, with all that was acknowledged before this call.
@@ -87,38 +86,45 @@ impl Service {
             User::Topic(name) => self.may_see(name),
             User::Group(name) => self.may_see_group(name),
             User::TransactionalId(id) => self.may_see_transaction(id),
-            User::Producer(_) => self.may(&[Action::Admin], CLUSTER),
+            User::Producer(_) => self.may(Permission::ALTER, CLUSTER),
         }
     }
 
     /// Returns when this node has applied all that was acknowledged before this call. Asks the leader, for a caller
     /// with any permission.
     pub(crate) async fn confirm(&self) -> Result<(), ApiError> {
-        self.check(&ANY, ANY_TOPIC)?.topics().confirm().await.map_err(|error| self.read_error(error, ""))
+        self.check(Permission::ANY, ANY_TOPIC)?.topics().confirm().await.map_err(|error| self.read_error(error, ""))
     }
 
     /// Registers a producer for a caller that may write to any topic, and returns the producer's id.
     pub(crate) async fn open_producer(&self) -> Result<u64, ApiError> {
-        let topics = self.check(&[Action::Produce], ANY_TOPIC)?.topics();
+        let topics = self.check(Permission::REGISTER_PRODUCER, ANY_TOPIC)?.topics();
         topics.register_producer().await.map_err(|error| self.produce_error(error, ""))
     }
 
     /// Whether the caller may learn that `topic` exists. A denial does not count as a refused call.
     pub(crate) fn may_see(&self, topic: &str) -> bool {
-        self.may(&ANY, topic)
+        self.may(Permission::DESCRIBE, topic)
     }
 
-    /// Whether the caller may do one of the `actions` with `topic`. A denial is neither counted nor logged.
-    pub(crate) fn may(&self, actions: &[Action], topic: &str) -> bool {
-        let Some(acl) = self.acl() else { return true };
-        let client = self.caller().identity.as_ref().filter(|identity| identity.is_client);
-        let client = client.map(|client| Identity::new(&client.subject));
-        client.is_some_and(|client| actions.iter().any(|action| acl.allows(&client, *action, topic)))
+    /// Whether the caller has the permission for `object`. A denial is neither counted nor logged.
+    pub(crate) fn may(&self, permission: Permission, object: &str) -> bool {
+        self.node().allows(self.caller(), permission, object)
     }
 
-    /// Checks that the caller may do one of the `actions`. Without an access control list, everyone may do everything.
-    fn check(&self, actions: &[Action], object: &str) -> Result<&Node, ApiError> {
-        let node = self.node().admit(self.caller(), actions, object)?;
+    /// Whether the caller needs an identity and has none.
+    pub(crate) fn is_stranger(&self) -> bool {
+        self.acl().is_some() && self.caller().identity.is_none()
+    }
+
+    /// Returns when the caller's user is deleted, or gets a new password. Each call that waits without a limit races it.
+    pub(crate) async fn revoked(&self) -> ApiError {
+        self.node().revoked(self.caller()).await
+    }
+
+    /// Without an access control list, everyone may do everything.
+    fn check(&self, permission: Permission, object: &str) -> Result<&Node, ApiError> {
+        let node = self.node().admit(self.caller(), permission, object)?;
         self.check_cluster()?;
         Ok(node)
     }
@@ -191,12 +197,13 @@ impl Opened<'_> {
     }
 
     /// As [`Opened::confirmed`], but creates a missing topic with these `partitions` for a write of `producer`, if the
-    /// settings allow this.
+    /// settings and the caller's permissions allow this.
     pub async fn confirmed_or_created(&self, partitions: u32, producer: Option<u64>) -> Result<Topic, ApiError> {
         match self.confirmed(None).await {
             Err(ApiError::UnknownTopic { .. }) if self.service.auto_create_topics() && !is_reserved(self.name) => {}
             found => return found,
         }
+        self.service.check(Permission::CREATE_ON_FIRST_USE, self.name)?;
 
         // Each topic knows all producers.
         let is_known = |id| self.node.topics().local(DEFAULT_TOPIC).is_some_and(|topic| topic.producer(id).is_some());

@@ -10,7 +10,7 @@ use crate::valid_batch::ValidBatch;
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC, encode};
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_log::{Append, Conditions, TopicId};
 use seedlog_raft::{Produced, Topic};
 use seedlog_records::{Batch, Compression, ProducerSequence};
@@ -40,7 +40,7 @@ impl Service {
     /// in the log.
     pub async fn produce(&self, mut request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
         let name = std::mem::take(&mut request.topic);
-        let opened = self.open(Action::Produce, &name)?;
+        let opened = self.open(Permission::WRITE, &name)?;
         let request = self.validate(opened, request).await?;
         if self.stopping().is_set() {
             return Err(ApiError::ShuttingDown);
@@ -75,7 +75,7 @@ impl Service {
     ) -> Result<ValidRequest<'a>, ApiError> {
         let ProduceRequest { topic_id, partition, mirror_claim, .. } = request;
         if mirror_claim.is_some() {
-            self.open(Action::Admin, opened.name())?;
+            self.open(Permission::ALTER, opened.name())?;
         }
         self.check_bookmarks(&request.bookmarks).await?;
 

@@ -20,7 +20,7 @@ use crate::write::{ProposedWrite, Write};
 use futures_util::{Stream, StreamExt as _};
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_log::TopicId;
 use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, VecDeque};
@@ -194,7 +194,7 @@ impl Service {
         request: ProduceRequest,
         call: &Call,
     ) -> Result<Proposed, ApiError> {
-        let opened = call.log_span().in_scope(|| self.open(Action::Produce, topic))?;
+        let opened = call.log_span().in_scope(|| self.open(Permission::WRITE, topic))?;
         let is_certain = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
         let request = self.validate(opened, request).await?;
         let target = if is_certain { request.target().await? } else { Box::pin(request.confirmed_target()).await? };

@@ -8,7 +8,7 @@ use crate::service::Service;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_api::ApiError;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_log::{Isolation, PartitionState, StoredBatch, TopicId};
 use seedlog_raft::{Partition, Read, ReadError};
 use seedlog_runtime::memory::Charge;
@@ -28,6 +28,8 @@ pub(crate) struct Reader {
     pub partition: Partition,
     /// The number of the partition in its topic.
     pub number: u32,
+    /// What the caller needs for each read. A search for a timestamp needs less than a consumer.
+    pub permission: Permission,
 }
 
 /// The size of one read. A read returns whole batches, so it can exceed both limits. It returns none only in a gap.
@@ -46,9 +48,9 @@ impl ReadLimits {
 }
 
 impl Reader {
-    pub fn new(service: Arc<Service>, topic: &str, target: Target) -> Reader {
+    pub fn new(service: Arc<Service>, topic: &str, target: Target, permission: Permission) -> Reader {
         let Target { partition, topic_id, number } = target;
-        Reader { service, topic: topic.to_owned(), topic_id, partition, number }
+        Reader { service, topic: topic.to_owned(), topic_id, partition, number, permission }
     }
 
     /// A new reader gets only committed records.
@@ -81,7 +83,7 @@ impl Reader {
 
     /// The access control list may have changed since the partition was opened.
     fn check_permission(&self) -> Result<(), ApiError> {
-        self.service.open(Action::Consume, &self.topic)?;
+        self.service.open(self.permission, &self.topic)?;
         Ok(())
     }
 
@@ -177,11 +179,13 @@ pub(crate) fn records_from(stored: &StoredBatch, offset: u64) -> u64 {
 /// Waits for `event` as long as new records can reach this node.
 ///
 /// # Errors
-/// If the node shuts down or goes out of service. The client then asks another node.
+/// If the node shuts down or goes out of service. The client then asks another node. Also if the caller's
+/// login is revoked.
 pub(crate) async fn while_serving<T>(service: &Service, event: impl Future<Output = T>) -> Result<T, ApiError> {
     select! {
         () = service.stopping().wait() => Err(ApiError::ShuttingDown),
         output = event => Ok(output),
+        revoked = service.revoked() => Err(revoked),
         why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
     }
 }

@@ -29,6 +29,7 @@ pub fn scrub(
         let done = seedlog_runtime::select! {
             () = responses.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
+            revoked = service.revoked() => Err(revoked),
             scrubbed = node.scrub(report) => match scrubbed {
                 Ok((seen, mut lost)) => {
                     lost.extend(damaged_files(&service).await);

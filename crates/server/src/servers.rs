@@ -2,7 +2,8 @@
 
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{GetServersResponse, Role, Server};
+use seedlog_api::v1::{AccessControl, GetServersResponse, Role, Server};
+use seedlog_auth::Acl;
 use seedlog_raft::{Status, SyncLatency, Unready};
 use seedlog_runtime::memory::Budget;
 use std::time::Duration;
@@ -39,6 +40,10 @@ impl Service {
                 server.problems.extend(compaction.into_iter().map(|finding| finding.what));
                 server.held_back = self.held_back();
                 server.limit_warnings = self.limit_warnings().current(self.monitor(), |user| self.may_see_user(user));
+                server.access_control = Some(AccessControl {
+                    policy_digest: self.acl().map(Acl::digest).unwrap_or_default(),
+                    accepts_passwords: self.accepts_passwords(),
+                });
                 server.memory_bytes = Budget::current().bytes() as u64;
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);

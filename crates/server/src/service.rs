@@ -3,7 +3,7 @@
 use crate::call::{Call, Calls, Method};
 use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
-use crate::guard::GuardedNode;
+use crate::guard::{GuardedNode, Passwords};
 use crate::limit_warnings::LimitWarnings;
 use crate::limits::Limits;
 use crate::member_calls::MemberCalls;
@@ -73,6 +73,8 @@ struct Shared {
     diagnoses: Arc<Semaphore>,
     /// Has one permit. See [`Service::turn_for_all_offsets`].
     walks: Semaphore,
+    /// Has one permit, so that the changes of users and ACLs through this node do not overtake each other.
+    access_changes: Semaphore,
     #[cfg(feature = "http")]
     activity: crate::activity::Activity,
 }
@@ -111,6 +113,7 @@ impl Service {
             limit_warnings: LimitWarnings::default(),
             diagnoses: Arc::new(Semaphore::new(1)),
             walks: Semaphore::new(1),
+            access_changes: Semaphore::new(1),
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
@@ -138,6 +141,12 @@ impl Service {
     /// Sets the partitions of a topic that a Kafka client creates without a number. Call it before the first clone.
     pub fn with_kafka_partitions(mut self, partitions: u32) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").kafka_partitions = partitions;
+        self
+    }
+
+    /// Sets whether clients can log in with a password. Call it before the first clone.
+    pub fn with_passwords(mut self, passwords: Passwords) -> Service {
+        Arc::get_mut(&mut self.shared).expect("there is no clone yet").node.passwords = passwords;
         self
     }
 
@@ -199,6 +208,14 @@ impl Service {
 
     pub(crate) fn acl(&self) -> Option<&Acl> {
         self.shared.node.acl.as_ref()
+    }
+
+    pub(crate) fn accepts_passwords(&self) -> bool {
+        self.shared.node.passwords.is_enabled
+    }
+
+    pub(crate) fn access_changes(&self) -> &Semaphore {
+        &self.shared.access_changes
     }
 
     pub(crate) fn program(&self) -> Option<&Arc<dyn Program>> {

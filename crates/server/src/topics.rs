@@ -1,7 +1,7 @@
 //! The calls of `log.v1.AdminService` that list, describe and change topics.
 
 use crate::limits::LIST_BYTES;
-use crate::open::Target;
+use crate::open::{Opened, Target};
 use crate::service::Service;
 use crate::topic_configs::key_named;
 use prost::Message as _;
@@ -12,7 +12,7 @@ use seedlog_api::v1::{
     Partition, ProducerPosition, Retention, SetTopicRequest, SetTopicResponse, Topic, TopicChange, TrimRequest,
     TrimResponse,
 };
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_log::{CleanupPolicy, ConfigChange, ConfigKey, MirrorConditions, Settings, TopicInfo};
 
 /// The API's name for Kafka's empty cleanup policy.
@@ -23,7 +23,7 @@ impl Service {
     /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the change may or may not be
     /// made.
     pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
-        let opened = self.open(Action::Admin, &request.topic)?;
+        let opened = self.open(Permission::CREATE, &request.topic)?;
         let settings = change(self, request.settings)?;
         let created = opened.create(settings).await?;
         Ok(CreateTopicResponse { topic: Some(shown(created)) })
@@ -62,7 +62,7 @@ impl Service {
     /// Any [`ApiError`]; docs/clients.md lists them.
     pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
         let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local, bookmarks } = request;
-        let opened = if for_produce { self.open(Action::Produce, &name)? } else { self.open_to_describe(&name)? };
+        let opened = self.open(if for_produce { Permission::WRITE } else { Permission::DESCRIBE }, &name)?;
         self.check_bookmarks(&bookmarks).await?;
 
         let producer_id = Some(producer_id).filter(|id| *id != 0);
@@ -103,16 +103,28 @@ impl Service {
     /// # Errors
     /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
     pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
-        let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
+        let topic = self.open_to_change(&request)?.topic(request.topic_id).await?;
         let change = change(self, request.change)?;
         let set = topic.set(change).await.map_err(|error| self.produce_error(error, &request.topic))?;
         Ok(SetTopicResponse { topic: Some(shown(set)) })
     }
 
+    /// As in Kafka, more partitions and other settings need different permissions.
+    fn open_to_change<'a>(&'a self, request: &'a SetTopicRequest) -> Result<Opened<'a>, ApiError> {
+        let mut change = request.change.clone().unwrap_or_default();
+        if change.partitions.take().is_some() {
+            let opened = self.open(Permission::ALTER, &request.topic)?;
+            if change == Default::default() {
+                return Ok(opened);
+            }
+        }
+        self.open(Permission::ALTER_CONFIGS, &request.topic)
+    }
+
     /// # Errors
     /// As [`Service::create_topic`].
     pub async fn delete_topic(&self, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
-        let topic = self.open(Action::Admin, &request.topic)?.topic(request.topic_id).await?;
+        let topic = self.open(Permission::DELETE, &request.topic)?.topic(request.topic_id).await?;
         let deleted = topic.delete().await.map_err(|error| self.produce_error(error, &request.topic))?;
         tracing::info!(topic = request.topic, "a client has deleted a topic");
         Ok(DeleteTopicResponse { topic: Some(shown(deleted)) })
@@ -121,7 +133,7 @@ impl Service {
     /// # Errors
     /// As [`Service::create_topic`]; [`ApiError::OffsetOutOfRange`] if the offset is past the end of the partition.
     pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
-        let opened = self.open(Action::Admin, &request.topic)?;
+        let opened = self.open(Permission::DELETE, &request.topic)?;
         let target = opened.partition(request.topic_id, request.partition).await?;
         // Such an offset is a mistake, for example that of another partition. It must not delete all records.
         let asked = request.first_offset;
@@ -159,7 +171,8 @@ impl Service {
     /// # Errors
     /// As [`Service::create_topic`]; [`ApiError::ExpectedOffset`] if the partition ends after the offset.
     pub async fn continue_at(&self, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
-        let target = self.open(Action::Admin, &request.topic)?.partition(request.topic_id, request.partition).await?;
+        let target =
+            self.open(Permission::DELETE, &request.topic)?.partition(request.topic_id, request.partition).await?;
         target
             .partition
             .continue_at(

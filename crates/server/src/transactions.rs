@@ -8,7 +8,7 @@ use seedlog_api::v1::{
     AbortTransactionRequest, AbortTransactionResponse, BlockingTransaction, ListTransactionsRequest,
     ListTransactionsResponse, Transaction, TransactionTopic,
 };
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_log::{BadTransaction, OpenTransaction, Refusal, State, TopicId, TransactionChange};
 use seedlog_raft::ProduceError;
 use seedlog_runtime::clock;
@@ -57,7 +57,7 @@ impl Service {
         request: AbortTransactionRequest,
     ) -> Result<AbortTransactionResponse, ApiError> {
         let AbortTransactionRequest { transactional_id, index } = request;
-        let transaction = self.open_transaction(&[Action::Admin], &transactional_id)?;
+        let transaction = self.open_transaction(Permission::ABORT_TRANSACTION, &transactional_id)?;
         match transaction.change(TransactionChange::Expire { index }).await {
             Ok(_) => {
                 tracing::info!(transactional_id, "a client has aborted a transaction");

@@ -1,6 +1,6 @@
 //! Reads the identity from a certificate.
 
-use super::Identity;
+use super::{Identity, USER};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
@@ -22,6 +22,8 @@ pub enum BadCertificate {
     ControlCharacters { subject: String },
     #[error("the subject has {bytes} bytes, and at most {SUBJECT_BYTES_MAX} are allowed")]
     TooLong { bytes: usize },
+    #[error("the subject {subject:?} begins with {USER:?}, which is reserved for users with a password")]
+    Reserved { subject: String },
 }
 
 impl Identity {
@@ -61,6 +63,7 @@ impl Identity {
             _ if subject.chars().any(char::is_control) => {
                 Err(BadCertificate::ControlCharacters { subject: subject.to_owned() })
             }
+            _ if subject.starts_with(USER) => Err(BadCertificate::Reserved { subject: subject.to_owned() }),
             subject => Ok(Identity::new(subject)),
         }
     }
@@ -107,6 +110,7 @@ mod tests {
         assert_eq!(two, Err(BadCertificate::Several { what: "SPIFFE IDs", count: 2 }));
         assert!(matches!(subject(&["root\nnobody"], &[]), Err(BadCertificate::ControlCharacters { .. })));
         assert!(matches!(subject(&[&"n".repeat(2049)], &[]), Err(BadCertificate::TooLong { bytes: 2049 })));
+        assert!(matches!(subject(&["user:ann"], &[]), Err(BadCertificate::Reserved { .. })));
         assert!(matches!(Identity::of_certificate(b"root"), Err(BadCertificate::Unreadable(_))));
     }
 }

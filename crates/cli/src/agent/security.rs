@@ -31,6 +31,7 @@ pub struct Security {
     files: [Option<Set<PathBuf>>; 6],
     /// Certificate, key and CA for the connections to other nodes. By default those above.
     peer: [Option<Set<PathBuf>>; 3],
+    passwords: Set<bool>,
 }
 
 /// The files with which a node uses TLS.
@@ -64,16 +65,20 @@ impl Settings {
         let Settings { server_tls_cert_file: cert, server_tls_key_file: key, server_tls_ca_file: ca, .. } = self;
         let files = [cert, key, ca, &self.acl_model_file, &self.acl_policy_file, &self.gossip_key_file];
         let peer = [&self.peer_tls_cert_file, &self.peer_tls_key_file, &self.peer_tls_ca_file];
-        Security { files: files.map(Clone::clone), peer: peer.map(Clone::clone) }
+        Security { files: files.map(Clone::clone), peer: peer.map(Clone::clone), passwords: self.passwords.clone() }
     }
 }
 
 impl Security {
-    /// The settings for the files in a directory that `seedlog certs init` has made.
+    /// The settings for the files in a directory that `seedlog certs init` has made, with passwords.
     pub fn in_dir(dir: &Path) -> Security {
         let file = |(_, name): (&str, &str)| Some(Set { value: dir.join(name), from: Source::Default });
         let [cert, key, ca, model, policy, gossip, peer @ ..] = CREATED.map(file);
-        Security { files: [cert, key, ca, model, policy, gossip], peer }
+        Security {
+            files: [cert, key, ca, model, policy, gossip],
+            peer,
+            passwords: Set { value: true, from: Source::Default },
+        }
     }
 
     /// Whether any security setting other than the gossip key is set.
@@ -81,8 +86,9 @@ impl Security {
         self.given().next().is_some()
     }
 
-    fn given(&self) -> impl Iterator<Item = &Set<PathBuf>> {
-        self.files[..5].iter().chain(&self.peer).flatten()
+    fn given(&self) -> impl Iterator<Item = &Source> {
+        let files = self.files[..5].iter().chain(&self.peer).flatten().map(|file| &file.from);
+        files.chain(self.passwords.value.then_some(&self.passwords.from))
     }
 
     /// Loads the files into `config`. The node reloads them when they change.
@@ -109,6 +115,7 @@ impl Security {
         let peer_tls = ClientTls::load(own)?.only_to(only_nodes(acl.clone()));
         config.dialer = Dialer::with_tls(peer_tls.followed());
         config.acl = Some(acl);
+        config.passwords.is_enabled = self.passwords.value;
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
             tracing::error!("the server certificate {fault}, so seedlog clients and nodes cannot connect");
         }
@@ -130,7 +137,7 @@ impl Security {
         let Some(given) = self.given().next() else { return Ok(None) };
         let [Some(cert), Some(key), Some(ca), Some(_), Some(_), Some(_)] = &self.files else {
             let missing = NAMES.iter().zip(&self.files).filter(|(_, file)| file.is_none()).map(|(name, _)| *name);
-            return Err(BadSetting::HalfSecured { from: given.from.clone(), missing: missing.collect() });
+            return Err(BadSetting::HalfSecured { from: given.clone(), missing: missing.collect() });
         };
 
         let own = TlsFiles { cert: absolute(cert)?, key: absolute(key)? };
@@ -144,7 +151,9 @@ impl Security {
                 return Err(BadSetting::HalfSecured { from: one.from.clone(), missing: vec![missing] });
             }
         };
-        Ok(Some(Certificates { server: ServerFiles { own, client_ca: absolute(ca)?, peer_ca }, to_peers }))
+        let is_certificate_optional = self.passwords.value;
+        let server = ServerFiles { own, client_ca: absolute(ca)?, peer_ca, is_certificate_optional };
+        Ok(Some(Certificates { server, to_peers }))
     }
 }
 

@@ -79,6 +79,8 @@ settings! {
         acl_model_file: Option<Set<PathBuf>>;
         /// Access control policy
         acl_policy_file: Option<Set<PathBuf>>;
+        /// Let clients log in with a user name and a password instead of a certificate; needs TLS
+        passwords: Set<bool> = defaults().passwords.is_enabled;
         /// Gossip encryption keys, one per line; can be used without TLS. All nodes need the same file
         gossip_key_file: Option<Set<PathBuf>>;
         /// Peer certificate, presented to other nodes [default: server-tls-cert-file]

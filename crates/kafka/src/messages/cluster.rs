@@ -21,15 +21,6 @@ messages! {
         max: i16,
     }
 
-    SaslHandshakeRequest {
-        mechanism: String,
-    }
-
-    SaslHandshakeResponse {
-        error: ErrorCode,
-        mechanisms: Vec<String>,
-    }
-
     MetadataRequest {
         /// `None` means all topics. In version 0, an empty list does.
         topics: Option<Vec<MetadataTopic>>,

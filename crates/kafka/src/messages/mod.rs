@@ -1,6 +1,7 @@
 //! The messages of all APIs, with their fields in the order of the wire. Times are milliseconds, and timestamps count
 //! from 1970. A number that is not known is -1.
 
+mod access;
 mod by_topic;
 mod cluster;
 mod configs;
@@ -11,6 +12,7 @@ mod produce;
 mod topics;
 mod transactions;
 
+pub use access::*;
 pub use by_topic::*;
 pub use cluster::*;
 pub use configs::*;

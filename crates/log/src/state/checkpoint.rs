@@ -99,7 +99,7 @@ impl Checkpoint {
 
     /// ```text
     /// | version u8 | feature level u32, little endian |
-    /// | sections: head, ages, topics, producers, groups, history, transactions |
+    /// | sections: head, ages, topics, producers, groups, history, transactions, access |
     /// ```
     /// `sections.rs` has the format of a section. Any version can read the level, to say that it is too old.
     pub fn encode(&self) -> Bytes {
@@ -124,6 +124,7 @@ impl Checkpoint {
         sections::put(&mut out, Tag::Groups, &state.groups);
         sections::put(&mut out, Tag::History, &state.history);
         sections::put(&mut out, Tag::Transactions, &state.transactions);
+        sections::put(&mut out, Tag::Access, &state.access);
         out.into()
     }
 
@@ -156,6 +157,7 @@ impl Checkpoint {
             groups: sections::take::<Groups>(&mut rest, Tag::Groups)?.with_derived()?.into(),
             history: sections::take(&mut rest, Tag::History)?,
             transactions: sections::take::<Transactions>(&mut rest, Tag::Transactions)?.with_derived()?.into(),
+            access: sections::take(&mut rest, Tag::Access)?,
         };
         let Head { last, membership, membership_id, .. } = head;
         rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
@@ -177,7 +179,7 @@ impl Checkpoint {
     }
 }
 
-const VERSION: u8 = 11;
+const VERSION: u8 = 12;
 /// The version and the feature level.
 const PREFIX_BYTES: usize = 5;
 

@@ -1,5 +1,6 @@
 //! Commands of an administrator or of the leader, which take effect as entries of the log.
 
+use crate::state::access::AccessUpdate;
 use crate::state::codec;
 use crate::state::entry::BadPayload;
 use crate::state::groups::GroupChange;
@@ -91,6 +92,8 @@ pub enum Command {
     },
     /// See [`Checkpoint::reset_of_transactions`](crate::Checkpoint::reset_of_transactions).
     ResetTransactions,
+    /// Changes users or ACL bindings.
+    Access(AccessUpdate),
     /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
     /// node that does not support it.
     #[cfg(feature = "next_version")]
@@ -98,7 +101,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 18 } else { 17 };
+const KNOWN: u8 = if cfg!(feature = "next_version") { 19 } else { 18 };
 
 /// The command in a payload, if this version does not know it.
 pub(crate) fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -127,7 +130,8 @@ impl Command {
             | Command::NewRun { .. }
             | Command::Transaction { .. }
             | Command::ForgetTransactionalIds { .. }
-            | Command::ResetTransactions => FeatureLevel::FIRST,
+            | Command::ResetTransactions
+            | Command::Access(_) => FeatureLevel::FIRST,
         }
     }
 
@@ -150,6 +154,7 @@ impl Command {
             | Command::Relocate(_)
             | Command::ForgetProducers { .. }
             | Command::ForgetTransactionalIds { .. }
+            | Command::Access(_)
             | Command::NewRun { .. } => false,
             #[cfg(feature = "next_version")]
             Command::Next => false,

@@ -138,6 +138,8 @@ impl StateLimits {
                 None => Growth::default(),
             },
             Command::Transaction { name, change } => self.admit_transaction(state, name, change, pending)?,
+            // These limits do not depend on memory, so the state machine checks them.
+            Command::Access(_) => Growth::default(),
             // The leader keeps to the limit of extents when it plans a relocation.
             Command::Relocate(_)
             | Command::DeleteTopic { .. }

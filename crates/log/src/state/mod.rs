@@ -1,5 +1,6 @@
 //! The entries of the log, and the state computed from them (the state machine).
 
+pub mod access;
 pub(crate) mod ages;
 pub(crate) mod batch;
 pub(crate) mod checked;

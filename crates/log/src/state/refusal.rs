@@ -46,6 +46,8 @@ pub enum Refusal {
     StaleRelocation,
     #[error(transparent)]
     Transaction(#[from] BadTransaction),
+    #[error(transparent)]
+    Access(#[from] BadAccess),
 }
 
 impl Refusal {
@@ -147,4 +149,15 @@ pub enum BadTopic {
     Reserved,
     #[error("the topic `default` cannot be compacted: its clients expect consecutive offsets")]
     DefaultCompacted,
+}
+
+/// Why users or ACL bindings cannot be changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum BadAccess {
+    #[error("another administrator has changed the users or ACLs at the same time")]
+    Outdated,
+    #[error("the cluster would have {wanted} users, the limit is {max}")]
+    TooManyUsers { wanted: usize, max: usize },
+    #[error("the cluster would have {wanted} ACLs, the limit is {max}")]
+    TooManyBindings { wanted: usize, max: usize },
 }

@@ -23,6 +23,7 @@ pub(crate) enum Tag {
     Groups = 5,
     History = 6,
     Transactions = 7,
+    Access = 8,
 }
 
 pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {

@@ -2,6 +2,7 @@
 //! and no randomness, so all replicas get the same state.
 
 use crate::segment::format::{FRAME_HEADER_BYTES, padded};
+use crate::state::access::Access;
 use crate::state::ages::Ages;
 use crate::state::batch::{Append, AppendHeader};
 use crate::state::command::Command;
@@ -41,6 +42,7 @@ pub struct State {
     pub producers: Arc<Producers>,
     pub transactions: Arc<Transactions>,
     pub groups: Arc<Groups>,
+    pub access: Arc<Access>,
     pub ages: Ages,
     pub history: History,
 }
@@ -324,6 +326,10 @@ impl State {
                 self.reset_transactions();
                 Outcome::Nothing
             }
+            Command::Access(update) => {
+                self.access = Arc::new(self.access.updated(update)?);
+                Outcome::Nothing
+            }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,
         })
@@ -362,7 +368,8 @@ impl State {
         let topics =
             64 * (self.topics.created_topics() + self.topics.created_partitions()) + 24 * self.topics.extents();
         let transactions = self.transactions.bytes() / 3 + 20 * self.topics.ranges();
-        (topics + transactions + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
+        let access = self.access.estimated_bytes();
+        (topics + transactions + access + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
     }
 
     fn topics_mut(&mut self) -> &mut Topics {

@@ -1,5 +1,6 @@
 //! How far this node has applied the log. Readers wait here for new records.
 
+use seedlog_log::access::Access;
 use seedlog_log::{Checkpoint, EntryId, FeatureLevel, PartitionId};
 use seedlog_runtime::watch;
 use std::collections::BTreeMap;
@@ -51,11 +52,13 @@ pub struct Progress {
     sender: Arc<watch::Sender<Applied>>,
     /// A channel for each partition with waiting readers. The end of a channel wakes them.
     waiting: Arc<Mutex<BTreeMap<PartitionId, watch::Sender<()>>>>,
+    /// Changes seldom, so that each connection of a user can watch it.
+    access: watch::Sender<Arc<Access>>,
 }
 
 impl Progress {
     pub fn new(applied: Applied) -> Progress {
-        Progress { sender: Arc::new(watch::channel(applied).0), waiting: Arc::default() }
+        Progress { sender: Arc::new(watch::channel(applied).0), waiting: Arc::default(), access: Default::default() }
     }
 
     /// Wakes the readers of the partitions that have `grown`. After a trim or a deletion, wakes all readers.
@@ -76,6 +79,18 @@ impl Progress {
         if has_deleted {
             waiting.clear();
         }
+    }
+
+    /// Call it before [`Progress::publish`], so that whoever waits for an entry also sees its users and ACLs.
+    pub fn publish_access(&self, access: &Arc<Access>) {
+        let is_new = !Arc::ptr_eq(&self.access.borrow(), access);
+        if is_new {
+            self.access.send(access.clone());
+        }
+    }
+
+    pub fn access(&self) -> &watch::Sender<Arc<Access>> {
+        &self.access
     }
 
     /// The channel closes when the partition may have changed after this call.

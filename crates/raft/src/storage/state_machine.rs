@@ -61,6 +61,7 @@ impl StateMachine {
     pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: Progress) -> StateMachine {
         let start = start.last.is_some().then_some(start);
         probe(|| AppliedUpTo(applied.last));
+        progress.publish_access(&applied.state.access);
         progress.publish(Applied::from(&applied), []);
         let state = Arc::new(Mutex::new(applied));
         StateMachine {
@@ -94,6 +95,7 @@ impl StateMachine {
         self.grown.extend(applied.state.extended_by(&step));
         let outcome = applied.apply_step(entry, step);
         assert_eq!(applied.last, Some(entry.id), "the state must end at the entry that was just applied");
+        self.progress.publish_access(&applied.state.access);
         Ok(outcome)
     }
 
@@ -170,6 +172,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.current.advance(snapshot.clone());
         probe(|| AppliedUpTo(snapshot.last));
         *self.state() = snapshot.clone();
+        self.progress.publish_access(&snapshot.state.access);
         self.progress.publish(Applied::from(&snapshot), snapshot.state.topics.partitions().map(|it| it.id));
         Ok(())
     }

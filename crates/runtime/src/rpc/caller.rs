@@ -1,6 +1,7 @@
-//! The caller of a gRPC or HTTP request, and the certificate that it presented.
+//! The caller of a gRPC or HTTP request, and the identity that it has proved.
 
 use crate::memory::{Account, Rank};
+use futures_util::future::BoxFuture;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default)]
 pub struct Caller {
     pub address: Option<SocketAddr>,
-    /// `None` on a connection without TLS.
+    /// `None` for a caller with neither a certificate nor a password.
     pub identity: Option<Arc<Identity>>,
     /// The host that the client called, without a port. `None` if it is not known, as in the simulation.
     pub host: Option<Arc<str>>,
@@ -16,17 +17,22 @@ pub struct Caller {
     pub account: Account,
 }
 
-/// The owner of a client's certificate.
+/// The owner of a client's certificate, or the user who has logged in.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// The certificate's SPIFFE id, or else its common name.
+    /// The certificate's SPIFFE id, or else its common name. `user:NAME` for a user.
     pub subject: String,
-    /// Whether the client CA has signed the certificate.
+    /// Whether the client CA has signed the certificate. A user is always a client, and never a node.
     pub is_client: bool,
     /// Whether the peer CA has signed the certificate.
     pub is_node: bool,
+    /// For a user, the serial number of the credential that the login matched.
+    pub credential: Option<u64>,
 }
 
 /// Decides whether a caller may call the method at this path, `/SERVICE/METHOD`. The service itself may check more.
 /// Returns what the call proves about the caller.
 pub type Guard = Arc<dyn Fn(&str, &Caller) -> Result<Rank, tonic::Status> + Send + Sync>;
+
+/// Checks the `authorization` header of a gRPC call, before the [`Guard`]. Returns the caller with its new identity.
+pub type Authenticator = Arc<dyn Fn(&[u8], Caller) -> BoxFuture<'static, Result<Caller, tonic::Status>> + Send + Sync>;

@@ -8,6 +8,7 @@ mod caller;
 mod channel;
 #[cfg(not(madsim))]
 mod gathering;
+mod login;
 #[cfg(not(madsim))]
 mod multiplexer;
 #[cfg(not(madsim))]
@@ -29,8 +30,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use caller::{Caller, Guard, Identity};
+pub use caller::{Authenticator, Caller, Guard, Identity};
 pub use channel::{BadAddress, Dialer, channel, check_address};
+pub use login::{Login, PasswordWithoutTls};
 #[cfg(not(madsim))]
 pub use serve::Http;
 pub use serve::{Listener, Services};

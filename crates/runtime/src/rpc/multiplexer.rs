@@ -68,7 +68,7 @@ impl Source {
             }
             Source::Tls(handshakes) => {
                 let accepted = handshakes.next().await;
-                (Socket::Right(Box::new(accepted.stream)), accepted.connection, Some(Arc::new(accepted.identity)))
+                (Socket::Right(Box::new(accepted.stream)), accepted.connection, accepted.identity.map(Arc::new))
             }
         };
 

@@ -1,10 +1,10 @@
 //! Serves gRPC with tonic, in production.
 
-use super::caller::{Caller, Guard};
+use super::caller::{Authenticator, Caller, Guard};
 use super::multiplexer::Multiplexer;
 use super::undecodable::DecodeErrors;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
-use crate::memory::{self, Budget, NoMemory, Rank, ResponseBody, Transport, call_bytes, count_head};
+use crate::memory::{self, Account, Budget, Charge, NoMemory, Rank, ResponseBody, Transport, call_bytes, count_head};
 use crate::tls::ServerTls;
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;
@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::codegen::http::header::CONTENT_TYPE;
+use tonic::codegen::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use tonic::codegen::http::{Request, Response};
 use tonic::server::NamedService;
 use tonic::service::Routes;
@@ -53,6 +53,7 @@ pub struct Services {
     routes: Routes,
     names: BTreeSet<&'static str>,
     refusal: Option<Refusal>,
+    authenticator: Option<Authenticator>,
     guard: Option<Guard>,
     kafka: Option<Kafka>,
     no_memory: Option<fn(NoMemory) -> Status>,
@@ -81,6 +82,12 @@ impl Services {
     #[must_use]
     pub fn with_kafka(self, kafka: Kafka) -> Services {
         Services { kafka: Some(kafka), ..self }
+    }
+
+    /// Without an `authenticator`, the listener ignores the `authorization` header.
+    #[must_use]
+    pub fn authenticated_by(self, authenticator: Option<Authenticator>) -> Services {
+        Services { authenticator, ..self }
     }
 
     /// Asks `guard` before each call.
@@ -149,10 +156,12 @@ struct Current {
     http: Option<Http>,
 }
 
+type Responding = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+
 impl Service<Request<Body>> for Current {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+    type Future = Responding;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
@@ -167,6 +176,28 @@ impl Service<Request<Body>> for Current {
             return ready(Ok(closing())).boxed();
         }
 
+        let header = request.headers().get(AUTHORIZATION).filter(|_| is_grpc(&request));
+        let authenticator = header.and_then(|_| self.services.borrow().authenticator.clone());
+        let (Some(header), Some(authenticate)) = (header, authenticator) else {
+            return self.dispatch(request, caller, transport, call);
+        };
+        let login = authenticate(header.as_bytes(), caller);
+        let current = self.clone();
+        async move {
+            match account.while_open(login).await {
+                Some(Ok(caller)) => current.dispatch(request, caller, transport, call).await,
+                Some(Err(status)) => Ok(refusal(status, &account)),
+                None => Ok(closing()),
+            }
+        }
+        .boxed()
+    }
+}
+
+impl Current {
+    /// Asks the guard, and passes the request to its service. `call` is the memory of the call.
+    fn dispatch(&self, mut request: Request<Body>, caller: Caller, transport: Transport, call: Charge) -> Responding {
+        let account = caller.account.clone();
         let is_grpc = is_grpc(&request);
         let services = self.services.borrow();
         let http = if is_grpc { None } else { self.http.as_ref() };
@@ -175,11 +206,7 @@ impl Service<Request<Body>> for Current {
         let rank = match admitted {
             Ok(Rank::Unauthenticated) if account.rank() == Rank::Node => Rank::Client,
             Ok(rank) => rank,
-            Err(refused) => {
-                let mut response = refused.into_http();
-                count_head(response.headers_mut(), &account);
-                return ready(Ok(response)).boxed();
-            }
+            Err(status) => return ready(Ok(refusal(status, &account))).boxed(),
         };
         account.promote(rank);
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
@@ -213,6 +240,12 @@ fn is_grpc(request: &Request<Body>) -> bool {
     content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
+fn refusal(status: Status, account: &Account) -> Response<Body> {
+    let mut response = status.into_http();
+    count_head(response.headers_mut(), account);
+    response
+}
+
 fn closing() -> Response<Body> {
     Status::unavailable("the node is closing this connection").into_http()
 }
@@ -223,7 +256,7 @@ impl Listener {
         Ok(Listener { local_addr: listener.local_addr()?, listener, tls: None, http: None })
     }
 
-    /// Clients must speak TLS and present a certificate.
+    /// Clients must speak TLS.
     #[must_use]
     pub fn with_tls(self, tls: Arc<ServerTls>) -> Listener {
         Listener { tls: Some(tls), ..self }

@@ -7,7 +7,7 @@
 //!
 //! The `bool` says whether the client expects a stream. Each connection carries one call.
 
-use super::caller::{Caller, Guard};
+use super::caller::{Authenticator, Caller, Guard};
 use super::stream::{Opening, split};
 use super::{DRAIN_MAX, Kafka, OnUndecodable, Refusal};
 use crate::sim::Moment;
@@ -44,6 +44,7 @@ type AnyService =
 pub struct Services {
     by_name: HashMap<&'static str, Arc<Mutex<AnyService>>>,
     refusal: Option<Refusal>,
+    authenticator: Option<Authenticator>,
     guard: Option<Guard>,
     kafka: Option<Kafka>,
 }
@@ -63,6 +64,12 @@ impl Services {
     #[must_use]
     pub fn with_kafka(self, kafka: Kafka) -> Services {
         Services { kafka: Some(kafka), ..self }
+    }
+
+    /// Without an `authenticator`, the listener ignores the `authorization` header.
+    #[must_use]
+    pub fn authenticated_by(self, authenticator: Option<Authenticator>) -> Services {
+        Services { authenticator, ..self }
     }
 
     /// Asks `guard` before each call.
@@ -104,7 +111,20 @@ impl Services {
         self
     }
 
-    fn call(&self, path: PathAndQuery, request: Request<BoxMessageStream>) -> BoxFuture<CallResponse, Status> {
+    fn call(&self, path: PathAndQuery, mut request: Request<BoxMessageStream>) -> BoxFuture<CallResponse, Status> {
+        let (Some(authenticate), Some(header)) = (&self.authenticator, request.metadata().get("authorization")) else {
+            return self.dispatch(path, request);
+        };
+        let login = authenticate(header.as_bytes(), request.extensions().get().cloned().unwrap_or_default());
+        let services = self.clone();
+        Box::pin(async move {
+            let caller = login.await?;
+            request.extensions_mut().insert(caller);
+            services.dispatch(path, request).await
+        })
+    }
+
+    fn dispatch(&self, path: PathAndQuery, request: Request<BoxMessageStream>) -> BoxFuture<CallResponse, Status> {
         let name = path.path().split('/').nth(1).unwrap_or_default();
         if let Some(guard) = &self.guard {
             let nobody = Caller::default();

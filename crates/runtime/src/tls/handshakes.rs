@@ -25,11 +25,12 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// With one limit for both kinds, clients that stall after their first message would push out new ones.
 const HANDSHAKES_MAX: usize = 256;
 
-/// A connection whose client has presented its certificate.
+/// A connection whose handshake has succeeded.
 pub struct Accepted {
     pub stream: TlsStream<TcpStream>,
     pub connection: OpenConnection,
-    pub identity: Identity,
+    /// `None` if certificates are optional, and the client has presented none.
+    pub identity: Option<Identity>,
 }
 
 pub struct Handshakes {

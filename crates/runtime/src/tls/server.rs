@@ -30,6 +30,8 @@ pub struct ServerFiles {
     pub client_ca: PathBuf,
     /// The CA of the other nodes. It may be the same file.
     pub peer_ca: PathBuf,
+    /// Whether a client may connect without a certificate, to log in with a password.
+    pub is_certificate_optional: bool,
 }
 
 /// Returns the subject of a certificate. The error says why the certificate has none.
@@ -67,7 +69,7 @@ impl ServerTls {
         name_of: NameOf,
         peers_accept: Accepts,
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
-        let ServerFiles { own, client_ca, peer_ca } = files.clone();
+        let ServerFiles { own, client_ca, peer_ca, .. } = files.clone();
         let (watched, read) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
         let current = Current::new(&files, &read, |_| Ok(()))?;
         // Clients may trust another CA or use another name, so a node without peers can still be of use.
@@ -90,13 +92,18 @@ impl ServerTls {
     ///
     /// # Errors
     /// If the certificate has no subject.
-    pub(super) fn identity(&self, chain: &[CertificateDer<'_>]) -> Result<Identity, String> {
+    pub(super) fn identity(&self, chain: &[CertificateDer<'_>]) -> Result<Option<Identity>, String> {
+        if chain.is_empty() && self.files.is_certificate_optional {
+            return Ok(None);
+        }
         let (own, intermediates) = chain.split_first().ok_or("the client presented no certificate")?;
         let current = self.current();
         let signed_by =
             |ca: &Arc<dyn ClientCertVerifier>| ca.verify_client_cert(own, intermediates, UnixTime::now()).is_ok();
         let subject = (self.name_of)(own)?;
-        Ok(Identity { subject, is_client: signed_by(&current.clients), is_node: signed_by(&current.peers) })
+        let is_client = signed_by(&current.clients);
+        let is_node = signed_by(&current.peers);
+        Ok(Some(Identity { subject, is_client, is_node, credential: None }))
     }
 }
 
@@ -203,8 +210,11 @@ impl Current {
         let mut all = clients.clone();
         all.extend(peers.roots.iter().cloned());
         let verifier = |roots, path: &PathBuf| {
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build();
-            verifier.map_err(|error| BadTlsFile::Unusable { path: path.clone(), why: error.to_string() })
+            let mut builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+            if files.is_certificate_optional {
+                builder = builder.allow_unauthenticated();
+            }
+            builder.build().map_err(|error| BadTlsFile::Unusable { path: path.clone(), why: error.to_string() })
         };
 
         let builder =

@@ -11,7 +11,6 @@ pub(crate) use shown::{by_topic, committed};
 use crate::bookmarks::bookmark_message;
 use crate::error::malformed;
 use crate::limits::LIST_BYTES;
-use crate::open::TO_DESCRIBE_A_GROUP;
 use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;
@@ -20,7 +19,7 @@ use seedlog_api::v1::{
     DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, ListGroupsRequest, ListGroupsResponse,
     PartitionOffset, TopicOffsets,
 };
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_log::{Committed, Committer, PartitionId, Refusal};
 use seedlog_raft::{ProduceError, Topic};
 use std::collections::BTreeMap;
@@ -29,11 +28,11 @@ impl Service {
     /// # Errors
     /// Any [`ApiError`]; docs/clients.md lists them.
     pub async fn get_offsets(&self, request: GetOffsetsRequest) -> Result<GetOffsetsResponse, ApiError> {
-        self.open_group(&[Action::Consume], &request.group)?;
+        self.open_group(Permission::DESCRIBE_OFFSETS, &request.group)?;
         self.check_bookmarks(&request.bookmarks).await?;
 
         let named = match &request.topic {
-            Some(name) => Some(self.open(Action::Consume, name)?.confirmed(request.topic_id).await?),
+            Some(name) => Some(self.open(Permission::DESCRIBE_OFFSETS, name)?.confirmed(request.topic_id).await?),
             None => {
                 self.confirm().await?;
                 None
@@ -49,14 +48,19 @@ impl Service {
             }
             None => group.iter().flat_map(|group| group.offsets.keys()).copied().collect(),
         };
-        let shown = by_topic(&topics, partitions, |name| self.may(&[Action::Consume], name), |it| committed(group, it));
+        let shown = by_topic(
+            &topics,
+            partitions,
+            |name| self.may(Permission::DESCRIBE_OFFSETS, name),
+            |it| committed(group, it),
+        );
         Ok(GetOffsetsResponse { topics: shown, bookmark: self.bookmark() })
     }
 
     /// # Errors
     /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the offsets may or may not be committed.
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<CommitOffsetsResponse, ApiError> {
-        let group = self.open_group(&[Action::Consume], &request.group)?;
+        let group = self.open_group(Permission::READ, &request.group)?;
         self.check_bookmarks(&request.bookmarks).await?;
 
         let mut by = committer(&request)?;
@@ -69,7 +73,7 @@ impl Service {
         let mut is_confirmed = false;
         let mut names = Vec::new();
         for TopicOffsets { topic: name, topic_id, partitions, mirror_claim } in topics {
-            let opened = self.open(Action::Consume, &name)?;
+            let opened = self.open(Permission::READ, &name)?;
             // With the id, this node's own state shows that the offsets are valid.
             let local = opened.local(topic_id).filter(|topic| {
                 is_confirmed || (topic_id.is_some() && partitions.iter().all(|it| check(&opened, topic, it).is_ok()))
@@ -138,7 +142,7 @@ impl Service {
     /// Any [`ApiError`]; [`ApiError::UnknownGroup`] if the group does not exist.
     pub async fn describe_group(&self, request: DescribeGroupRequest) -> Result<DescribeGroupResponse, ApiError> {
         let name = request.group;
-        let opened = self.open_group(&TO_DESCRIBE_A_GROUP, &name)?;
+        let opened = self.open_group(Permission::DESCRIBE_GROUP, &name)?;
         self.confirm().await?;
         let waits = opened.waits_for_joins().await;
         let _turn = self.turn_for_all_offsets().await;
@@ -153,10 +157,10 @@ impl Service {
     /// # Errors
     /// As [`Service::describe_group`]; [`ApiError::GroupRefused`] while the group has members.
     pub async fn delete_group(&self, request: DeleteGroupRequest) -> Result<DeleteGroupResponse, ApiError> {
-        let group = self.open_group(&[Action::Admin], &request.group)?;
+        let group = self.open_group(Permission::DELETE, &request.group)?;
         let deleted = match &request.topic {
             Some(name) => {
-                let topic = self.open(Action::Consume, name)?.confirmed(None).await?.id();
+                let topic = self.open(Permission::READ, name)?.confirmed(None).await?.id();
                 let (groups, topics) = self.monitor().groups();
                 if groups.get(&request.group).is_none() {
                     return Err(ApiError::UnknownGroup { name: request.group.clone() });

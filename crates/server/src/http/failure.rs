@@ -62,7 +62,7 @@ pub enum Failure {
     ForeignOrigin { given: String },
     #[error(
         "this port serves only health checks and metrics, because the node uses TLS: the log is at https://{rpc_addr}, \
-         and needs a client certificate"
+         and needs a client certificate or a password"
     )]
     OnlyWithTls { rpc_addr: String },
     #[error("{what}")]
@@ -177,6 +177,11 @@ impl Failure {
         if let Failure::NoSuchMethod { allow, .. } = &self {
             let allow = HeaderValue::try_from(allow).expect("methods are plain text");
             response.headers_mut().insert(header::ALLOW, allow);
+        }
+        if self.status() == StatusCode::UNAUTHORIZED {
+            // A browser then asks for the user name and the password.
+            let challenge = HeaderValue::from_static(r#"Basic realm="seedlog", charset="UTF-8""#);
+            response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
         }
         if let Failure::Api(error) = &self
             && error.code() == Code::Unavailable

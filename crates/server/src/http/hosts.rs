@@ -34,6 +34,10 @@ impl Hosts {
         Hosts { checked_by_tls: true, ..Hosts::new(listen_addr, names) }
     }
 
+    pub fn has_tls(&self) -> bool {
+        self.checked_by_tls
+    }
+
     /// # Errors
     /// If the request names another host, or comes from a web page of another site.
     pub fn check(&self, parts: &Parts) -> Result<(), Failure> {

@@ -18,6 +18,7 @@ mod hosts;
 mod integer;
 mod large_body;
 mod listener;
+mod login;
 mod metrics;
 mod openapi;
 mod producers;

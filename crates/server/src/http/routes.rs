@@ -6,8 +6,8 @@ use super::hosts::Hosts;
 use super::large_body;
 use super::query::Query;
 use super::{
-    activity, admin, chapter_1, diagnose, events, groups, health, metrics, openapi, producers, records, response,
-    servers, topics, web_ui,
+    activity, admin, chapter_1, diagnose, events, groups, health, login, metrics, openapi, producers, records,
+    response, servers, topics, web_ui,
 };
 use crate::call::{self, Call};
 use crate::endpoints::Stage;
@@ -145,7 +145,7 @@ impl Endpoint {
             || matches!(self, CommitOffsets | RemoveServer | ReplaceServer | SetLogLevels | TransferLeader)
     }
 
-    /// Health checks and metrics need no certificate.
+    /// The port without TLS serves these to everyone.
     fn is_for_monitoring(self) -> bool {
         matches!(self, Endpoint::Live | Endpoint::Ready | Endpoint::Metrics)
     }
@@ -178,13 +178,16 @@ pub async fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> Respon
 }
 
 async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let content_type = parts.headers.get(header::CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     if content_type.starts_with(b"application/grpc") {
         return Ok(response::not_grpc(stage.rpc_addr()));
     }
 
     hosts.check(&parts)?;
+    if hosts.has_tls() {
+        login::authenticate(&stage, &mut parts).await?;
+    }
     if web_ui::is_requested(&parts, &body) {
         return Ok(web_ui::page());
     }
@@ -218,7 +221,7 @@ async fn serve(
     body: Body,
     call: &mut Option<Call>,
 ) -> Result<Response, Failure> {
-    if service.acl().is_some() && service.caller().identity.is_none() && !endpoint.is_for_monitoring() {
+    if service.is_stranger() && !endpoint.is_for_monitoring() {
         return Err(Failure::OnlyWithTls { rpc_addr: service.rpc_addr().to_owned() });
     }
 

@@ -54,6 +54,9 @@ struct LocalStatus {
     disk_free_bytes: Option<u64>,
     /// Null unless deleted records take much space.
     held_back: Option<HeldBackJson>,
+    /// Null if the node has no ACL files.
+    policy_digest: Option<String>,
+    accepts_passwords: bool,
 }
 
 #[derive(Serialize)]
@@ -103,6 +106,7 @@ fn server(server: Server) -> ServerJson {
         Role::Unspecified => "unknown",
     };
 
+    let access_control = server.access_control.unwrap_or_default();
     let own = is_this_node.then_some(LocalStatus {
         term: server.term,
         kept_records: server.kept_records,
@@ -122,6 +126,8 @@ fn server(server: Server) -> ServerJson {
             what: held.what,
             advice: held.advice,
         }),
+        policy_digest: Some(access_control.policy_digest).filter(|digest| !digest.is_empty()),
+        accepts_passwords: access_control.accepts_passwords,
     });
 
     let gossip = server.gossip.map(gossip);

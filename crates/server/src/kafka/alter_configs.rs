@@ -6,6 +6,7 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::topics;
 use crate::topic_configs::key_named;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, ByResource, Config, ConfigChange, IncrementalAlterConfigsRequest,
@@ -56,7 +57,8 @@ async fn alter_one(
         let what = "only the settings of a named topic can be altered: broker settings come from flags";
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
     }
-    topics::set(handler, &resource.name, validate_only, |_| topic_change(handler, base.clone(), configs)).await
+    let change = |_: &_| topic_change(handler, base.clone(), configs);
+    topics::set(handler, Permission::ALTER_CONFIGS, &resource.name, validate_only, change).await
 }
 
 fn topic_change(

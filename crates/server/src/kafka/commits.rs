@@ -4,7 +4,7 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use crate::groups::{by_topic, committed};
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// The log takes the offsets of all valid partitions together, or none.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
-    let group = handler.open_group(&[Action::Consume], &name).await;
+    let group = handler.open_group(Permission::READ, &name).await;
     let Accepted { offsets, mut results } = accept(handler, group.as_ref().err(), topics).await;
     let offsets: BTreeMap<_, _> = offsets.into_iter().map(|(id, committed)| (id, Some(committed))).collect();
 
@@ -51,7 +51,7 @@ pub async fn accept(handler: &Handler, refusal: Option<&KafkaError>, topics: Vec
         for given in given {
             let target = match refusal {
                 // This node may still know a deleted topic of this name. The log then refuses the commit.
-                None => handler.partition(Some(Action::Consume), &name, given.partition).await,
+                None => handler.partition(Permission::READ, &name, given.partition).await,
                 Some(refusal) => Err(refusal.clone()),
             };
             let accepted = target.and_then(|target| {
@@ -101,7 +101,7 @@ fn to_store(given: &OffsetToCommit) -> Result<Committed, KafkaError> {
 
 /// The leader confirms each request, so that a new owner of a partition sees the last commit of the old one.
 pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let confirmed = match handler.open_group(&[Action::Consume], &request.group).await {
+    let confirmed = match handler.open_group(Permission::DESCRIBE_OFFSETS, &request.group).await {
         Ok(_) => handler.confirm().await,
         Err(refused) => Err(refused),
     };
@@ -139,17 +139,24 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
 fn all_partitions(handler: &Handler, group: &str) -> Vec<ByTopic<i32>> {
     let (groups, topics) = handler.service.monitor().groups();
     let ids = groups.get(group).into_iter().flat_map(|group| group.offsets.keys().copied());
-    let found = by_topic(&topics, ids, |name| handler.service.may(&[Action::Consume], name), |it| committed(None, it));
+    let found = by_topic(
+        &topics,
+        ids,
+        |name| handler.service.may(Permission::DESCRIBE_OFFSETS, name),
+        |it| committed(None, it),
+    );
     let numbers = |topic: &seedlog_api::v1::GroupTopic| topic.partitions.iter().map(|it| it.partition as i32).collect();
     found.into_iter().map(|topic| ByTopic { partitions: numbers(&topic), name: topic.name }).collect()
 }
 
 async fn offset(handler: &Handler, group: &str, topic: &str, number: i32, must_be_stable: bool) -> CommittedOffset {
-    let id = match handler.partition(Some(Action::Consume), topic, number).await {
+    let id = match handler.partition(Permission::DESCRIBE_OFFSETS, topic, number).await {
         Ok(target) => target.partition.id(),
         // Kafka reports that nothing is committed.
         Err(error) if error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => return CommittedOffset::default(),
-        Err(error) => return CommittedOffset { error: handler.code(error), ..CommittedOffset::default() },
+        Err(error) => {
+            return CommittedOffset { error: handler.coordinator_code(Err(error)), ..CommittedOffset::default() };
+        }
     };
     let (groups, _) = handler.service.monitor().groups();
     let Some(group) = groups.get(group) else { return CommittedOffset::default() };

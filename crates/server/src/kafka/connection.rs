@@ -5,16 +5,17 @@
 
 use super::awaited_offsets::AwaitedOffsets;
 use super::fetch::Fetches;
-use super::frame::Frame;
+use super::frame::{Frame, invalid};
 use super::handler::Handler;
 use super::produce::Writes;
 use super::responses::{Response, Responses};
+use super::sasl::Sasl;
 use super::succession::Succession;
 use super::turns::Seen;
 use super::versions::{self, Software};
 use super::{
-    alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, fetch, groups,
-    members, metadata, offsets, produce, topics, transactions,
+    acls, alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, fetch,
+    groups, members, metadata, offsets, produce, topics, transactions, users,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
@@ -30,6 +31,8 @@ use std::time::Duration;
 
 /// A socket that is closed with unread bytes drops its unsent ones. So the node keeps reading for this time.
 const LINGER_MAX: Duration = Duration::from_secs(1);
+/// How long a client without a certificate may take to log in.
+const LOGIN_MAX: Duration = Duration::from_secs(30);
 
 pub fn server(service: Service) -> Kafka {
     Arc::new(move |caller, reader, writer| serve(service.called_by(Some(&caller)), reader, writer).boxed())
@@ -44,6 +47,7 @@ async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> 
         writes: Writes::default(),
         fetches: Fetches::default(),
         software: Software::default(),
+        sasl: Sasl::default(),
         awaited_offsets: None,
     };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
@@ -61,12 +65,27 @@ struct Connection {
     writes: Writes,
     fetches: Fetches,
     software: Software,
+    sasl: Sasl,
     seen: Seen,
     awaited_offsets: Option<AwaitedOffsets>,
 }
 
 impl Connection {
     async fn read_requests(mut self, reader: &mut ByteReader) -> io::Result<()> {
+        if self.service.is_stranger() {
+            let late = |_| invalid(format!("the client has no certificate, and did not log in within {LOGIN_MAX:?}"));
+            clock::timeout(LOGIN_MAX, self.serve_caller(reader)).await.map_err(late)??;
+        } else {
+            self.serve_caller(reader).await?;
+        }
+
+        let Sasl::Succeeded(user) = std::mem::replace(&mut self.sasl, Sasl::Over) else { return Ok(()) };
+        self.service = self.service.called_by(Some(&user));
+        self.serve_caller(reader).await
+    }
+
+    /// Returns when the connection must end, or when a login has replaced the caller.
+    async fn serve_caller(&mut self, reader: &mut ByteReader) -> io::Result<()> {
         let service = self.service.clone();
         let closing = self.writes.closing();
         let succession = Succession::default();
@@ -75,12 +94,21 @@ impl Connection {
             select! {
                 () = service.stopping().wait() => {}
                 _ = service.monitor().out_of_service() => {}
+                _ = service.revoked() => {}
                 () = closing.wait() => {}
                 () = succession.ended(&service) => {}
             }
         });
 
-        loop {
+        while !matches!(self.sasl, Sasl::Succeeded(_) | Sasl::Failed) {
+            if matches!(self.sasl, Sasl::InProgress { is_unwrapped: true, .. }) {
+                select! {
+                    () = &mut ended => return Ok(()),
+                    exchanged = Box::pin(self.exchange_unwrapped(reader)) => exchanged?,
+                }
+                continue;
+            }
+
             let frame = select! {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
@@ -88,10 +116,19 @@ impl Connection {
             };
             self.handle(frame, &succession).await?;
         }
+        Ok(())
+    }
+
+    /// This form has no error message: a failed login only ends the connection.
+    async fn exchange_unwrapped(&mut self, reader: &mut ByteReader) -> io::Result<()> {
+        let message = Frame::unwrapped(reader).await?;
+        let reply = self.sasl.exchange(&self.service, &message).await.map_err(|error| io::Error::other(error.cause))?;
+        self.responses.push(ready(Response::unwrapped(&reply, &self.service.caller().account))).await;
+        Ok(())
     }
 
     async fn handle(&mut self, mut frame: Frame<'_>, succession: &Succession) -> io::Result<()> {
-        let Connection { service, responses, writes, fetches, software, seen, awaited_offsets } = self;
+        let Connection { service, responses, writes, fetches, software, sasl, seen, awaited_offsets } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -105,6 +142,12 @@ impl Connection {
             }
             _ => return Err(versions::unsupported(&frame.header, software)),
         };
+        if !matches!(api, Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate) {
+            if service.is_stranger() || matches!(sasl, Sasl::InProgress { .. }) {
+                return Err(invalid(format!("the client sent {api:?} before it logged in; it must use SASL_SSL")));
+            }
+            *sasl = Sasl::Over;
+        }
         frame.finish_header(api.version(version)).await?;
         if matches!(api, Api::Heartbeat | Api::OffsetCommit | Api::EndTxn) {
             succession.note(service);
@@ -135,7 +178,8 @@ impl Connection {
                 return writes.produce(handler, frame, responses, succession).await;
             }
             Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
-            Api::SaslHandshake => respond!(|handler, request| metadata::sasl_handshake(handler, request)),
+            Api::SaslHandshake => respond!(|handler, request| sasl.handshake(handler, request)),
+            Api::SaslAuthenticate => respond!(|handler, request| Box::pin(sasl.authenticate(handler, request)).await?),
             Api::FindCoordinator => respond!(|handler, request| metadata::find_coordinator(handler, request)),
             Api::Metadata => respond!(|handler, request| Box::pin(metadata::metadata(handler, request)).await?),
             Api::DescribeCluster => {
@@ -181,6 +225,12 @@ impl Connection {
             Api::ListGroups => respond!(groups::list),
             Api::DescribeGroups => respond!(groups::describe),
             Api::DeleteGroups => respond!(groups::delete),
+            Api::DescribeAcls => respond!(acls::describe),
+            Api::CreateAcls => respond!(acls::create),
+            Api::DeleteAcls => respond!(acls::delete),
+            Api::DescribeUserScramCredentials => respond!(users::describe),
+            Api::AlterUserScramCredentials => respond!(users::alter),
+            Api::DescribeClientQuotas => respond!(users::describe_quotas),
         };
         responses.push(ready(response)).await;
         Ok(())

@@ -8,7 +8,7 @@ use super::topic_id::uuid;
 use super::topics;
 use crate::topic_configs::key_named;
 use seedlog_api::ApiError;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
     Config, CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
     CreatedConfig, CreatedTopic, DescribedConfig, NewPartitions, NewTopic, TopicResult,
@@ -36,7 +36,7 @@ pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> Crea
 }
 
 async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) -> Result<CreatedTopic, KafkaError> {
-    let opened = handler.open(Some(Action::Admin), &topic.name).await?;
+    let opened = handler.open(Permission::CREATE, &topic.name).await?;
     handler.confirm().await?;
     // Applications create their topics at each start, and ignore only this error.
     if opened.local(None).is_some() {
@@ -97,7 +97,7 @@ pub async fn create_partitions(handler: &Handler, request: CreatePartitionsReque
             growth(topic.partitions(), *count)
         };
         let grown = match duplicates.check(name, "topic") {
-            Ok(()) => topics::set(handler, name, request.validate_only, change).await,
+            Ok(()) => topics::set(handler, Permission::ALTER, name, request.validate_only, change).await,
             Err(duplicate) => Err(duplicate),
         };
         let (error, error_message) = handler.report(grown.err().map(KafkaError::of_controller));

@@ -2,7 +2,7 @@
 
 use super::error::KafkaError;
 use super::handler::Handler;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_kafka::messages::{ByTopic, CommitResult, OffsetDeleteRequest, OffsetDeleteResponse};
@@ -20,7 +20,7 @@ async fn delete_offsets(
     handler: &Handler,
     request: OffsetDeleteRequest,
 ) -> Result<Vec<ByTopic<CommitResult>>, KafkaError> {
-    let group = handler.open_group(&[Action::Admin], &request.group).await?;
+    let group = handler.open_group(Permission::DELETE, &request.group).await?;
     let generation = super::groups::generation(handler, &request.group).await?;
     let generation = generation.ok_or_else(|| KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::Unknown))?;
     let subscribed = subscribed_topics(&generation, &request.topics)?;
@@ -60,7 +60,7 @@ async fn removable(
     number: i32,
     subscribed: &BTreeSet<&str>,
 ) -> Result<PartitionId, KafkaError> {
-    let target = handler.partition(Some(Action::Consume), topic, number).await?;
+    let target = handler.partition(Permission::READ, topic, number).await?;
     if subscribed.contains(topic) {
         return Err(KafkaError::new(
             ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,

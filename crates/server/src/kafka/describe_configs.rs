@@ -4,6 +4,7 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use crate::service::Service;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     Config, ConfigQuery, DescribeConfigsRequest, DescribeConfigsResponse, DescribedConfig, DescribedResource, Resource,
@@ -50,11 +51,12 @@ pub async fn describe(handler: &mut Handler, request: DescribeConfigsRequest) ->
 async fn configs(handler: &Handler, resource: &Resource) -> Result<Vec<DescribedConfig>, KafkaError> {
     match resource.kind {
         Resource::TOPIC => {
-            let opened = handler.open(None, &resource.name).await?;
+            let opened = handler.open(Permission::DESCRIBE_CONFIGS, &resource.name).await?;
             let settings = handler.topic(&opened).await?.settings().ok_or_else(|| opened.deleted())?;
             Ok(of_topic(&handler.service, &settings))
         }
         Resource::BROKER => {
+            handler.check_cluster(Permission::DESCRIBE_CLUSTER_CONFIGS)?;
             handler.confirm().await.map_err(KafkaError::of_cluster)?;
             match &*resource.name {
                 // This name asks for the defaults that were changed at run time, for all brokers.

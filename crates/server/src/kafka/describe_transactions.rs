@@ -3,10 +3,9 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::open::TO_DESCRIBE_A_TRANSACTION;
 use crate::transactions::{age_ms, topics_of};
 use seedlog_api::v1::TransactionTopic;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ActiveProducer, ByTopic, DescribeProducersRequest, DescribeProducersResponse, DescribeTransactionsRequest,
@@ -96,7 +95,7 @@ pub async fn describe(handler: &mut Handler, request: DescribeTransactionsReques
 }
 
 async fn describe_one(handler: &Handler, name: &str) -> Result<DescribedTransaction, KafkaError> {
-    handler.open_transaction(&TO_DESCRIBE_A_TRANSACTION, name).await?;
+    handler.open_transaction(Permission::DESCRIBE_TRANSACTION, name).await?;
     handler.confirm().await?;
 
     let state = handler.service.monitor().state();
@@ -138,7 +137,7 @@ pub async fn describe_producers(handler: &mut Handler, request: DescribeProducer
 
 async fn open_producers(handler: &Handler, topic: &str, number: i32) -> Result<Vec<ActiveProducer>, KafkaError> {
     handler.confirm().await?;
-    let id = handler.partition(Some(Action::Consume), topic, number).await?.partition.id();
+    let id = handler.partition(Permission::READ, topic, number).await?.partition.id();
 
     let state = handler.service.monitor().state();
     let open = state.topics.ranges_of(id).into_iter().flat_map(|ranges| ranges.open());

@@ -52,7 +52,12 @@ impl KafkaError {
 
     /// The same error for a request that is about the cluster, and not about a topic.
     pub fn of_cluster(self) -> KafkaError {
-        self.replacing(ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+        self.denied_as(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+    }
+
+    /// The same error for a resource that is not a topic, and has this `code` for a missing permission.
+    pub fn denied_as(self, code: ErrorCode) -> KafkaError {
+        self.replacing(ErrorCode::TOPIC_AUTHORIZATION_FAILED, code)
     }
 
     /// The same error for a request that has the id of the topic, and not its name.
@@ -111,7 +116,7 @@ impl From<ApiError> for KafkaError {
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
             }
             TopicExists { .. } => ErrorCode::TOPIC_ALREADY_EXISTS,
-            TopicRefused { .. } | Mirrored { .. } | Fenced { .. } => ErrorCode::POLICY_VIOLATION,
+            TopicRefused { .. } | AccessRefused { .. } | Mirrored { .. } | Fenced { .. } => ErrorCode::POLICY_VIOLATION,
             SequenceTooOld { .. } | SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
             EpochTooOld { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
             UnknownTransaction { .. } => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
@@ -123,7 +128,10 @@ impl From<ApiError> for KafkaError {
             }
             OutcomeUnknown => ErrorCode::REQUEST_TIMED_OUT,
             DiskFull { .. } | ProducerLimit { .. } | TransactionLimit { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
-            Unauthenticated | PermissionDenied { .. } => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            Unauthenticated | LoginRequired | LoginFailed | PermissionDenied { .. } => {
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            }
+            SecurityDisabled => ErrorCode::SECURITY_DISABLED,
             Internal { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
             _ => ErrorCode::INVALID_REQUEST,
         };

@@ -14,7 +14,7 @@ use super::versions::Software;
 use crate::limits::READ_RECORDS_MAX;
 use crate::read::{ReadLimits, Reader, records_from};
 use seedlog_api::ApiError;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
     FETCH_BY_ID_FROM_VERSION, FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, READ_COMMITTED,
 };
@@ -270,11 +270,11 @@ fn byte_limit(limit: i32) -> usize {
 
 async fn open_reader(handler: &Handler, topic: &FetchTopic<FetchPartition>, number: i32) -> Result<Reader, KafkaError> {
     if !is_by_id(handler) {
-        return handler.reader(Some(Action::Consume), &topic.name, number).await;
+        return handler.reader(Permission::READ, &topic.name, number).await;
     }
 
     let identified = identify(handler, topic.id).await?;
-    let reader = handler.reader(Some(Action::Consume), &identified.name, number).await?;
+    let reader = handler.reader(Permission::READ, &identified.name, number).await?;
     if identified.id != reader.topic_id {
         return Err(ApiError::TopicDeleted { name: reader.topic }.into());
     }

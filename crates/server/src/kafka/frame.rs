@@ -36,6 +36,18 @@ fn elements_max() -> usize {
 impl<'a> Frame<'a> {
     /// Reads the length and the header of the next request, up to its tagged fields.
     pub async fn begin(reader: &'a mut ByteReader) -> io::Result<Frame<'a>> {
+        let mut frame = Frame::after_length(reader, FRAME_BYTES_MAX).await?;
+        frame.header = frame.field().await?;
+        Ok(frame)
+    }
+
+    /// Reads a SASL message that has no request around it.
+    pub async fn unwrapped(reader: &'a mut ByteReader) -> io::Result<Bytes> {
+        let mut frame = Frame::after_length(reader, RESERVED_FROM_BYTES - 1).await?;
+        frame.bytes(frame.left).await
+    }
+
+    async fn after_length(reader: &'a mut ByteReader, bytes_max: usize) -> io::Result<Frame<'a>> {
         let mut frame = Frame {
             reader,
             left: size_of::<i32>(),
@@ -43,8 +55,7 @@ impl<'a> Frame<'a> {
             elements: 0,
             header: RequestHeader::default(),
         };
-        frame.left = frame.length("length of the request", FRAME_BYTES_MAX).await?;
-        frame.header = frame.field().await?;
+        frame.left = frame.length("length of the request", bytes_max).await?;
         Ok(frame)
     }
 

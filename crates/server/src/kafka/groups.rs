@@ -6,10 +6,9 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::operations;
-use crate::open::TO_DESCRIBE_A_GROUP;
 use crate::service::Service;
 use bytes::Bytes;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest, DescribeGroupsResponse,
@@ -45,7 +44,8 @@ pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGrou
 
     let states = Filter::new(&request.states);
     let has_type = Filter::new(&request.group_types).matches(GROUP_TYPE);
-    let visible = groups.iter().filter(|(name, _)| has_type && service.may_see_group(name));
+    let may_list = |name| service.may(Permission::LIST_GROUP, &seedlog_auth::group(name));
+    let visible = groups.iter().filter(|(name, _)| has_type && may_list(name));
     let listed = visible.map(|(name, group)| ListedGroup {
         name: name.to_owned(),
         protocol_type: group.generation().protocol_type.clone(),
@@ -96,7 +96,7 @@ fn missing(handler: &Handler, name: &str) -> DescribedGroup {
 
 /// The generation of a group according to the leader. `None` if there is no such group.
 pub async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generation>>, KafkaError> {
-    handler.open_group(&TO_DESCRIBE_A_GROUP, name).await?;
+    handler.open_group(Permission::DESCRIBE_GROUP, name).await?;
     handler.confirm().await?;
     Ok(handler.service.monitor().groups().0.get(name).map(|group| group.generation().clone()))
 }
@@ -146,7 +146,7 @@ pub async fn delete(handler: &Handler, request: DeleteGroupsRequest) -> DeleteGr
 }
 
 async fn delete_one(handler: &Handler, name: &str) -> Result<(), KafkaError> {
-    let group = handler.open_group(&[Action::Admin], name).await?;
+    let group = handler.open_group(Permission::DELETE, name).await?;
     handler.confirm().await?;
     group.delete().await.map_err(|error| KafkaError::of_group(&handler.service, error, name))
 }

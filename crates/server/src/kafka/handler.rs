@@ -9,7 +9,7 @@ use crate::open::{Opened, Target};
 use crate::read::{ReadLimits, Reader};
 use crate::service::Service;
 use seedlog_api::{ApiError, check_group_name, check_topic_name};
-use seedlog_auth::Action;
+use seedlog_auth::{ANY_TOPIC, Permission};
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_raft::{Group, Read, Topic, Transaction};
 use seedlog_records::check_transactional_id;
@@ -107,32 +107,33 @@ impl Handler {
         self.confirmation.take();
     }
 
-    /// Opens a topic for `action`, or to describe it. Here the empty name does not mean `default`.
-    pub async fn open<'a>(&'a self, action: Option<Action>, name: &'a str) -> Result<Opened<'a>, KafkaError> {
+    /// Opens a topic. Here the empty name does not mean `default`.
+    pub async fn open<'a>(&'a self, permission: Permission, name: &'a str) -> Result<Opened<'a>, KafkaError> {
         self.begin_part().await;
         check_topic_name(name).map_err(|bad| KafkaError::new(self.code_of_invalid_name(), bad))?;
-        self.check_quietly(action, name)?;
+        self.check_quietly(permission, name)?;
+        self.noting_denial(self.service.open(permission, name))
+    }
 
-        let opened = match action {
-            Some(action) => self.service.open(action, name),
-            None => self.service.open_to_describe(name),
-        };
-        if opened.is_err() {
-            self.was_denied.store(true, Relaxed);
-        }
-        Ok(opened?)
+    /// Checks a permission to describe the cluster.
+    pub fn check_cluster(&self, permission: Permission) -> Result<(), KafkaError> {
+        let opened = self.check_quietly(permission, ANY_TOPIC).and_then(|()| self.service.open_status_for(permission));
+        self.noting_denial(opened).map(drop).map_err(KafkaError::of_cluster)
     }
 
     /// After the first denial of a request, further ones end here, and are neither counted nor logged.
-    fn check_quietly(&self, action: Option<Action>, name: &str) -> Result<(), ApiError> {
-        if !self.was_denied.load(Relaxed) {
-            return Ok(());
+    fn check_quietly(&self, permission: Permission, object: &str) -> Result<(), ApiError> {
+        if self.was_denied.load(Relaxed) && !self.service.may(permission, object) {
+            return Err(ApiError::PermissionDenied { what: "the access control list does not allow this".into() });
         }
-        let is_allowed = match action {
-            Some(action) => self.service.may(&[action], name),
-            None => self.service.may_see(name),
-        };
-        if is_allowed { Ok(()) } else { Err(denied_again()) }
+        Ok(())
+    }
+
+    fn noting_denial<T>(&self, outcome: Result<T, ApiError>) -> Result<T, KafkaError> {
+        if matches!(outcome, Err(ApiError::PermissionDenied { .. })) {
+            self.was_denied.store(true, Relaxed);
+        }
+        Ok(outcome?)
     }
 
     /// Most of Kafka's APIs only look a name up, and do not check it.
@@ -147,38 +148,27 @@ impl Handler {
         }
     }
 
-    /// Opens a group for one of the `actions`.
-    pub async fn open_group<'a>(&'a self, actions: &[Action], name: &'a str) -> Result<Group<'a>, KafkaError> {
+    pub async fn open_group<'a>(&'a self, permission: Permission, name: &'a str) -> Result<Group<'a>, KafkaError> {
         self.begin_part().await;
         check_group_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_GROUP_ID, bad))?;
-        let opened =
-            self.open_quietly(actions, || seedlog_auth::group(name), || self.service.open_group(actions, name));
-        opened.map_err(|cause| KafkaError { code: ErrorCode::GROUP_AUTHORIZATION_FAILED, cause })
+        let checked = self.check_quietly(permission, &seedlog_auth::group(name));
+        let opened = self.noting_denial(checked.and_then(|()| self.service.open_group(permission, name)));
+        opened.map_err(|error| error.denied_as(ErrorCode::GROUP_AUTHORIZATION_FAILED).of_coordinator())
     }
 
-    /// Opens a transactional id for one of the `actions`.
     pub async fn open_transaction<'a>(
         &'a self,
-        actions: &[Action],
+        permission: Permission,
         id: &'a str,
     ) -> Result<Transaction<'a>, KafkaError> {
         self.begin_part().await;
         check_transactional_id(id).map_err(|bad| KafkaError::new(ErrorCode::INVALID_REQUEST, bad))?;
-        let open = || self.service.open_transaction(actions, id);
-        let opened = self.open_quietly(actions, || seedlog_auth::transaction(id), open);
-        opened.map_err(|cause| KafkaError { code: ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, cause })
-    }
-
-    /// Calls `open`, unless the access control list denies `object` and has already denied a part of this request.
-    fn open_quietly<T>(
-        &self,
-        actions: &[Action],
-        object: impl FnOnce() -> String,
-        open: impl FnOnce() -> Result<T, ApiError>,
-    ) -> Result<T, ApiError> {
-        let is_denied = self.was_denied.load(Relaxed) && !self.service.may(actions, &object());
-        let opened = if is_denied { Err(denied_again()) } else { open() };
-        opened.inspect_err(|_| self.was_denied.store(true, Relaxed))
+        let checked = self.check_quietly(permission, &seedlog_auth::transaction(id));
+        let opened = self.noting_denial(checked.and_then(|()| self.service.open_transaction(permission, id)));
+        opened.map_err(|error| {
+            let error = error.denied_as(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+            if self.api == Api::Produce { error } else { error.of_coordinator() }
+        })
     }
 
     /// Lets other tasks run from time to time.
@@ -196,8 +186,8 @@ impl Handler {
     }
 
     /// The partition according to this node. Only the leader can say that a partition does not exist.
-    pub async fn partition(&self, action: Option<Action>, name: &str, number: i32) -> Result<Target, KafkaError> {
-        let opened = self.open(action, name).await?;
+    pub async fn partition(&self, permission: Permission, name: &str, number: i32) -> Result<Target, KafkaError> {
+        let opened = self.open(permission, name).await?;
         let number = Some(number.cast_unsigned());
         if let Some(topic) = opened.local(None)
             && let Ok(target) = opened.partition_of(&topic, number)
@@ -210,10 +200,10 @@ impl Handler {
     }
 
     /// As [`Handler::partition`], for reading.
-    pub async fn reader(&self, action: Option<Action>, name: &str, number: i32) -> Result<Reader, KafkaError> {
-        let target = self.partition(action, name, number).await?;
+    pub async fn reader(&self, permission: Permission, name: &str, number: i32) -> Result<Reader, KafkaError> {
+        let target = self.partition(permission, name, number).await?;
         let service = self.readers_service.get_or_init(|| Arc::new(self.service.clone()));
-        Ok(Reader::new(service.clone(), name, target))
+        Ok(Reader::new(service.clone(), name, target, permission))
     }
 
     /// [`Reader::batches`] as a part of this request. The batches are charged until the request ends.
@@ -225,21 +215,14 @@ impl Handler {
         memory_of: impl Fn(usize) -> usize,
     ) -> Result<Read, KafkaError> {
         self.begin_part().await;
-        self.check_quietly(Some(Action::Consume), &reader.topic)?;
+        self.check_quietly(reader.permission, &reader.topic)?;
         self.charge.account().turn().await;
 
         let read = reader.batches(from, limits, &mut self.charge, memory_of).await;
-        if matches!(read, Err(ApiError::PermissionDenied { .. })) {
-            self.was_denied.store(true, Relaxed);
-        }
-        let batches = read?;
+        let batches = self.noting_denial(read)?;
 
         // The charge also covers copies, which the caller may make only once their memory is free.
         self.charge.account().turn().await;
         Ok(batches)
     }
-}
-
-fn denied_again() -> ApiError {
-    ApiError::PermissionDenied { what: "the access control list does not allow this".into() }
 }

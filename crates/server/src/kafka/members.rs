@@ -5,7 +5,7 @@ use super::handler::Handler;
 use crate::limits::group_request_bytes_max;
 use rand::RngExt as _;
 use seedlog_api::ApiError;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_groups::{Client, Request, Response, code_of};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -114,7 +114,7 @@ async fn coordinate(
     }
     // The leader has a copy.
     handler.charge_memory(bytes).await;
-    let group = handler.open_group(&[Action::Consume], &name).await?;
+    let group = handler.open_group(Permission::READ, &name).await?;
     let service = &handler.service;
 
     // The coordinator must see assignments that are too large, so that it does not ask for them again and again.

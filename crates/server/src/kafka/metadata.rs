@@ -9,11 +9,11 @@ use super::operations;
 use super::topic_id::{identify, uuid};
 use crate::servers::shown_cluster_id;
 use seedlog_api::ApiError;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
     BROKER_ENDPOINTS, Broker, CONTROLLER_ENDPOINTS, DescribeClusterRequest, DescribeClusterResponse, DescribedBroker,
     FindCoordinatorRequest, FindCoordinatorResponse, MetadataRequest, MetadataResponse, MetadataTopic,
-    PartitionMetadata, SaslHandshakeRequest, SaslHandshakeResponse, TopicMetadata,
+    PartitionMetadata, TopicMetadata,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID, Uuid};
 use seedlog_log::is_reserved;
@@ -83,7 +83,7 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
         ..MetadataResponse::default()
     };
     if request.include_cluster_operations {
-        response.authorized_operations = operations::of_cluster(service, is_authorized);
+        response.authorized_operations = operations::of_cluster(service);
     }
     let partitions = results.iter().flat_map(|(_, found)| found).map(|found| found.topic.partitions() as usize);
     handler.charge_memory(partitions.sum::<usize>() * PARTITION_BYTES).await;
@@ -119,18 +119,18 @@ async fn all_topics(handler: &mut Handler) -> Vec<MetadataTopic> {
 
 async fn find_by_id(handler: &Handler, id: Uuid) -> Result<Found, KafkaError> {
     let identified = identify(handler, id).await?;
-    let opened = handler.open(None, &identified.name).await?;
+    let opened = handler.open(Permission::DESCRIBE, &identified.name).await?;
     let topic = opened.local(Some(identified.id)).ok_or_else(|| opened.deleted())?;
     Ok(Found { name: identified.name.to_string(), topic })
 }
 
 async fn find_by_name(handler: &Handler, name: &str, creation: &mut Creation) -> Result<Found, KafkaError> {
-    let opened = handler.open(None, name).await?;
+    let opened = handler.open(Permission::DESCRIBE, name).await?;
     let mut found = handler.topic(&opened).await;
     if found.is_err()
         && !matches!(creation, Creation::Off)
         && !is_reserved(name)
-        && let Ok(opened) = handler.open(Some(Action::Produce), name).await
+        && let Ok(opened) = handler.open(Permission::CREATE_ON_FIRST_USE, name).await
     {
         if let Creation::Failed(error) = creation {
             return Err(error.clone());
@@ -194,7 +194,7 @@ pub async fn describe_cluster(
         response.cluster_id = shown_cluster_id(service.cluster_id());
     }
     if request.include_authorized_operations {
-        response.authorized_operations = operations::of_cluster(service, is_authorized);
+        response.authorized_operations = operations::of_cluster(service);
     }
     Ok(response)
 }
@@ -214,11 +214,4 @@ pub fn find_coordinator(handler: &Handler, request: FindCoordinatorRequest) -> F
     };
     let (error, error_message) = handler.report(Some(error));
     FindCoordinatorResponse { error, error_message, ..FindCoordinatorResponse::default() }
-}
-
-/// The response has no message, but clients print the list of mechanisms. librdkafka prints 32 characters.
-pub fn sasl_handshake(handler: &Handler, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
-    let what = "none (seedlog has no SASL)";
-    let error = handler.code(KafkaError::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, what));
-    SaslHandshakeResponse { error, mechanisms: vec![what.to_owned()] }
 }

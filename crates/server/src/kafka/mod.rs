@@ -1,6 +1,7 @@
 //! The Kafka protocol. Every node serves every request. docs/kafka.md lists the differences from Kafka, and
 //! docs/internals/kafka.md has the reasons.
 
+mod acls;
 mod alter_configs;
 mod awaited_offsets;
 mod brokers;
@@ -23,11 +24,13 @@ mod operations;
 mod produce;
 mod redirects;
 mod responses;
+mod sasl;
 mod succession;
 mod topic_id;
 mod topics;
 mod transactions;
 mod turns;
+mod users;
 mod versions;
 
 pub(crate) use connection::server;

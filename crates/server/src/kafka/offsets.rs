@@ -9,7 +9,7 @@ use crate::limits::{Limits, READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::read::{ReadLimits, Reader};
 use crate::service::Service;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
@@ -55,8 +55,9 @@ async fn find(
 ) -> Result<ListedOffset, KafkaError> {
     handler.confirm().await?;
     // A timestamp is a part of a record.
-    let action = (query.timestamp >= 0 || query.timestamp == MAX_TIMESTAMP).then_some(Action::Consume);
-    let reader = handler.reader(action, name, query.partition).await?.with_isolation(isolation);
+    let is_search = query.timestamp >= 0 || query.timestamp == MAX_TIMESTAMP;
+    let permission = if is_search { Permission::DESCRIBE_OFFSETS } else { Permission::DESCRIBE };
+    let reader = handler.reader(permission, name, query.partition).await?.with_isolation(isolation);
     let offsets = reader.offsets()?;
 
     // As in Kafka, a search also sees the records of aborted transactions, but ends at the stable end.

@@ -1,46 +1,40 @@
 //! The `authorized_operations` of a response (KIP-430): the caller's permissions as a set of Kafka's ACL operations.
+//! The position of each bit is the number of the operation.
 
 use crate::service::Service;
-use seedlog_auth::{ANY_TOPIC, Action, CLUSTER};
-
-// The position of each bit is the number of the operation in Kafka's `AclOperation`.
-const READ: i32 = 1 << 3;
-const WRITE: i32 = 1 << 4;
-const CREATE: i32 = 1 << 5;
-const DELETE: i32 = 1 << 6;
-const ALTER: i32 = 1 << 7;
-const DESCRIBE: i32 = 1 << 8;
-const CLUSTER_ACTION: i32 = 1 << 9;
-const DESCRIBE_CONFIGS: i32 = 1 << 10;
-const ALTER_CONFIGS: i32 = 1 << 11;
-const IDEMPOTENT_WRITE: i32 = 1 << 12;
-
-/// A caller who gets a description at all has these.
-const DESCRIBING: i32 = DESCRIBE | DESCRIBE_CONFIGS;
+use seedlog_auth::{ANY_TOPIC, Permission, object_of};
+use seedlog_log::access::Operation::{
+    self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
+};
+use seedlog_log::access::{CLUSTER_NAME, ResourceType};
 
 pub fn of_topic(service: &Service, name: &str) -> i32 {
-    DESCRIBING
-        | granted(service, Action::Consume, name, READ)
-        | granted(service, Action::Produce, name, WRITE)
-        | granted(service, Action::Admin, name, CREATE | DELETE | ALTER | ALTER_CONFIGS)
+    let operations = [Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs];
+    granted(service, ResourceType::Topic, name, &operations)
 }
 
 pub fn of_group(service: &Service, name: &str) -> i32 {
-    let group = seedlog_auth::group(name);
-    DESCRIBING
-        | granted(service, Action::Consume, &group, READ)
-        | granted(service, Action::Admin, &group, DELETE | ALTER_CONFIGS)
+    granted(service, ResourceType::Group, name, &[Read, Delete, Describe, DescribeConfigs, AlterConfigs])
 }
 
-pub fn of_cluster(service: &Service, is_authorized: bool) -> i32 {
-    if !is_authorized {
+pub fn of_cluster(service: &Service) -> i32 {
+    if !service.may(Permission::DESCRIBE_CLUSTER, ANY_TOPIC) {
         return 0;
     }
-    DESCRIBING
-        | granted(service, Action::Produce, ANY_TOPIC, IDEMPOTENT_WRITE)
-        | granted(service, Action::Admin, CLUSTER, CREATE | ALTER | ALTER_CONFIGS | CLUSTER_ACTION)
+    // The policy file gives these operations with a rule for any topic.
+    let implied = |operation, permission| if service.may(permission, ANY_TOPIC) { bit(operation) } else { 0 };
+    bit(Describe)
+        | implied(DescribeConfigs, Permission::DESCRIBE_CLUSTER_CONFIGS)
+        | implied(IdempotentWrite, Permission::REGISTER_PRODUCER)
+        | granted(service, ResourceType::Cluster, CLUSTER_NAME, &[Create, Alter, AlterConfigs, ClusterAction])
 }
 
-fn granted(service: &Service, action: Action, object: &str, operations: i32) -> i32 {
-    if service.may(&[action], object) { operations } else { 0 }
+fn granted(service: &Service, resource_type: ResourceType, name: &str, operations: &[Operation]) -> i32 {
+    let object = object_of(resource_type, name);
+    let is_granted = |operation: &Operation| service.may(Permission::of_operation(resource_type, *operation), &object);
+    operations.iter().copied().filter(is_granted).map(bit).sum()
+}
+
+fn bit(operation: Operation) -> i32 {
+    1 << operation as i32
 }

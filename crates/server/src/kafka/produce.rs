@@ -22,7 +22,7 @@ use crate::write::{ProposedWrite, Write};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use seedlog_api::ApiError;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
     ByTopic, InitProducerIdRequest, InitProducerIdResponse, ProduceOptions, ProduceResponse, ProducedPartition,
     RecordError,
@@ -307,7 +307,7 @@ fn check_options(options: &ProduceOptions, version: i16) -> Result<(), KafkaErro
 
 /// Checks the permission and the `length` of a batch that is still unread, and waits for its memory.
 async fn admit(handler: &Handler, topic: &str, number: i32, length: usize) -> Result<Admitted, KafkaError> {
-    let target = handler.partition(Some(Action::Produce), topic, number).await?;
+    let target = handler.partition(Permission::WRITE, topic, number).await?;
 
     let bytes = length.saturating_sub(HEADER_BYTES);
     let max = handler.service.limits().batch_bytes_max;
@@ -343,7 +343,7 @@ async fn check_transactional_id(
         let what = "the batch is transactional, but the request has no transactional id";
         return Err(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, what));
     };
-    let transaction = handler.open_transaction(&[Action::Produce], name).await?;
+    let transaction = handler.open_transaction(Permission::WRITE, name).await?;
 
     // A producer id never moves to another transactional id, so only a refusal needs the leader.
     let is_owner = || producer.is_some_and(|producer| transaction.has_producer(producer.id));

@@ -21,6 +21,12 @@ impl Response {
         let frame = response_frame(api, message, version, correlation_id);
         Response { _charge: account.charge(frame.len()), frame }
     }
+
+    /// A SASL message after version 0 of the handshake: only its length precedes it.
+    pub fn unwrapped(message: &[u8], account: &Account) -> Response {
+        let frame = [&(message.len() as u32).to_be_bytes(), message].concat();
+        Response { _charge: account.charge(frame.len()), frame }
+    }
 }
 
 type DueResponse = BoxFuture<'static, Response>;

@@ -7,7 +7,7 @@ use super::topic_id::{Identified, identify, uuid};
 use futures_util::future::join_all;
 use seedlog_api::ApiError;
 use seedlog_api::v1::DeleteTopicRequest;
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
     ByTopic, DeleteRecordsRequest, DeleteRecordsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic,
     DescribeLogDirsRequest, DescribeLogDirsResponse, LATEST, ListPartitionReassignmentsRequest,
@@ -24,11 +24,12 @@ const TRIMS_IN_FLIGHT_MAX: usize = 32;
 /// Makes the change that `change` returns for the topic.
 pub async fn set(
     handler: &Handler,
+    permission: Permission,
     name: &str,
     validate_only: bool,
     change: impl FnOnce(&Topic) -> Result<TopicChange, KafkaError>,
 ) -> Result<(), KafkaError> {
-    let opened = handler.open(Some(Action::Admin), name).await?;
+    let opened = handler.open(permission, name).await?;
     let topic = handler.topic(&opened).await?;
     let change = change(&topic)?;
     if validate_only {
@@ -73,7 +74,7 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
         _ => return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "specify either a topic name or a topic id")),
     };
 
-    let opened = handler.open(Some(Action::Admin), &name).await?;
+    let opened = handler.open(Permission::DELETE, &name).await?;
     let current = handler.topic(&opened).await?;
     let id = id.unwrap_or(current.id());
     handler.service.delete_topic(DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) }).await?;
@@ -107,7 +108,7 @@ async fn trimmed(handler: &Handler, name: &str, &TrimPoint { partition, offset }
 
 async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result<u64, KafkaError> {
     handler.confirm().await?;
-    let opened = handler.open(Some(Action::Admin), name).await?;
+    let opened = handler.open(Permission::DELETE, name).await?;
     let topic = handler.topic(&opened).await?;
     let target = opened.partition_of(&topic, Some(number.cast_unsigned()))?;
     let cleanup = topic.settings().ok_or_else(|| opened.deleted())?.cleanup();
@@ -125,7 +126,10 @@ async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result
 
 /// A node has one directory. Clients do not learn its path.
 pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    let listed = handler.service.open_list().await.map_err(KafkaError::from);
+    let listed = match handler.check_cluster(Permission::DESCRIBE_CLUSTER) {
+        Ok(()) => handler.service.open_list().await.map_err(KafkaError::from),
+        Err(refused) => Err(refused),
+    };
     let asked = request.topics.iter().flatten();
     let asked: BTreeSet<_> = asked.flat_map(|topic| topic.partitions.iter().map(|it| (&topic.name, *it))).collect();
     let topics = listed.iter().flatten().map(|topic| {
@@ -149,7 +153,7 @@ pub async fn list_reassignments(
     handler: &Handler,
     _: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    let refusal = handler.service.open_status().err().map(|error| KafkaError::from(error).of_cluster());
+    let refusal = handler.check_cluster(Permission::DESCRIBE_CLUSTER).err();
     let (error, error_message) = handler.report(refusal);
     ListPartitionReassignmentsResponse { error, error_message, ..Default::default() }
 }

@@ -5,7 +5,7 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::turns::Seen;
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
-use seedlog_auth::Action;
+use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ByTopic,
@@ -26,7 +26,7 @@ pub async fn init(
     request: &InitProducerIdRequest,
     seen: &mut Seen,
 ) -> Result<ProducerEpoch, KafkaError> {
-    let transaction = handler.open_transaction(&[Action::Produce], name).await?;
+    let transaction = handler.open_transaction(Permission::WRITE, name).await?;
     let timeout_ms = check_timeout(handler, request.transaction_timeout_ms)?;
     let named = (request.producer_id != -1).then(|| producer(request.producer_id, request.producer_epoch));
 
@@ -53,7 +53,7 @@ pub async fn add_partitions(
     request: AddPartitionsToTxnRequest,
     seen: &mut Seen,
 ) -> AddPartitionsToTxnResponse {
-    let transaction = handler.open_transaction(&[Action::Produce], &request.transactional_id).await;
+    let transaction = handler.open_transaction(Permission::WRITE, &request.transactional_id).await;
     let mut topics = Vec::new();
     for ByTopic { name, partitions: numbers } in request.topics {
         let mut partitions = Vec::new();
@@ -80,7 +80,7 @@ pub async fn add_partitions(
 }
 
 async fn check_partition(handler: &Handler, topic: &str, number: i32) -> Result<(), KafkaError> {
-    handler.partition(Some(Action::Produce), topic, number).await?;
+    handler.partition(Permission::WRITE, topic, number).await?;
     if topic == DEFAULT_TOPIC {
         // The response has no message.
         let what = BadTransaction::DefaultTopic.to_string();
@@ -96,8 +96,8 @@ pub async fn add_offsets(
     seen: &mut Seen,
 ) -> AddOffsetsToTxnResponse {
     let begun = async {
-        let transaction = handler.open_transaction(&[Action::Produce], &request.transactional_id).await?;
-        handler.open_group(&[Action::Consume], &request.group).await?;
+        let transaction = handler.open_transaction(Permission::WRITE, &request.transactional_id).await?;
+        handler.open_group(Permission::READ, &request.group).await?;
         begin(handler, &transaction, producer(request.producer_id, request.producer_epoch), seen).await
     };
     AddOffsetsToTxnResponse { error: handler.coordinator_code(begun.await), ..AddOffsetsToTxnResponse::default() }
@@ -121,7 +121,7 @@ pub async fn end(handler: &Handler, request: EndTxnRequest, seen: &mut Seen) -> 
 }
 
 async fn end_transaction(handler: &Handler, request: EndTxnRequest, seen: &mut Seen) -> Result<(), KafkaError> {
-    let transaction = handler.open_transaction(&[Action::Produce], &request.transactional_id).await?;
+    let transaction = handler.open_transaction(Permission::WRITE, &request.transactional_id).await?;
     let producer = producer(request.producer_id, request.producer_epoch);
     let ending = if request.committed { Ending::Commit } else { Ending::Abort };
     let turn = seen.turns(producer).end;
@@ -143,8 +143,8 @@ pub async fn commit_offsets(
 ) -> TxnOffsetCommitResponse {
     let TxnOffsetCommitRequest { transactional_id, group, generation, member_id: id, instance_id, .. } = request;
     let opened = async {
-        let transaction = handler.open_transaction(&[Action::Produce], &transactional_id).await?;
-        handler.open_group(&[Action::Consume], &group).await?;
+        let transaction = handler.open_transaction(Permission::WRITE, &transactional_id).await?;
+        handler.open_group(Permission::READ, &group).await?;
         Ok(transaction)
     };
     let transaction: Result<Transaction<'_>, KafkaError> = opened.await;

@@ -177,7 +177,7 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     assert_eq!(missed["new_records"], 40 - first_kept);
     // As if that backup had been interrupted before its end: the next one reports the gap.
     let manifest = Path::new(&empty).join("manifest");
-    let magic = *b"SLBACKU7";
+    let magic = *b"SLBACKU8";
     let mut body: Value =
         serde_json::from_slice(atomic_file::decode(Some(magic), &fs::read(&manifest).unwrap()).unwrap()).unwrap();
     body["finished"]["chunks"] = 1.into();

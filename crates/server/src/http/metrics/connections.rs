@@ -61,8 +61,9 @@ fn add_process(page: &mut Page, numbers: ProcessNumbers) {
     page.process("process_start_time", help, Some(Unit::Seconds), numbers.started_s);
 }
 
-pub fn add_access_control(page: &mut Page, acl: &Acl) {
+pub fn add_access_control(page: &mut Page, acl: &Acl, failed_logins: u64) {
     let seedlog_auth::Counters { refused, policies_replaced, policies_rejected } = acl.counters();
+    page.counter("failed_logins", "Logins with a password that did not succeed", failed_logins);
     page.counter("refused_calls", "Requests denied by the access control list", refused);
     page.counter("replaced_policies", "Successful reloads of the access control list", policies_replaced);
     let help = "Failed reloads of the access control list. The previous one stayed in effect";

@@ -56,7 +56,7 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     if let Some(acl) = service.acl() {
-        connections::add_access_control(&mut page, acl);
+        connections::add_access_control(&mut page, acl, service.node().failed_logins());
     }
     page.response(headers)
 }

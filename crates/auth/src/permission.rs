@@ -1,0 +1,139 @@
+//! [`Permission`]: what a call needs, in the terms of the policy file and in those of Kafka's ACLs.
+
+use crate::action::Action::{self, Admin, Consume, Peer, Produce};
+use crate::identity::Identity;
+use crate::object::{ANY_TOPIC, CLUSTER, resource_of};
+use seedlog_log::access::{Access, Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
+
+const ANY_ACTION: &[Action] = &[Consume, Produce, Admin];
+
+/// A caller has a permission if the files allow one of its actions, or if a binding grants it. The operations are those
+/// of Kafka's authorizer: see "Operations and Resources on Protocols" in Kafka's documentation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Permission {
+    actions: &'static [Action],
+    grant: Grant,
+}
+
+/// The bindings that grant a permission.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Grant {
+    Never,
+    AnyBinding,
+    OnObject(Operation),
+    OnCluster(Operation),
+    Either { on_object: Operation, on_cluster: Operation },
+}
+
+impl Permission {
+    pub const READ: Permission = Permission::new(&[Consume], Operation::Read);
+    pub const WRITE: Permission = Permission::new(&[Produce], Operation::Write);
+    pub const CREATE: Permission = Permission::either(&[Admin], Operation::Create, Operation::Create);
+    pub const CREATE_ON_FIRST_USE: Permission = Permission { actions: &[Produce], ..Permission::CREATE };
+    pub const DELETE: Permission = Permission::new(&[Admin], Operation::Delete);
+    pub const ALTER: Permission = Permission::new(&[Admin], Operation::Alter);
+    pub const ALTER_CONFIGS: Permission = Permission::new(&[Admin], Operation::AlterConfigs);
+    pub const DESCRIBE: Permission = Permission::new(ANY_ACTION, Operation::Describe);
+    pub const DESCRIBE_CONFIGS: Permission = Permission::new(ANY_ACTION, Operation::DescribeConfigs);
+    /// To see committed offsets, and to search for a timestamp.
+    pub const DESCRIBE_OFFSETS: Permission = Permission::new(&[Consume], Operation::Describe);
+
+    pub const DESCRIBE_GROUP: Permission = Permission::new(&[Consume, Admin], Operation::Describe);
+    /// To see only the name and the state of a group.
+    pub const LIST_GROUP: Permission = Permission::either(&[Consume, Admin], Operation::Describe, Operation::Describe);
+    pub const DESCRIBE_TRANSACTION: Permission = Permission::new(&[Produce, Admin], Operation::Describe);
+    /// As in Kafka, a caller who may write with a transactional id can also fence its producer.
+    pub const ABORT_TRANSACTION: Permission = Permission::either(&[Admin], Operation::Write, Operation::Alter);
+
+    // The object of these is `ANY_TOPIC`.
+    /// The caller has some permission. That is enough to see the nodes.
+    pub const ANY: Permission = Permission { actions: ANY_ACTION, grant: Grant::AnyBinding };
+    pub const REGISTER_PRODUCER: Permission =
+        Permission::either(&[Produce], Operation::Write, Operation::IdempotentWrite);
+    pub const DESCRIBE_CLUSTER: Permission = Permission::on_cluster(ANY_ACTION, Operation::Describe);
+    pub const DESCRIBE_CLUSTER_CONFIGS: Permission = Permission::on_cluster(ANY_ACTION, Operation::DescribeConfigs);
+
+    // The object of these is `CLUSTER`.
+    /// To see users and ACLs.
+    pub const DESCRIBE_ACCESS: Permission = Permission::new(&[Admin], Operation::Describe);
+    pub const BACKUP: Permission = Permission { actions: &[Admin], grant: Grant::Never };
+    pub const PEER: Permission = Permission { actions: &[Peer], grant: Grant::Never };
+
+    const fn new(actions: &'static [Action], operation: Operation) -> Permission {
+        Permission { actions, grant: Grant::OnObject(operation) }
+    }
+
+    const fn on_cluster(actions: &'static [Action], operation: Operation) -> Permission {
+        Permission { actions, grant: Grant::OnCluster(operation) }
+    }
+
+    const fn either(actions: &'static [Action], on_object: Operation, on_cluster: Operation) -> Permission {
+        Permission { actions, grant: Grant::Either { on_object, on_cluster } }
+    }
+
+    /// The permission for exactly this operation of Kafka.
+    pub fn of_operation(resource_type: ResourceType, operation: Operation) -> Permission {
+        let actions = match operation {
+            Operation::Read => &[Consume],
+            Operation::Write | Operation::IdempotentWrite => &[Produce],
+            Operation::Describe | Operation::DescribeConfigs => match resource_type {
+                ResourceType::Topic => Permission::DESCRIBE.actions,
+                ResourceType::Group => Permission::DESCRIBE_GROUP.actions,
+                ResourceType::TransactionalId => Permission::DESCRIBE_TRANSACTION.actions,
+                ResourceType::Cluster => Permission::DESCRIBE_ACCESS.actions,
+            },
+            _ => &[Admin],
+        };
+        Permission::new(actions, operation)
+    }
+
+    /// In the files, each of these is enough.
+    pub(crate) fn actions(self) -> &'static [Action] {
+        self.actions
+    }
+
+    pub(crate) fn is_only_for_files(self) -> bool {
+        self.grant == Grant::Never
+    }
+
+    /// The operation and the object of a binding that would grant the permission.
+    pub(crate) fn missing_operation(self, object: &str) -> Option<(Operation, &str)> {
+        match self.grant {
+            Grant::Never | Grant::AnyBinding => None,
+            Grant::OnObject(operation) | Grant::Either { on_object: operation, .. } => Some((operation, object)),
+            Grant::OnCluster(operation) => Some((operation, CLUSTER)),
+        }
+    }
+
+    pub(crate) fn is_granted(self, who: &Identity, object: &str, access: &Access) -> bool {
+        [who.principal(), Principal::Everyone]
+            .iter()
+            .any(|principal| !self.grants(principal, object, access).is_empty())
+    }
+
+    /// The bindings of exactly this principal that grant the permission. For [`ANY_TOPIC`], only the first of them.
+    pub fn grants<'a>(self, principal: &Principal, object: &str, access: &'a Access) -> Vec<&'a Binding> {
+        let on = |resource_type, name, wanted| {
+            let mut bindings = access.bindings_for(principal, resource_type, name);
+            bindings.retain(|binding| binding.operation.includes(wanted));
+            bindings
+        };
+        let cluster = |wanted| on(ResourceType::Cluster, CLUSTER_NAME, wanted);
+        let own = |wanted| {
+            if object == ANY_TOPIC {
+                let mut topics = access.bindings_of(principal).filter(|it| it.resource_type == ResourceType::Topic);
+                return Vec::from_iter(topics.find(|binding| binding.operation.includes(wanted)));
+            }
+            let (resource_type, name) = resource_of(object);
+            on(resource_type, name, wanted)
+        };
+
+        match self.grant {
+            Grant::Never => Vec::new(),
+            Grant::AnyBinding => access.bindings_of(principal).take(1).collect(),
+            Grant::OnObject(operation) => own(operation),
+            Grant::OnCluster(operation) => cluster(operation),
+            Grant::Either { on_object, on_cluster } => [own(on_object), cluster(on_cluster)].concat(),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! What the cluster stores about a password: the keys of SCRAM (RFC 5802, section 3).
+
+use super::{Secret, check_name};
+use serde::{Deserialize, Serialize};
+
+/// The number of a variant is that of Kafka's protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Mechanism {
+    Sha256 = 1,
+    Sha512 = 2,
+}
+
+impl Mechanism {
+    pub const ALL: [Mechanism; 2] = [Mechanism::Sha256, Mechanism::Sha512];
+
+    /// The name in SASL.
+    pub fn name(self) -> &'static str {
+        match self {
+            Mechanism::Sha256 => "SCRAM-SHA-256",
+            Mechanism::Sha512 => "SCRAM-SHA-512",
+        }
+    }
+}
+
+/// Enough to verify a password or a SCRAM proof, but not to produce one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Credential {
+    pub mechanism: Mechanism,
+    pub iterations: u32,
+    pub salt: Vec<u8>,
+    pub stored_key: Secret,
+    pub server_key: Secret,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredCredential {
+    /// No other credential of the cluster ever has this number. A login is valid while its credential exists.
+    pub serial: u64,
+    pub credential: Credential,
+}
+
+/// The credentials of one user: at most one for each mechanism, the newest last.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Credentials(Vec<StoredCredential>);
+
+impl Credentials {
+    pub fn get(&self, mechanism: Mechanism) -> Option<&StoredCredential> {
+        self.0.iter().find(|stored| stored.credential.mechanism == mechanism)
+    }
+
+    /// By mechanism.
+    pub fn iter(&self) -> impl Iterator<Item = &Credential> {
+        Mechanism::ALL.into_iter().filter_map(|mechanism| self.get(mechanism)).map(|stored| &stored.credential)
+    }
+
+    /// The one that was set last. Kafka's tools can give each mechanism another password.
+    pub fn newest(&self) -> Option<&StoredCredential> {
+        self.0.last()
+    }
+
+    pub fn has_serial(&self, serial: u64) -> bool {
+        self.0.iter().any(|stored| stored.serial == serial)
+    }
+
+    pub(super) fn set(&mut self, stored: StoredCredential) {
+        self.remove(stored.credential.mechanism);
+        self.0.push(stored);
+    }
+
+    pub(super) fn remove(&mut self, mechanism: Mechanism) {
+        self.0.retain(|stored| stored.credential.mechanism != mechanism);
+    }
+}
+
+/// # Errors
+/// Why no user can have this name.
+pub fn check_user_name(name: &str) -> Result<(), String> {
+    check_name("user name", name)?;
+    if name.contains(':') {
+        return Err(format!("the user name {name:?} contains `:`, which Basic authentication does not allow"));
+    }
+    if name == "*" || name.starts_with("CN=") {
+        return Err(format!("the user name {name:?} is reserved: in ACLs, `*` is everyone and `CN=` a certificate"));
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! [`AccessStore`]: reads and changes the users and ACL bindings of the cluster.
+
+use crate::error::{ProduceError, ReadError};
+use crate::node::Node;
+use rand::RngExt as _;
+use seedlog_log::Command;
+use seedlog_log::access::{Access, AccessChange, AccessUpdate, Secret};
+use seedlog_runtime::watch;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+#[derive(Clone, Copy)]
+pub struct AccessStore<'a> {
+    node: &'a Node,
+}
+
+impl Node {
+    pub fn access(&self) -> AccessStore<'_> {
+        AccessStore { node: self }
+    }
+}
+
+impl AccessStore<'_> {
+    /// The applied state of this node, which may be old: see [`AccessStore::is_current`].
+    pub fn applied(self) -> Arc<Access> {
+        self.node.progress().access().borrow().clone()
+    }
+
+    /// Follows the applied state.
+    pub fn watch(self) -> watch::Receiver<Arc<Access>> {
+        self.node.progress().access().subscribe()
+    }
+
+    /// Whether this node follows the changes of the cluster. False from its start, and from the moment when it goes out
+    /// of service, until it has caught up. An election alone does not change it.
+    pub fn is_current(self) -> bool {
+        self.node.group.readiness.has_caught_up.load(Ordering::Relaxed) || self.node.monitor().is_ready()
+    }
+
+    /// The state with all changes that were acknowledged before this call. Asks the leader.
+    ///
+    /// # Errors
+    /// If there is no leader, or no majority responds to the leader.
+    pub async fn confirmed(self) -> Result<Arc<Access>, ReadError> {
+        self.node.linearize().await?;
+        let readiness = &self.node.group.readiness;
+        if !*readiness.is_out_of_service.borrow() {
+            readiness.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        Ok(self.applied())
+    }
+
+    /// Commits `changes`, if the cluster still has the state `planned_for`.
+    ///
+    /// # Errors
+    /// [`Refusal::Access`](seedlog_log::Refusal::Access), and those of
+    /// [`Partition::produce`](crate::Partition::produce).
+    pub async fn update(self, planned_for: &Access, changes: Vec<AccessChange>) -> Result<(), ProduceError> {
+        let random: [u8; 32] = seedlog_runtime::rng("decoy key").random();
+        let update = AccessUpdate { revision: planned_for.revision(), random: Secret(random.to_vec()), changes };
+        self.node.submit_command(Command::Access(update)).await.map(drop)
+    }
+}

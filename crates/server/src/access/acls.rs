@@ -1,0 +1,121 @@
+//! `CreateAcls`, `ListAcls`, `DeleteAcls` and `CheckAccess` of `log.v1.AdminService`.
+
+use crate::error::malformed;
+use crate::service::Service;
+use seedlog_api::v1::{
+    Acl, CheckAccessRequest, CheckAccessResponse, CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest,
+    DeleteAclsResponse, ListAclsRequest, ListAclsResponse,
+};
+use seedlog_api::{ApiError, check_topic_name};
+use seedlog_auth::{Identity, Permission, object_of};
+use seedlog_log::access::{AccessChange, Binding, Operation, Principal, ResourceType};
+use std::collections::BTreeSet;
+
+impl Service {
+    pub(crate) async fn create_acls(&self, request: CreateAclsRequest) -> Result<CreateAclsResponse, ApiError> {
+        self.change_access(|access, changes| {
+            self.check_bindings_apply()?;
+            let new = bindings_of(&request.acls)?.into_iter().filter(|binding| !access.has_binding(binding));
+            changes.extend(new.map(AccessChange::AddBinding));
+            Ok(CreateAclsResponse {})
+        })
+        .await
+    }
+
+    pub(crate) async fn list_acls(&self, request: ListAclsRequest) -> Result<ListAclsResponse, ApiError> {
+        self.required_acl()?;
+        let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
+        let acls = match &*request.principal {
+            "" => access.bindings().map(shown).collect(),
+            principal => access.bindings_of(&principal.parse().map_err(malformed)?).map(shown).collect(),
+        };
+        Ok(ListAclsResponse { acls })
+    }
+
+    pub(crate) async fn delete_acls(&self, request: DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
+        self.required_acl()?;
+        self.change_access(|access, changes| {
+            let mut existing = bindings_of(&request.acls)?;
+            existing.retain(|binding| access.has_binding(binding));
+            let deleted = existing.iter().map(shown).collect();
+            changes.extend(existing.into_iter().map(AccessChange::RemoveBinding));
+            Ok(DeleteAclsResponse { deleted })
+        })
+        .await
+    }
+
+    pub(crate) async fn check_access(&self, request: CheckAccessRequest) -> Result<CheckAccessResponse, ApiError> {
+        let acl = self.required_acl()?.clone();
+        let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
+        let Question { who, permission, object } = Question::of(&request).map_err(malformed)?;
+
+        let mut acls = Vec::new();
+        if !acl.can_deny() {
+            for principal in [who.principal(), Principal::Everyone] {
+                acls.extend(permission.grants(&principal, &object, &access).into_iter().map(shown));
+            }
+        }
+        let allowed = acl.decide(&who, permission, &object, &access).is_allowed();
+        let is_unknown_user = who.user_name().is_some_and(|name| access.user(name).is_none());
+
+        let turn = self.diagnoses().acquire_owned().await;
+        let find_rule = move || {
+            let _turn = turn;
+            acl.allowing_line(&who, permission, &object).unwrap_or_default()
+        };
+        let policy_rule = seedlog_runtime::blocking(find_rule).await;
+        Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user })
+    }
+}
+
+struct Question {
+    who: Identity,
+    permission: Permission,
+    object: String,
+}
+
+impl Question {
+    fn of(request: &CheckAccessRequest) -> Result<Question, String> {
+        let who = match request.principal.parse()? {
+            Principal::User(name) => Identity::of_user(&name),
+            Principal::Certificate(subject) => Identity::new(&subject),
+            Principal::Everyone => return Err("the principal is User:*, expected one user or certificate".to_owned()),
+        };
+        let resource_type = ResourceType::with_number(request.resource_type)?;
+        if resource_type == ResourceType::Topic {
+            check_topic_name(&request.resource_name).map_err(|bad| bad.to_string())?;
+        }
+        let permission = match (resource_type, Operation::with_number(request.operation)?) {
+            (_, Operation::All) => return Err("the operation is All, expected a single one".to_owned()),
+            (ResourceType::Topic, Operation::Create) => Permission::CREATE,
+            (_, operation) => Permission::of_operation(resource_type, operation),
+        };
+        Ok(Question { who, permission, object: object_of(resource_type, &request.resource_name) })
+    }
+}
+
+fn bindings_of(acls: &[Acl]) -> Result<BTreeSet<Binding>, ApiError> {
+    acls.iter().map(|acl| binding_of(acl).map_err(malformed)).collect()
+}
+
+fn binding_of(acl: &Acl) -> Result<Binding, String> {
+    let binding = Binding {
+        principal: acl.principal.parse()?,
+        resource_type: ResourceType::with_number(acl.resource_type)?,
+        is_prefix: acl.is_prefix,
+        name: acl.resource_name.clone(),
+        operation: Operation::with_number(acl.operation)?,
+    };
+    binding.check()?;
+    Ok(binding)
+}
+
+fn shown(binding: &Binding) -> Acl {
+    Acl {
+        principal: binding.principal.to_string(),
+        resource_type: binding.resource_type as i32,
+        resource_name: binding.name.clone(),
+        is_prefix: binding.is_prefix,
+        operation: binding.operation as i32,
+    }
+}

@@ -1,0 +1,114 @@
+//! The administration of users and ACLs. gRPC and the Kafka protocol read and change them through this file.
+
+mod acls;
+mod users;
+
+use crate::guard::address_of;
+use crate::service::Service;
+use seedlog_api::ApiError;
+use seedlog_auth::{Acl, Permission};
+use seedlog_log::access::{Access, AccessChange};
+use seedlog_log::{BadAccess, Refusal};
+use seedlog_raft::{Node, ProduceError};
+use seedlog_runtime::clock;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// For how long a change is planned again while changes through other nodes overtake it.
+const CONFLICTS_MAX: Duration = Duration::from_secs(10);
+
+impl Service {
+    /// The users and ACLs with all changes that were acknowledged before this call.
+    pub(crate) async fn read_access(&self, permission: Permission) -> Result<Arc<Access>, ApiError> {
+        let store = self.open_cluster_for(permission)?.access();
+        store.confirmed().await.map_err(|error| self.read_error(error, ""))
+    }
+
+    /// Commits the changes that `plan` adds for the current state, and returns its result. If the state changes in
+    /// between, `plan` runs again.
+    pub(crate) async fn change_access<T>(
+        &self,
+        plan: impl Fn(&Access, &mut Vec<AccessChange>) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
+        self.open_cluster()?;
+        let _turn = self.access_changes().acquire().await;
+        let deadline = clock::now() + CONFLICTS_MAX;
+        loop {
+            let access = self.read_access(Permission::ALTER).await?;
+            // The confirmation may have brought the revocation of the caller.
+            let node = self.open_cluster()?;
+            let mut changes = Vec::new();
+            let result = plan(&access, &mut changes)?;
+            if changes.is_empty() {
+                return Ok(result);
+            }
+
+            // The task writes the audit log even if the client goes away.
+            let commit = seedlog_runtime::spawn(self.clone().commit_access(node.clone(), access, changes));
+            match commit.await.map_err(|_| ApiError::OutcomeUnknown)? {
+                Ok(()) => {
+                    // The client may use the change at this node next. A failure here does not undo the commit.
+                    let _ = node.access().confirmed().await;
+                    return Ok(result);
+                }
+                Err(ProduceError::Refused(Refusal::Access(BadAccess::Outdated))) if clock::now() < deadline => {}
+                Err(error) => return Err(self.produce_error(error, "")),
+            }
+        }
+    }
+
+    async fn commit_access(
+        self,
+        node: Node,
+        access: Arc<Access>,
+        changes: Vec<AccessChange>,
+    ) -> Result<(), ProduceError> {
+        let committed = node.access().update(&access, changes.clone()).await;
+        let outcome = match &committed {
+            Ok(()) => "committed",
+            Err(ProduceError::Unknown { .. }) => "unknown",
+            Err(_) => return committed,
+        };
+        for change in &changes {
+            self.audit(change, outcome);
+        }
+        committed
+    }
+
+    fn audit(&self, change: &AccessChange, outcome: &str) {
+        let subject = self.caller().identity.as_ref().map(|identity| identity.subject.as_str());
+        let address = address_of(self.caller());
+        match change {
+            AccessChange::SetCredential { user, credential } => {
+                let mechanism = credential.mechanism.name();
+                tracing::info!(target: "audit", subject, %address, user, mechanism, outcome, "password set");
+            }
+            AccessChange::DeleteCredential { user, mechanism } => {
+                let mechanism = mechanism.name();
+                tracing::info!(target: "audit", subject, %address, user, mechanism, outcome, "password deleted");
+            }
+            AccessChange::AddBinding(binding) => {
+                tracing::info!(target: "audit", subject, %address, acl = binding.to_string(), outcome, "ACL added");
+            }
+            AccessChange::RemoveBinding(binding) => {
+                tracing::info!(target: "audit", subject, %address, acl = binding.to_string(), outcome, "ACL removed");
+            }
+        }
+    }
+
+    /// # Errors
+    /// Without access control, anyone could store ACLs that take effect when the operator switches it on.
+    pub(crate) fn required_acl(&self) -> Result<&Acl, ApiError> {
+        self.acl().ok_or(ApiError::SecurityDisabled)
+    }
+
+    /// # Errors
+    /// If a new binding would have no effect.
+    pub(crate) fn check_bindings_apply(&self) -> Result<(), ApiError> {
+        if self.required_acl()?.can_deny() {
+            let what = "the access control model has rules that deny, so ACLs do not apply: use the policy file";
+            return Err(ApiError::AccessRefused { what: what.to_owned() });
+        }
+        Ok(())
+    }
+}

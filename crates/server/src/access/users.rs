@@ -1,0 +1,80 @@
+//! `SetUser`, `ListUsers` and `DeleteUser` of `log.v1.AdminService`.
+
+use crate::error::malformed;
+use crate::service::Service;
+use rand::RngExt as _;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{
+    DeleteUserRequest, DeleteUserResponse, ListUsersRequest, ListUsersResponse, SetUserRequest, SetUserResponse, User,
+};
+use seedlog_auth::{Password, Permission, scram};
+use seedlog_log::access::{AccessChange, Credential, Credentials, Mechanism, Principal, check_user_name};
+use seedlog_runtime::{blocking, rng};
+
+impl Service {
+    pub(crate) async fn set_user(&self, request: SetUserRequest) -> Result<SetUserResponse, ApiError> {
+        let SetUserRequest { name, password, replace } = request;
+        self.open_cluster()?;
+        check_user_name(&name).map_err(malformed)?;
+        let password = Password::new(name.clone(), password.into_bytes()).map_err(malformed)?;
+
+        let credentials = self.derive_credentials(password.clone()).await;
+        let in_the_way = self.change_access(|access, changes| {
+            if !replace && let Some(existing) = access.user(&name).and_then(Credentials::newest) {
+                return Ok(Some(existing.credential.clone()));
+            }
+            let set = |credential| AccessChange::SetCredential { user: name.clone(), credential };
+            changes.extend(credentials.clone().map(set));
+            Ok(None)
+        });
+
+        // A user with the same password is the result of an earlier try of this request.
+        if let Some(existing) = in_the_way.await?
+            && !blocking(move || password.matches(&existing)).await
+        {
+            return Err(ApiError::UserExists { name });
+        }
+        Ok(SetUserResponse { accepts_passwords: self.accepts_passwords() })
+    }
+
+    /// PLAIN checks the last credential, and SHA-256 is the cheaper one.
+    async fn derive_credentials(&self, password: Password) -> [Credential; 2] {
+        let iterations = self.node().passwords.iterations_min;
+        let mut rng = rng("salt");
+        let derive = move |mechanism| {
+            let salt = scram::random_text(&rng.random());
+            password.credential(mechanism, salt.as_bytes(), iterations)
+        };
+        blocking(move || [Mechanism::Sha512, Mechanism::Sha256].map(derive)).await
+    }
+
+    pub(crate) async fn list_users(
+        &self,
+        ListUsersRequest {}: ListUsersRequest,
+    ) -> Result<ListUsersResponse, ApiError> {
+        let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
+        let users = access.users().map(|(name, credentials)| User {
+            name: name.clone(),
+            mechanisms: credentials.iter().map(|credential| credential.mechanism.name().to_owned()).collect(),
+        });
+        Ok(ListUsersResponse { users: users.collect() })
+    }
+
+    /// Also deletes the user's bindings, so that a later user of this name inherits none.
+    pub(crate) async fn delete_user(&self, request: DeleteUserRequest) -> Result<DeleteUserResponse, ApiError> {
+        let name = request.name;
+        self.change_access(|access, changes| {
+            check_user_name(&name).map_err(malformed)?;
+            let credentials = access.user(&name).ok_or_else(|| ApiError::UnknownUser { name: name.clone() })?;
+            let principal = Principal::User(name.clone());
+            changes.extend(access.bindings_of(&principal).cloned().map(AccessChange::RemoveBinding));
+            let deleted_acls = changes.len() as u32;
+
+            for credential in credentials.iter() {
+                changes.push(AccessChange::DeleteCredential { user: name.clone(), mechanism: credential.mechanism });
+            }
+            Ok(DeleteUserResponse { deleted_acls })
+        })
+        .await
+    }
+}

@@ -1,0 +1,212 @@
+//! Logins with a password. Each successful one returns the caller with the identity of its user.
+//!
+//! Clients take [`ApiError::LoginFailed`] as final, so the leader confirms the state before a password is refused. After
+//! any other error, the client should try again. An unknown user gets the same work, delay and error as a wrong
+//! password.
+
+use super::confirmations::Confirmations;
+use super::failed_logins::{Attempt, FailedLogins};
+use super::password_checks::PasswordChecks;
+use super::{GuardedNode, address_of, state_unknown};
+use crate::service::Service;
+use futures_util::FutureExt as _;
+use rand::RngExt as _;
+use seedlog_api::ApiError;
+use seedlog_auth::scram::{self, Challenge, ClientFirst};
+use seedlog_auth::{BadLogin, Identity, Password};
+use seedlog_log::access::{Access, Credentials, Mechanism, StoredCredential};
+use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::rpc::{self, Authenticator, Caller};
+use seedlog_runtime::{rng, select};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A failed login takes at least this long, which slows down clients that retry at once.
+const FAILURE_DELAY: Duration = Duration::from_millis(500);
+/// No stored credential has this serial number.
+const DECOY_SERIAL: u64 = 0;
+
+/// The settings of logins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Passwords {
+    /// Whether clients can log in with a password.
+    pub is_enabled: bool,
+    /// The iterations of PBKDF2 for a new password, and the fewest that a Kafka client may choose.
+    pub iterations_min: u32,
+}
+
+impl Default for Passwords {
+    fn default() -> Passwords {
+        Passwords { is_enabled: false, iterations_min: scram::ITERATIONS_MIN }
+    }
+}
+
+#[derive(Default)]
+pub struct Logins {
+    confirmations: Confirmations,
+    checks: PasswordChecks,
+    failed: FailedLogins,
+}
+
+/// A SCRAM exchange that waits for the client's proof.
+pub struct ScramLogin {
+    attempt: Attempt,
+    serial: u64,
+    pub challenge: Challenge,
+}
+
+/// Checks Basic authentication for gRPC. `None` if the node accepts no passwords.
+pub fn authenticator(service: Service) -> Option<Authenticator> {
+    if !service.accepts_passwords() {
+        return None;
+    }
+    Some(Arc::new(move |header, caller| {
+        let service = service.clone();
+        let header = header.to_vec();
+        async move { Ok(service.node().log_in_with_basic(caller, &header).await?) }.boxed()
+    }))
+}
+
+impl GuardedNode {
+    /// An `authorization` header with another scheme, as a proxy may add it, leaves the caller unchanged.
+    pub async fn log_in_with_basic(&self, caller: Caller, header: &[u8]) -> Result<Caller, ApiError> {
+        match Password::of_basic(header) {
+            Some(password) => self.log_in(&caller, "Basic", password).await,
+            None => Ok(caller),
+        }
+    }
+
+    pub async fn log_in_with_plain(&self, caller: &Caller, message: &[u8]) -> Result<Caller, ApiError> {
+        self.log_in(caller, "PLAIN", Password::of_plain(message)).await
+    }
+
+    async fn log_in(
+        &self,
+        caller: &Caller,
+        mechanism: &'static str,
+        password: Result<Password, BadLogin>,
+    ) -> Result<Caller, ApiError> {
+        let began = clock::now();
+        let password = match password {
+            Ok(password) => password,
+            Err(bad) => return Err(self.fail(&attempt(caller, "", mechanism), bad, began).await),
+        };
+        if let Some(serial) = self.remembered_serial(&password) {
+            return Ok(as_user(caller, &password.user, serial));
+        }
+
+        let attempt = attempt(caller, &password.user, mechanism);
+        let mut unfinished = Unfinished { failed: &self.logins.failed, attempt: Some(&attempt) };
+        let access = Box::pin(self.confirmed_access()).await?;
+        let stored = access.user(&password.user).and_then(Credentials::newest).cloned();
+        let stored = stored.unwrap_or_else(|| self.decoy(&access, &password.user, Mechanism::Sha256));
+        let is_match = self.logins.checks.check(&password, &stored).await?;
+        unfinished.attempt = None;
+
+        if !is_match {
+            return Err(self.fail(&attempt, reason(stored.serial, BadLogin::WrongPassword), began).await);
+        }
+        Ok(as_user(caller, &password.user, stored.serial))
+    }
+
+    /// The credential that this password has matched before, if it is still the user's.
+    fn remembered_serial(&self, password: &Password) -> Option<u64> {
+        let store = self.node.access();
+        let access = store.applied();
+        let stored = access.user(&password.user)?.newest()?;
+        (store.is_current() && self.logins.checks.is_remembered(password, stored)).then_some(stored.serial)
+    }
+
+    /// Takes the client's first message.
+    pub async fn begin_scram(
+        &self,
+        caller: &Caller,
+        mechanism: Mechanism,
+        message: &[u8],
+    ) -> Result<ScramLogin, ApiError> {
+        let first = match ClientFirst::parse(message) {
+            Ok(first) => first,
+            Err(bad) => return Err(self.fail(&attempt(caller, "", mechanism.name()), bad, clock::now()).await),
+        };
+
+        // The response contains the salt. With an outdated one, the right password would fail.
+        let access = self.confirmed_access().await?;
+        let stored = access.user(&first.user).and_then(|credentials| credentials.get(mechanism)).cloned();
+        let StoredCredential { serial, credential } = stored.unwrap_or(self.decoy(&access, &first.user, mechanism));
+
+        let attempt = attempt(caller, &first.user, mechanism.name());
+        let nonce = scram::random_text(&rng("scram nonce").random());
+        Ok(ScramLogin { attempt, serial, challenge: Challenge::new(first, credential, &nonce) })
+    }
+
+    /// Takes the client's final message. Also returns the server's final message.
+    pub async fn finish_scram(
+        &self,
+        caller: &Caller,
+        login: ScramLogin,
+        message: &[u8],
+    ) -> Result<(Caller, String), ApiError> {
+        let ScramLogin { attempt, serial, challenge } = login;
+        match challenge.verify(message) {
+            Ok(signature) => Ok((as_user(caller, &attempt.user, serial), signature)),
+            Err(bad) => Err(self.fail(&attempt, reason(serial, bad), clock::now()).await),
+        }
+    }
+
+    /// How many logins have failed since the start.
+    #[cfg(feature = "http")]
+    pub fn failed_logins(&self) -> u64 {
+        self.logins.failed.total()
+    }
+
+    /// The users after all changes that were acknowledged before this call.
+    async fn confirmed_access(&self) -> Result<Arc<Access>, ApiError> {
+        let is_confirmed = select! {
+            _ = self.monitor().out_of_service() => false,
+            is_confirmed = self.logins.confirmations.confirm(self.node.access()) => is_confirmed,
+        };
+        if is_confirmed { Ok(self.node.access().applied()) } else { Err(state_unknown()) }
+    }
+
+    fn decoy(&self, access: &Access, user: &str, mechanism: Mechanism) -> StoredCredential {
+        let credential = scram::decoy(access.decoy_key(), user, mechanism, self.passwords.iterations_min);
+        StoredCredential { serial: DECOY_SERIAL, credential }
+    }
+
+    async fn fail(&self, attempt: &Attempt, reason: BadLogin, began: Instant) -> ApiError {
+        self.logins.failed.note(attempt, reason);
+        clock::sleep_until(began + FAILURE_DELAY).await;
+        ApiError::LoginFailed
+    }
+}
+
+/// Logs a login that ends before its password is checked. A remembered password succeeds at once, so a client could
+/// otherwise guess without a trace: it would cancel each call that takes longer.
+struct Unfinished<'a> {
+    failed: &'a FailedLogins,
+    attempt: Option<&'a Attempt>,
+}
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        if let Some(attempt) = self.attempt {
+            self.failed.note(attempt, "not checked: the client left, or the node is busy or has no leader");
+        }
+    }
+}
+
+fn attempt(caller: &Caller, user: &str, mechanism: &'static str) -> Attempt {
+    Attempt { user: user.to_owned(), mechanism, address: address_of(caller) }
+}
+
+/// Only the node's log tells an unknown user from a wrong password.
+fn reason(serial: u64, bad: BadLogin) -> BadLogin {
+    if serial == DECOY_SERIAL { BadLogin::UnknownUser } else { bad }
+}
+
+/// The user replaces the identity of a certificate.
+fn as_user(caller: &Caller, user: &str, serial: u64) -> Caller {
+    let subject = Identity::of_user(user).subject().to_owned();
+    let identity = rpc::Identity { subject, is_client: true, is_node: false, credential: Some(serial) };
+    Caller { identity: Some(Arc::new(identity)), ..caller.clone() }
+}

@@ -1,0 +1,94 @@
+//! Verifies the passwords of PLAIN and Basic logins. Deriving a key takes milliseconds, and Basic sends the password
+//! with each call. So the node remembers a keyed hash of each user's last good password, and derives one key at a time.
+
+use rand::RngExt as _;
+use seedlog_api::ApiError;
+use seedlog_auth::Password;
+use seedlog_log::access::{StoredCredential, USERS_MAX};
+use seedlog_runtime::{blocking, clock, rng, spawn};
+use std::collections::BTreeMap;
+use std::sync::{Arc, RwLock};
+use std::time::Duration;
+use tokio::sync::{Mutex, oneshot};
+
+/// How long a login waits for its turn.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+/// After a wrong password, the node pauses for a multiple of the time that the check took. So wrong passwords get about
+/// a tenth of one core.
+const PAUSE_FACTOR: u32 = 9;
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+pub struct PasswordChecks {
+    key: [u8; 32],
+    /// By user.
+    remembered: RwLock<BTreeMap<String, Verified>>,
+    turn: Arc<Mutex<()>>,
+}
+
+#[derive(PartialEq, Eq)]
+struct Verified {
+    serial: u64,
+    fingerprint: Vec<u8>,
+}
+
+impl Default for PasswordChecks {
+    fn default() -> PasswordChecks {
+        PasswordChecks { key: rng("password key").random(), remembered: RwLock::default(), turn: Arc::default() }
+    }
+}
+
+impl PasswordChecks {
+    /// Whether this password has matched this very credential before.
+    pub fn is_remembered(&self, password: &Password, stored: &StoredCredential) -> bool {
+        let wanted = self.verified(password, stored);
+        self.remembered.read().expect("no holder panics").get(&password.user) == Some(&wanted)
+    }
+
+    /// Whether the password matches the credential.
+    ///
+    /// # Errors
+    /// If too many logins wait.
+    pub async fn check(&self, password: &Password, stored: &StoredCredential) -> Result<bool, ApiError> {
+        let busy = |_| ApiError::NotReady { what: "too many logins wait for the check of their password".to_owned() };
+        let turn = clock::timeout(WAIT_MAX, self.turn.clone().lock_owned()).await.map_err(busy)?;
+        if self.is_remembered(password, stored) {
+            return Ok(true);
+        }
+
+        let matches = {
+            let password = password.clone();
+            let credential = stored.credential.clone();
+            move || password.matches(&credential)
+        };
+        // The task keeps the turn even if the client goes away.
+        let (sender, outcome) = oneshot::channel();
+        drop(spawn(async move {
+            let began = clock::now();
+            let is_match = blocking(matches).await;
+            let _ = sender.send(is_match);
+            if !is_match {
+                clock::sleep(PAUSE_MAX.min(began.elapsed() * PAUSE_FACTOR)).await;
+            }
+            drop(turn);
+        }));
+
+        let is_match = outcome.await.map_err(|_| ApiError::ShuttingDown)?;
+        if is_match {
+            self.remember(password, stored);
+        }
+        Ok(is_match)
+    }
+
+    fn remember(&self, password: &Password, stored: &StoredCredential) {
+        let mut remembered = self.remembered.write().expect("no holder panics");
+        // At least half of these users were deleted.
+        if remembered.len() >= 2 * USERS_MAX {
+            remembered.clear();
+        }
+        remembered.insert(password.user.clone(), self.verified(password, stored));
+    }
+
+    fn verified(&self, password: &Password, stored: &StoredCredential) -> Verified {
+        Verified { serial: stored.serial, fingerprint: password.fingerprint(&self.key) }
+    }
+}

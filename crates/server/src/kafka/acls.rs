@@ -1,0 +1,180 @@
+//! DescribeAcls, CreateAcls and DeleteAcls. They show and change the bindings in the cluster, never the policy file.
+
+use super::error::KafkaError;
+use super::frame::ELEMENT_BYTES;
+use super::handler::Handler;
+use seedlog_auth::Permission;
+use seedlog_kafka::ErrorCode;
+use seedlog_kafka::messages::{
+    ACL_ANY, AclBinding, AclEntry, AclFilter, AclResource, AclResult, CreateAclsRequest, CreateAclsResponse,
+    DeleteAclsRequest, DeleteAclsResponse, DeletedAcl, DeletedAcls, DescribeAclsResponse, PATTERN_LITERAL,
+    PATTERN_MATCH, PATTERN_PREFIXED, PERMISSION_ALLOW, PERMISSION_DENY, ResourceAcls,
+};
+use seedlog_log::access::{Access, AccessChange, BINDINGS_MAX, Binding, Operation, ResourceType};
+use std::collections::BTreeSet;
+
+const ALL_HOSTS: &str = "*";
+/// Each filter lists its matches, so overlapping filters could make a response of any size.
+const MATCHES_MAX: usize = 2 * BINDINGS_MAX;
+
+pub async fn describe(handler: &mut Handler, filter: AclFilter) -> DescribeAclsResponse {
+    let found = find(handler, &filter).await;
+    let AclResult { error, error_message } = result(handler, found.as_ref().err());
+    let mut bindings = found.unwrap_or_default();
+    handler.charge_memory(bindings.len() * ELEMENT_BYTES).await;
+
+    bindings.sort_by_cached_key(|it| (it.resource.resource_type, it.resource.pattern_type, it.resource.name.clone()));
+    let resources = bindings.chunk_by(|a, b| a.resource == b.resource).map(|same| ResourceAcls {
+        resource: same[0].resource.clone(),
+        entries: same.iter().map(|binding| binding.entry.clone()).collect(),
+    });
+    DescribeAclsResponse { throttle_time_ms: 0, error, error_message, resources: resources.collect() }
+}
+
+async fn find(handler: &Handler, filter: &AclFilter) -> Result<Vec<AclBinding>, KafkaError> {
+    handler.service.required_acl()?;
+    let access = handler.service.read_access(Permission::DESCRIBE_ACCESS).await?;
+    Ok(selected(&access, filter)?.into_iter().map(shown).collect())
+}
+
+/// The valid bindings of a request are added together.
+pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAclsResponse {
+    let service = &handler.service;
+    let parsed: Vec<_> = request.bindings.into_iter().map(|binding| parse(binding).map_err(invalid)).collect();
+    let created = service.change_access(|access, changes| {
+        service.check_bindings_apply()?;
+        let new = parsed.iter().flatten().filter(|binding| !access.has_binding(binding));
+        changes.extend(new.cloned().map(AccessChange::AddBinding));
+        Ok(())
+    });
+
+    let failure = created.await.err().map(KafkaError::from);
+    let results = parsed.iter().map(|binding| result(handler, failure.as_ref().or(binding.as_ref().err())));
+    CreateAclsResponse { throttle_time_ms: 0, results: results.collect() }
+}
+
+pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> DeleteAclsResponse {
+    let service = &handler.service;
+    let deleted = service.change_access(|access, changes| {
+        service.required_acl()?;
+        let mut by_filter = Vec::new();
+        let mut matches = Vec::new();
+        for filter in &request.filters {
+            let found = selected(access, filter);
+            matches.extend(found.iter().flatten().copied());
+            if matches.len() > MATCHES_MAX {
+                return Err(invalid(format!("the filters have more than {MATCHES_MAX} matches together")).cause);
+            }
+            by_filter.push(found.map(|bindings| Vec::from_iter(bindings.into_iter().map(shown))));
+        }
+        changes.extend(BTreeSet::from_iter(matches).into_iter().cloned().map(AccessChange::RemoveBinding));
+        Ok(by_filter)
+    });
+    let by_filter = deleted.await.unwrap_or_else(|error| vec![Err(error.into()); request.filters.len()]);
+    handler.charge_memory(by_filter.iter().flatten().flatten().count() * ELEMENT_BYTES).await;
+
+    let deleted = |binding| DeletedAcl { result: AclResult::default(), binding };
+    let results = by_filter.into_iter().map(|found| DeletedAcls {
+        result: result(handler, found.as_ref().err()),
+        acls: found.into_iter().flatten().map(deleted).collect(),
+    });
+    DeleteAclsResponse { throttle_time_ms: 0, results: results.collect() }
+}
+
+/// The bindings that the filter selects, by the rules of Kafka's `AclBindingFilter`.
+fn selected<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<&'a Binding>, KafkaError> {
+    check_filter(filter)?;
+    if filter.permission_type == PERMISSION_DENY || filter.host.as_ref().is_some_and(|host| host != ALL_HOSTS) {
+        return Ok(Vec::new());
+    }
+
+    let is_selected = |binding: &&Binding| {
+        let selects = |wanted, value| wanted == ACL_ANY || wanted == value;
+        let name = filter.name.as_deref();
+        let has_pattern = match filter.pattern_type {
+            PATTERN_MATCH => name.is_none_or(|name| binding.covers(name)),
+            wanted => selects(wanted, pattern_type(binding)) && name.is_none_or(|name| name == binding.name),
+        };
+        has_pattern
+            && selects(filter.resource_type, binding.resource_type as i8)
+            && selects(filter.operation, binding.operation as i8)
+    };
+    Ok(match filter.principal.as_deref().map(str::parse) {
+        None => access.bindings().filter(is_selected).collect(),
+        Some(Ok(principal)) => access.bindings_of(&principal).filter(is_selected).collect(),
+        Some(Err(_)) => Vec::new(),
+    })
+}
+
+/// A filter may name the resource types and operations that only Kafka has.
+fn check_filter(filter: &AclFilter) -> Result<(), KafkaError> {
+    for (field, value, max) in [
+        ("resource type", filter.resource_type, 7),
+        ("pattern type", filter.pattern_type, PATTERN_PREFIXED),
+        ("operation", filter.operation, 15),
+        ("permission type", filter.permission_type, PERMISSION_ALLOW),
+    ] {
+        if !(ACL_ANY..=max).contains(&value) {
+            return Err(invalid(format!("the {field} of the filter is {value}, expected {ACL_ANY} to {max}")));
+        }
+    }
+    Ok(())
+}
+
+fn parse(AclBinding { resource, entry }: AclBinding) -> Result<Binding, String> {
+    match entry.permission_type {
+        PERMISSION_ALLOW => {}
+        PERMISSION_DENY => return Err("seedlog has no DENY ACLs: everything that no ACL allows is denied".to_owned()),
+        other => return Err(format!("the permission type is {other}, expected {PERMISSION_ALLOW} (ALLOW)")),
+    }
+    if entry.host != ALL_HOSTS {
+        return Err(format!(
+            "the host is \"{:.64}\", expected \"*\": seedlog has no ACLs for single hosts",
+            entry.host
+        ));
+    }
+    let is_prefix = match resource.pattern_type {
+        PATTERN_LITERAL => false,
+        PATTERN_PREFIXED => true,
+        other => return Err(format!("the pattern type is {other}, expected 3 (LITERAL) or 4 (PREFIXED)")),
+    };
+
+    let binding = Binding {
+        principal: entry.principal.parse()?,
+        resource_type: ResourceType::with_number(resource.resource_type.into())?,
+        is_prefix,
+        name: resource.name,
+        operation: Operation::with_number(entry.operation.into())?,
+    };
+    binding.check()?;
+    Ok(binding)
+}
+
+fn shown(binding: &Binding) -> AclBinding {
+    AclBinding {
+        resource: AclResource {
+            resource_type: binding.resource_type as i8,
+            name: binding.name.clone(),
+            pattern_type: pattern_type(binding),
+        },
+        entry: AclEntry {
+            principal: binding.principal.to_string(),
+            host: ALL_HOSTS.to_owned(),
+            operation: binding.operation as i8,
+            permission_type: PERMISSION_ALLOW,
+        },
+    }
+}
+
+fn pattern_type(binding: &Binding) -> i8 {
+    if binding.is_prefix { PATTERN_PREFIXED } else { PATTERN_LITERAL }
+}
+
+fn invalid(what: String) -> KafkaError {
+    KafkaError::new(ErrorCode::INVALID_REQUEST, what)
+}
+
+fn result(handler: &Handler, error: Option<&KafkaError>) -> AclResult {
+    let (error, error_message) = handler.report(error.map(|error| error.clone().of_cluster().of_controller()));
+    AclResult { error, error_message }
+}
