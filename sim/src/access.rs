@@ -1,11 +1,12 @@
 //! Whose certificate each caller would show.
 
-use crate::workload::{GUEST, INTRUDER, TENANT};
+use crate::workload::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
 use seedlog_runtime::rpc::Identity;
 use std::net::{IpAddr, SocketAddr};
 
 /// Nodes belong to `server` and clients to `client`. One client belongs to `guest`, which may only read, one to
-/// `tenant`, which may use only the topic `orders`, and one to `nobody`, which has no permission.
+/// `tenant`, which may use only the topic `orders`, and one to `nobody`, which has no permission. Users
+/// have no certificate, or that of `root`, which must not count beside a password.
 pub fn identity(address: SocketAddr) -> Option<Identity> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let [_, second, high, low] = ip.octets();
@@ -16,7 +17,9 @@ pub fn identity(address: SocketAddr) -> Option<Identity> {
         INTRUDER => "nobody",
         GUEST => "guest",
         TENANT => "tenant",
+        USERS => return None,
+        USERS_WITH_A_CERTIFICATE => "root",
         _ => "client",
     };
-    Some(Identity { subject: subject.to_owned(), is_client: !is_node, is_node })
+    Some(Identity { subject: subject.to_owned(), is_client: !is_node, is_node, credential: None })
 }

@@ -11,7 +11,7 @@ use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use rand::Rng as _;
-use seedlog_agent::{Agent, GossipKeys, StartError, StopReason};
+use seedlog_agent::{Agent, GossipKeys, Passwords, StartError, StopReason};
 use seedlog_log::{Command, FeatureLevel};
 use seedlog_raft::ProduceError;
 use seedlog_runtime::disk::SimDisk;
@@ -405,6 +405,7 @@ impl Host {
         config.gossip_keys = self.key_file.clone();
         if let Some(policy) = &self.policy {
             config.acl = Some(policy.acl().await);
+            config.passwords = Passwords { is_enabled: self.plan.workload.users, iterations_min: 1 };
         }
         config
     }

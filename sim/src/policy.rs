@@ -1,12 +1,39 @@
 //! The files of the access control list on each machine.
 
 use seedlog_auth::{Acl, Files, MODEL};
+use seedlog_log::access::{Binding, Operation, Principal, ResourceType};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use std::path::Path;
 use std::sync::Arc;
 
-const POLICY: &str = "p, client, *, produce\np, client, *, consume\np, client, *, admin\np, guest, *, consume\np, server, *, peer\n\
-     p, tenant, orders, produce\np, tenant, orders, consume\np, tenant, orders, admin\n";
+const POLICY: &str = "\
+p, server, *, peer
+p, client, *, produce
+p, client, *, consume
+p, client, *, admin
+p, root, *, produce
+p, root, *, consume
+p, root, *, admin
+p, guest, *, consume
+p, tenant, orders, produce
+p, tenant, orders, consume
+p, tenant, orders, admin
+p, user:bob, default, consume
+";
+
+/// The user whom the policy allows to read the topic `default`.
+pub const READING_USER: &str = "bob";
+
+/// What the policy allows to users, in the terms of ACLs.
+pub fn rules_for_users() -> [Binding; 1] {
+    [Binding {
+        principal: Principal::User(READING_USER.to_owned()),
+        resource_type: ResourceType::Topic,
+        is_prefix: false,
+        name: seedlog_api::DEFAULT_TOPIC.to_owned(),
+        operation: Operation::Read,
+    }]
+}
 
 /// The disk with a machine's configuration. It has no faults.
 #[derive(Clone)]

@@ -119,7 +119,9 @@ fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool
             BackupRequest BackupResponse GetOffsetsRequest GetOffsetsResponse CommitOffsetsRequest CommitOffsetsResponse
             ListGroupsRequest ListGroupsResponse DescribeGroupRequest DescribeGroupResponse DeleteGroupRequest
             DeleteGroupResponse ListTransactionsRequest ListTransactionsResponse AbortTransactionRequest
-            AbortTransactionResponse;
+            AbortTransactionResponse SetUserRequest SetUserResponse ListUsersRequest ListUsersResponse DeleteUserRequest
+            DeleteUserResponse CreateAclsRequest CreateAclsResponse ListAclsRequest ListAclsResponse DeleteAclsRequest
+            DeleteAclsResponse CheckAccessRequest CheckAccessResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse

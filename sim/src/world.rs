@@ -71,7 +71,7 @@ pub struct Inner {
     same_state: SameState,
     raft: Raft,
     steps: Steps,
-    readiness: Readiness,
+    pub readiness: Readiness,
     stalled_disk: StalledDisk,
     /// The nodes' setting of the same name.
     pub in_flight_bytes_max: usize,

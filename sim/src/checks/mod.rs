@@ -1,5 +1,6 @@
 //! The checks. Each file has one check, and canaries: tests with histories that the check must refuse.
 
+pub mod access;
 mod acked_survives;
 pub mod availability;
 pub mod cuts;

@@ -66,12 +66,7 @@ impl Readiness {
         heartbeat_ms: u64,
         has_all_fields: bool,
     ) -> Result<(), String> {
-        let Some(&CutOff { since_ns, reached, .. }) = self.cut_off.get(&number) else { return Ok(()) };
-        let heartbeats = if reached == 1 { ALONE_HEARTBEATS } else { IN_A_MINORITY_HEARTBEATS };
-        let is_known = reached == 1 || has_all_fields;
-        if !is_known || now_ns < since_ns + heartbeats * heartbeat_ms * 1_000_000 + SLACK_NS {
-            return Ok(());
-        }
+        let Some(since_ns) = self.must_know(now_ns, number, heartbeat_ms, has_all_fields) else { return Ok(()) };
         if ready {
             let ms = (now_ns - since_ns) / 1_000_000;
             return Err(format!(
@@ -82,6 +77,14 @@ impl Readiness {
             self.noticed += 1;
         }
         Ok(())
+    }
+
+    /// Since when the node reaches no majority, if it must have noticed this by `at_ns`.
+    pub fn must_know(&self, at_ns: u64, number: u32, heartbeat_ms: u64, has_all_fields: bool) -> Option<u64> {
+        let &CutOff { since_ns, reached, .. } = self.cut_off.get(&number)?;
+        let heartbeats = if reached == 1 { ALONE_HEARTBEATS } else { IN_A_MINORITY_HEARTBEATS };
+        let is_known = reached == 1 || has_all_fields;
+        (is_known && at_ns >= since_ns + heartbeats * heartbeat_ms * 1_000_000 + SLACK_NS).then_some(since_ns)
     }
 
     /// How many nodes have noticed in time that they reach no majority, since the last call.

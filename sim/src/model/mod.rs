@@ -6,6 +6,7 @@
 //! none of their mistakes. Each response is compared with the model when it arrives, so a run fails at its first wrong
 //! response.
 
+pub mod access;
 mod compaction;
 mod deadlines;
 mod groups;
@@ -43,6 +44,7 @@ pub struct Model {
     transactions: BTreeMap<String, transactions::Transactional>,
     /// By transactional id: the index of the entry that began its open transaction.
     pub open_transactions: Versions<BTreeMap<String, u64>>,
+    pub access: Versions<access::Access>,
     /// By node: the index after its last applied entry.
     applied: BTreeMap<u32, Versions<u64>>,
     group_retention_ms: u64,
@@ -127,6 +129,7 @@ impl Model {
                 }
                 self.compare_transactions(state)?;
                 let compared = self.compare_topics(&state.topics).and_then(|()| self.compare_groups(&state.groups));
+                let compared = compared.and_then(|()| self.compare_access(&state.access));
                 compared.map_err(|what| Mismatch { check: "same state", what })
             }
             _ => Ok(()),
@@ -163,6 +166,7 @@ impl Model {
             Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,
             Command::Transaction { name, change } => self.change_transaction(&name, change, outcome, entry.id.index)?,
             Command::ForgetTransactionalIds { .. } => self.forget_transactional_ids(&state.transactions),
+            Command::Access(update) => self.change_access(update.changes, entry.id.index),
             Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
             _ => {}
         }

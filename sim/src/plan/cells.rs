@@ -10,7 +10,15 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 101] = [
+const RARE: [&str; 109] = [
+    "access_changed",
+    "access_listed",
+    "user_allowed",
+    "user_denied",
+    "login_failed",
+    "scram_login",
+    "revoked_tail_ended",
+    "revoked_connection_closed",
     "transaction_committed",
     "transaction_aborted",
     "transaction_fenced",
@@ -134,7 +142,9 @@ const RARE_WITHOUT_A_MIRROR: [&str; 12] = [
 const RARE_ALONE: [&str; 1] = ["rot_refused"];
 
 /// Only in clusters of several nodes.
-const RARE_IN_A_CLUSTER: [&str; 26] = [
+const RARE_IN_A_CLUSTER: [&str; 28] = [
+    "login_at_a_lagging_node",
+    "login_at_a_cut_off_node",
     "kafka_fetch_redirected",
     "generation_outlived_a_leader",
     "leader_changed_in_a_rebalance",

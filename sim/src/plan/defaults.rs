@@ -77,6 +77,7 @@ impl Default for Workload {
             kafka_consumers: 0,
             short_sessions: 0,
             kafka_operator: false,
+            users: false,
         }
     }
 }

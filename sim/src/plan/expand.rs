@@ -33,9 +33,17 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 /// `nodes` sets the size of the cluster; `None`: the seed decides. With `mirror`, the log is mirrored into a second
 /// cluster.
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
-    let plan = alone(seed, nodes).sometimes_focused();
+    let plan = alone(seed, nodes).sometimes_focused().sometimes_with_users();
     let plan = if mirror { plan.mirrored() } else { Plan { rollback: Rollback::draw(seed, plan.nodes), ..plan } };
     plan.sometimes_compacted().sometimes_transactional()
+}
+
+impl Plan {
+    /// Most clusters with access control accept passwords. The others have only certificates and the files.
+    fn sometimes_with_users(mut self) -> Plan {
+        self.workload.users |= self.config.access_control && stream(self.seed, &["users"]).random_bool(0.75);
+        self
+    }
 }
 
 /// The plan of one cluster, without a mirror.
@@ -261,6 +269,7 @@ fn draw_workload(
         kafka_consumers: has_kafka.into(),
         short_sessions: if groups.random_bool(0.3) { 2 } else { 0 },
         kafka_operator: groups.random_bool(0.5) && !limits.exact_topics,
+        users: false,
     };
 
     if workload.members + workload.patient_members > 0 {

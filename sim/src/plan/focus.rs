@@ -172,14 +172,18 @@ fn overtaken_while_waiting(plan: &mut Plan, _: &mut ChaCha12Rng) {
     }
 }
 
-/// Retention trims all the time. A follower misses a membership change, and gets it only with a snapshot. Later
-/// a node loses its first segment.
+/// Retention trims all the time. A follower misses changes of the membership and of users, and gets them only with a
+/// snapshot. Later a node loses its first segment.
 fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
     let workload = &mut plan.workload;
     workload.retention_ms_mean = 500;
     workload.retention_bytes = 16 << 10;
     workload.pause_ms_mean = 100;
+    workload.users = true;
+    plan.config.access_control = true;
+    // The follower must know for some time that it is cut off.
+    plan.config.heartbeat_ms = plan.config.heartbeat_ms.min(150);
     // The first node leads, and has led for long enough that no other node may start a term.
     plan.trouble_ms += 1_000;
     let away = Target::Node(plan.nodes);

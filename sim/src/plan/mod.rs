@@ -210,4 +210,6 @@ pub struct Workload {
     pub short_sessions: u32,
     /// Whether a client creates, uses and deletes a topic and groups with Kafka admin requests.
     pub kafka_operator: bool,
+    /// Whether clients log in with passwords while an administrator changes users and ACLs. Needs `access_control`.
+    pub users: bool,
 }

@@ -212,7 +212,8 @@ fn clients(plan: &Plan) -> Vec<Plan> {
 
 /// Reduces what the clients do.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 16] = [
+    let changes: [fn(&mut Plan); 17] = [
+        |plan| plan.workload.users = false,
         |plan| plan.workload.returning_consumer = false,
         |plan| plan.workload.kafka_operator = false,
         |plan| plan.workload.kafka_admin = false,

@@ -1,12 +1,12 @@
 //! Clients that try calls without a permission, most often while a policy is replaced. One client has no permission,
 //! one may only read, and the tenant may use only one topic.
 
-use super::{GUEST, PATIENCE, TENANT, cluster, producer};
+use super::{GUEST, PATIENCE, TENANT, cluster, producer, users};
 use crate::histories::Place;
 use crate::history::Produce;
 use crate::machine::address;
 use crate::plan::{NAMES, Plan};
-use crate::policy::PolicyDisk;
+use crate::policy::{PolicyDisk, READING_USER, rules_for_users};
 use crate::world::World;
 use futures_util::StreamExt as _;
 use rand::RngExt as _;
@@ -16,15 +16,17 @@ use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    AbortTransactionRequest, BackupRequest, CommitOffsetsRequest, ConsumeRequest, ContinueAtRequest,
-    CreateTopicRequest, DeleteGroupRequest, DeleteTopicRequest, DescribeGroupRequest, DescribeTopicRequest,
-    GetOffsetsRequest, GetServersRequest, ListTopicsRequest, ListTransactionsRequest, ProduceRequest, Record,
-    RegisterProducerRequest, RemoveServerRequest, SetTopicRequest, TopicChange, TrimRequest,
+    AbortTransactionRequest, BackupRequest, CheckAccessRequest, CommitOffsetsRequest, ConsumeRequest,
+    ContinueAtRequest, CreateAclsRequest, CreateTopicRequest, DeleteAclsRequest, DeleteGroupRequest,
+    DeleteTopicRequest, DeleteUserRequest, DescribeGroupRequest, DescribeTopicRequest, GetOffsetsRequest,
+    GetServersRequest, ListAclsRequest, ListTopicsRequest, ListTransactionsRequest, ListUsersRequest, ProduceRequest,
+    Record, RegisterProducerRequest, RemoveServerRequest, SetTopicRequest, SetUserRequest, TopicChange, TrimRequest,
 };
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::channel;
 use std::time::Duration;
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
@@ -44,7 +46,19 @@ const READING: [&str; 14] = [
     "KafkaMetadata",
     "KafkaBrokers",
 ];
-const CHANGING: [&str; 25] = [
+const CHANGING: [&str; 37] = [
+    "SetUser",
+    "ListUsers",
+    "DeleteUser",
+    "CreateAcls",
+    "ListAcls",
+    "DeleteAcls",
+    "CheckAccess",
+    "KafkaDescribeAcls",
+    "KafkaCreateAcls",
+    "KafkaDeleteAcls",
+    "KafkaDescribeUsers",
+    "KafkaAlterUsers",
     "ListTransactions",
     "AbortTransaction",
     "KafkaInitProducerId",
@@ -110,7 +124,7 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
                 Err(refused) if matches!(refused.code(), Code::PermissionDenied | Code::Unauthenticated) => {
                     world.fired("intruder_refused")
                 }
-                // The node does not serve, or belongs to a release without the call.
+                // The node does not serve, may not know all ACLs, or belongs to a release without the call.
                 Err(unreached) if is_unreached(&unreached) => madsim::time::sleep(Duration::from_millis(50)).await,
                 answer => {
                     let what = format!(
@@ -214,6 +228,22 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         "Backup" => admin.backup(BackupRequest::default()).await.map(drop),
         "RemoveServer" => admin.remove_server(RemoveServerRequest::default()).await.map(drop),
         "Room" => RaftClient::new(channel).room(RoomRequest::default()).await.map(drop),
+        other => try_access_call(other, admin).await,
+    }
+}
+
+/// The calls for users and ACLs.
+async fn try_access_call(call: &str, mut admin: AdminClient<Channel>) -> Result<(), Status> {
+    let name = READING_USER.to_owned();
+    let acls: Vec<_> = rules_for_users().iter().map(users::to_message).collect();
+    match call {
+        "SetUser" => admin.set_user(SetUserRequest { name, password: "stolen".into(), replace: true }).await.map(drop),
+        "ListUsers" => admin.list_users(ListUsersRequest {}).await.map(drop),
+        "DeleteUser" => admin.delete_user(DeleteUserRequest { name }).await.map(drop),
+        "CreateAcls" => admin.create_acls(CreateAclsRequest { acls }).await.map(drop),
+        "ListAcls" => admin.list_acls(ListAclsRequest::default()).await.map(drop),
+        "DeleteAcls" => admin.delete_acls(DeleteAclsRequest { acls }).await.map(drop),
+        "CheckAccess" => admin.check_access(CheckAccessRequest::default()).await.map(drop),
         other => unreachable!("no call {other}"),
     }
 }

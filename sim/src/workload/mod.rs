@@ -40,6 +40,8 @@ mod topics;
 mod trimming_writer;
 mod upgrader;
 #[cfg(madsim)]
+mod users;
+#[cfg(madsim)]
 mod window;
 
 #[cfg(madsim)]
@@ -122,6 +124,7 @@ pub struct Clients {
     #[cfg(madsim)]
     backups: Option<BackupMachine>,
     intruders: [(u32, NodeHandle); 3],
+    users: Option<[NodeHandle; 2]>,
     reader: NodeHandle,
 }
 
@@ -241,6 +244,9 @@ pub const INTRUDER: u32 = 904;
 pub const GUEST: u32 = 905;
 /// The client that may use only one topic.
 pub const TENANT: u32 = 906;
+/// The two machines from which users log in.
+pub const USERS: u32 = 910;
+pub const USERS_WITH_A_CERTIFICATE: u32 = 911;
 const TRIMMER: u32 = 901;
 const ON_THE_SPOT: u32 = 902;
 const WINDOW: u32 = 903;
@@ -292,6 +298,7 @@ impl Clients {
             by_name: node("by-name", BY_NAME),
             copier: node("copier", COPIER),
             intruders: [INTRUDER, GUEST, TENANT].map(|client| (client, node("intruder", client))),
+            users: workload.users.then(|| [USERS, USERS_WITH_A_CERTIFICATE].map(|client| node("users", client))),
             reader: node("reader", READER),
             #[cfg(madsim)]
             backups: (workload.backup_ms_mean > 0).then(|| BackupMachine::build(plan, &node("backup", BACKUP))),
@@ -351,6 +358,9 @@ impl Clients {
             for (client, node) in &self.intruders {
                 let intruder = intruder::intrude(*client, plan.clone(), world.clone(), policies.clone());
                 working.reading.push(node.spawn(intruder));
+            }
+            if let Some(machines) = &self.users {
+                users::start(posts, &self.admin, machines, &mut working);
             }
         }
         self.start_edge_case_clients(posts, &mut working);

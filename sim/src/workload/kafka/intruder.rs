@@ -1,29 +1,48 @@
 //! The requests of `workload/intruder.rs` in the Kafka protocol.
 
 use super::*;
+use crate::checks::access::Decision;
+use crate::policy::{READING_USER, rules_for_users};
 use seedlog_client::kafka::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DeleteRecordsRequest, DescribeProducersRequest,
-    DescribeTransactionsRequest, EndTxnRequest, FETCH_BY_ID_FROM_VERSION, InitProducerIdRequest, JoinGroupRequest,
-    ListTransactionsRequest, OffsetDeleteRequest, OffsetFetchRequest, ProducePartition, ProduceRequest, TrimPoint,
-    TxnOffset, TxnOffsetCommitRequest,
+    DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, EndTxnRequest, FETCH_BY_ID_FROM_VERSION,
+    InitProducerIdRequest, JoinGroupRequest, ListTransactionsRequest, OffsetDeleteRequest, OffsetFetchRequest,
+    ProducePartition, ProduceRequest, TrimPoint, TxnOffset, TxnOffsetCommitRequest,
 };
+use seedlog_log::access::Mechanism;
 use seedlog_records::Batch;
 use tonic::Status;
 
 /// Succeeds if the node at `at` did the call, or told anything about the topic. The errors are those of gRPC.
 pub async fn try_to(call: &str, topic: &str, at: &str) -> Result<(), Status> {
     let name = if topic.is_empty() { Place::DEFAULT.topic } else { topic };
-    match request(call, name.to_owned(), at).await.map_err(|error| Status::unavailable(error.to_string()))? {
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED
-        | ErrorCode::GROUP_AUTHORIZATION_FAILED
-        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Err(Status::permission_denied("")),
-        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_COORDINATOR => Err(Status::unavailable("")),
-        _ => Ok(()),
+    let response = async { request(call, name.to_owned(), &mut Connection::open(&Dialer::default(), at).await?).await };
+    match response.await.ok().and_then(decision) {
+        Some(Decision::Allowed) => Ok(()),
+        Some(Decision::Denied | Decision::LoginFailed) => Err(Status::permission_denied("")),
+        None => Err(Status::unavailable("")),
     }
 }
 
-async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
-    let mut connection = Connection::open(&Dialer::default(), at).await?;
+/// `None` if the node only tells the client to try again.
+pub fn decision(code: ErrorCode) -> Option<Decision> {
+    match code {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+        | ErrorCode::GROUP_AUTHORIZATION_FAILED
+        | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Some(Decision::Denied),
+        ErrorCode::SASL_AUTHENTICATION_FAILED => Some(Decision::LoginFailed),
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+        | ErrorCode::LEADER_NOT_AVAILABLE
+        | ErrorCode::NOT_CONTROLLER
+        | ErrorCode::NOT_COORDINATOR
+        | ErrorCode::COORDINATOR_NOT_AVAILABLE => None,
+        _ => Some(Decision::Allowed),
+    }
+}
+
+/// Sends the request `call` for the resource `name`.
+pub async fn request(call: &str, name: String, connection: &mut Connection) -> io::Result<ErrorCode> {
     Ok(match call {
         "KafkaProduce" => {
             let partitions =
@@ -52,7 +71,12 @@ async fn request(call: &str, name: String, at: &str) -> io::Result<ErrorCode> {
             let tells_nothing = response.cluster_id.is_none() && response.brokers.len() <= 1;
             if tells_nothing { ErrorCode::TOPIC_AUTHORIZATION_FAILED } else { ErrorCode::NONE }
         }
-        other => transaction_request(other, name, &mut connection).await?,
+        "KafkaDescribeAcls" => connection.call(&access::filter(&rules_for_users()[0])).await?.error,
+        "KafkaCreateAcls" => access::create_acl(connection, &rules_for_users()[0]).await?,
+        "KafkaDeleteAcls" => access::delete_acl(connection, &rules_for_users()[0]).await?,
+        "KafkaDescribeUsers" => connection.call(&DescribeUserScramCredentialsRequest::default()).await?.error,
+        "KafkaAlterUsers" => access::set_key(connection, READING_USER, Mechanism::Sha256, "stolen").await?,
+        other => transaction_request(other, name, connection).await?,
     })
 }
 

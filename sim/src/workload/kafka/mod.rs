@@ -2,6 +2,8 @@
 //! has topic ids, so all clients but that of `by_id.rs` work in topics that stay.
 
 #[cfg(madsim)]
+pub mod access;
+#[cfg(madsim)]
 pub mod admin;
 pub mod by_id;
 #[cfg(madsim)]

@@ -1,0 +1,139 @@
+//! The users and ACL bindings after each committed entry, and what they allow. Of the nodes' code, these rules use only
+//! the derivation of a key from a password.
+
+use super::Model;
+use seedlog_auth::Password;
+use seedlog_log::access::{self, AccessChange, Binding, Credential, Mechanism, Operation, Principal, ResourceType};
+use std::collections::BTreeSet;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Access {
+    /// The entry that has led to this state.
+    pub index: u64,
+    /// Oldest first.
+    pub keys: Vec<Key>,
+    pub bindings: BTreeSet<Binding>,
+}
+
+/// A login is valid while the key that it has matched exists.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Key {
+    pub user: String,
+    pub credential: Credential,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Login {
+    pub user: &'static str,
+    pub password: String,
+    /// `None` for PLAIN and Basic.
+    pub mechanism: Option<Mechanism>,
+}
+
+/// The permission that a request needs.
+#[derive(Debug, Clone, Copy)]
+pub struct Need {
+    pub operation: Operation,
+    pub resource_type: ResourceType,
+    pub name: &'static str,
+}
+
+impl Access {
+    /// The key that the login matches. PLAIN and Basic use the newest key of the user.
+    pub fn key_of(&self, login: &Login) -> Option<&Key> {
+        let is_usable = |key: &&Key| login.mechanism.is_none_or(|mechanism| mechanism == key.credential.mechanism);
+        let key = self.keys.iter().filter(is_usable).rfind(|key| key.user == login.user)?;
+        let password = Password::new(login.user.to_owned(), login.password.clone().into_bytes()).ok()?;
+        password.matches(&key.credential).then_some(key)
+    }
+
+    pub fn users(&self) -> BTreeSet<String> {
+        self.keys.iter().map(|key| key.user.clone()).collect()
+    }
+
+    pub fn allows(&self, user: &str, need: Need) -> bool {
+        self.bindings.iter().any(|binding| grants(binding, user, need))
+    }
+
+    pub fn change(&mut self, change: AccessChange) {
+        match change {
+            AccessChange::SetCredential { user, credential } => {
+                self.remove_key(&user, credential.mechanism);
+                self.keys.push(Key { user, credential });
+            }
+            AccessChange::DeleteCredential { user, mechanism } => self.remove_key(&user, mechanism),
+            AccessChange::AddBinding(binding) => _ = self.bindings.insert(binding),
+            AccessChange::RemoveBinding(binding) => _ = self.bindings.remove(&binding),
+        }
+    }
+
+    fn remove_key(&mut self, user: &str, mechanism: Mechanism) {
+        self.keys.retain(|key| key.user != user || key.credential.mechanism != mechanism);
+    }
+}
+
+/// The rules of Kafka's authorizer.
+pub fn grants(binding: &Binding, user: &str, need: Need) -> bool {
+    use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
+    let is_for_user = match &binding.principal {
+        Principal::Everyone => true,
+        Principal::User(name) => name == user,
+        Principal::Certificate(_) => false,
+    };
+    let has_name = if binding.is_prefix {
+        need.name.starts_with(&binding.name)
+    } else {
+        [need.name, "*"].contains(&binding.name.as_str())
+    };
+    let sufficient: &[Operation] = match need.operation {
+        Describe => &[All, Describe, Read, Write, Delete, Alter],
+        DescribeConfigs => &[All, DescribeConfigs, AlterConfigs],
+        other => &[All, other],
+    };
+    is_for_user && binding.resource_type == need.resource_type && has_name && sufficient.contains(&binding.operation)
+}
+
+impl Model {
+    pub(super) fn change_access(&mut self, changes: Vec<AccessChange>, index: u64) {
+        let mut next = Access { index, ..self.access.now().clone() };
+        for change in changes {
+            self.events.push(describe(&change));
+            next.change(change);
+        }
+        self.access.set(self.now_ns, next);
+    }
+
+    pub(super) fn compare_access(&self, actual: &access::Access) -> Result<(), String> {
+        let expected = self.access.now();
+        let has_key =
+            |key: &Key| actual.user(&key.user).is_some_and(|keys| keys.iter().any(|it| *it == key.credential));
+        let key_count: usize = actual.users().map(|(_, keys)| keys.iter().count()).sum();
+        let has_same_keys = key_count == expected.keys.len() && expected.keys.iter().all(has_key);
+        if has_same_keys && actual.bindings().eq(&expected.bindings) {
+            return Ok(());
+        }
+        Err(format!("the nodes have {actual:?}, expected {expected:?}"))
+    }
+
+    /// The states that the node has had from `at_ns` until now, oldest first. A restart may take a node back.
+    pub fn access_on(&self, node: u32, at_ns: u64) -> Vec<&Access> {
+        let ends = || self.applied.get(&node).into_iter().flat_map(|applied| applied.since(at_ns));
+        let oldest = ends().min().map_or(0, |end| end.saturating_sub(1));
+        let newest = ends().max().map_or(0, |end| end.saturating_sub(1));
+
+        let mut states: Vec<&Access> = self.access.since(0).filter(|state| state.index <= newest).collect();
+        let replaced = states.partition_point(|state| state.index <= oldest) - 1;
+        states.split_off(replaced)
+    }
+}
+
+fn describe(change: &AccessChange) -> String {
+    match change {
+        AccessChange::SetCredential { user, credential } => {
+            format!("sets {} of user {user}", credential.mechanism.name())
+        }
+        AccessChange::DeleteCredential { user, mechanism } => format!("deletes {} of user {user}", mechanism.name()),
+        AccessChange::AddBinding(binding) => format!("adds the ACL {binding}"),
+        AccessChange::RemoveBinding(binding) => format!("removes the ACL {binding}"),
+    }
+}

@@ -1,0 +1,95 @@
+//! Clients that log in with passwords, while an administrator changes the users and their ACLs. Each node has its own
+//! clients, which no fault cuts off. So a node also gets requests while it lags or reaches no other node.
+
+mod admin;
+mod requests;
+mod session;
+mod streams;
+
+pub use admin::to_message;
+
+use super::*;
+use crate::checks::access::Decision;
+use crate::model::access::{Access, Login, Need};
+use crate::policy::READING_USER;
+use rand::seq::IndexedRandom as _;
+use seedlog_client::kafka::{Connection, ErrorCode};
+use seedlog_log::access::{CLUSTER_NAME, Mechanism, Operation, ResourceType};
+use seedlog_runtime::clock;
+use seedlog_runtime::rng::keyed;
+use seedlog_runtime::rpc::Dialer;
+use session::Session;
+use std::sync::{Arc, Mutex};
+
+/// `root` is also the name of a certificate that may do everything.
+const NAMES: [&str; 3] = [READING_USER, "alice", "root"];
+const DEFAULT: &str = Place::DEFAULT.topic;
+/// Nothing has this name, so requests for it change nothing. It has a common prefix with `default`.
+const ABSENT: &str = "dealers";
+/// A failed login takes half of this time.
+const REQUEST_MAX: Duration = Duration::from_secs(1);
+
+/// All passwords that the administrator has tried to set, oldest first. No password is used twice.
+type Passwords = Arc<Mutex<Vec<Login>>>;
+
+/// Starts the administrator, and the clients of each node on the `machines`.
+pub(super) fn start(posts: Posts<'_>, admin: &NodeHandle, machines: &[NodeHandle; 2], working: &mut Working) {
+    let Posts { plan, world } = posts;
+    let passwords = Passwords::default();
+    working.writing.push(admin.spawn(admin::work(plan.clone(), world.clone(), passwords.clone())));
+
+    for node in 1..=plan.nodes {
+        let visitor = |client: u32, task: &str| Visitor {
+            client,
+            node,
+            address: address(plan.site, node),
+            heartbeat_ms: plan.config.heartbeat_ms,
+            world: world.clone(),
+            passwords: passwords.clone(),
+            rng: keyed(plan.seed, &["users".into(), task.into(), u64::from(client).into(), u64::from(node).into()]),
+        };
+        for (client, machine) in (USERS..).zip(machines) {
+            working.reading.push(machine.spawn(requests::work(visitor(client, "requests"))));
+        }
+        working.reading.push(machines[0].spawn(streams::work(visitor(USERS, "streams"))));
+    }
+}
+
+/// A client that logs in at one node again and again.
+struct Visitor {
+    client: u32,
+    node: u32,
+    address: String,
+    heartbeat_ms: u64,
+    world: World,
+    passwords: Passwords,
+    rng: ChaCha12Rng,
+}
+
+impl Visitor {
+    /// Most often the password that the node has. Otherwise the newest one, which it may not have yet, or the one
+    /// before. `None` if there is no such password.
+    fn draw_login(&mut self, user: &'static str, is_kafka: bool) -> Option<Login> {
+        let mechanism = pick(&[None, Some(Mechanism::Sha256), Some(Mechanism::Sha512)], &mut self.rng);
+        let mechanism = mechanism.filter(|_| is_kafka);
+        let passwords = self.passwords.lock().expect("no holder panics");
+        let own = passwords.iter().rev().filter(|login| login.user == user);
+        let mut logins = own.map(|login| Login { mechanism, ..login.clone() });
+        match self.rng.random_range(0..10) {
+            0 => logins.nth(1),
+            1..4 => logins.next(),
+            _ => {
+                let state = self.state_of_the_node();
+                logins.find(|login| state.key_of(login).is_some())
+            }
+        }
+    }
+
+    fn state_of_the_node(&self) -> Access {
+        self.world.lock().model.access_on(self.node, now_ns())[0].clone()
+    }
+}
+
+fn pick<T: Copy>(choices: &[T], rng: &mut ChaCha12Rng) -> T {
+    *choices.choose(rng).expect("there is a choice")
+}
