@@ -36,6 +36,10 @@ tls:
   # Or the issuer of cert-manager that signs the certificate, such as {name: my-ca, kind: ClusterIssuer}.
   issuerRef: {}
 
+# Lets clients log in with a user name and a password instead of a certificate. It needs TLS.
+# See docs/kubernetes.md#passwords.
+passwords: false
+
 gossip:
   # A Secret with gossip.key, the keys that encrypt gossip. TLS needs it. It also works without TLS.
   existingSecret: ""
@@ -52,21 +56,18 @@ acl:
     p, root, *, consume
     p, root, *, admin
   model: |
-    # Request definition
     [request_definition]
     r = sub, obj, act
 
-    # Policy definition
     [policy_definition]
     p = sub, obj, act
 
-    # Policy effect
     [policy_effect]
     e = some(where (p.eft == allow))
 
-    # Matchers
+    # With keyMatch, the object of a rule can be a prefix, such as shop.*
     [matchers]
-    m = r.sub == p.sub && r.obj == p.obj && r.act == p.act
+    m = r.sub == p.sub && keyMatch(r.obj, p.obj) && r.act == p.act
 
 # The service for clients in the Kubernetes cluster.
 service:

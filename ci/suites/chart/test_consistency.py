@@ -15,9 +15,12 @@ EXTERNAL_CLIENTS_WITH_CERTIFICATE = ["TLS for clients outside", "one address", "
 EXTERNAL_CLIENTS = [*EXTERNAL_CLIENTS_WITH_CERTIFICATE, "a service per pod from Helm", "everything"]
 
 
+def environment(rendered: Rendered) -> dict[str, str]:
+    return {variable["name"]: variable.get("value") for variable in rendered.container("seedlog")["env"]}
+
+
 def advertised_host(rendered: Rendered) -> str:
-    environment = {variable["name"]: variable.get("value") for variable in rendered.container("seedlog")["env"]}
-    return environment["SEEDLOG_ADVERTISE_CLIENT_ADDR"].split(":")[0]
+    return environment(rendered)["SEEDLOG_ADVERTISE_CLIENT_ADDR"].split(":")[0]
 
 
 @pytest.mark.parametrize("case", EXTERNAL_CLIENTS_WITH_CERTIFICATE)
@@ -63,6 +66,23 @@ def test_node_has_every_setting_of_the_chart():
     flags = re.findall(r"--([a-z-]+)", run(os.environ["SEEDLOG"], "agent", "--help"))
 
     assert set(schema["properties"]["config"]["properties"]) <= set(flags)
+
+
+@pytest.mark.parametrize(("case", "expected"), [("passwords", True), ("TLS from a Secret", False)])
+def test_node_accepts_passwords_only_if_the_values_say_so(case, expected):
+    # The other variables refer to the pod, and only Kubernetes can expand them.
+    constants = {name: value for name, value in environment(render("seedlog", case)).items() if value}
+    variables = [f"{name}={value}" for name, value in constants.items() if "$(" not in value]
+    settings = json.loads(run("env", *variables, os.environ["SEEDLOG"], "agent", "--print-config", "--output=json"))
+
+    assert settings["passwords"]["value"] == expected
+
+
+def test_model_equals_that_of_certs_init(tmp_path):
+    run(os.environ["SEEDLOG"], "certs", "init", tmp_path)
+    [config_map] = render("seedlog", "passwords").of_kind("ConfigMap")
+
+    assert config_map["data"]["model.conf"] == (tmp_path / "model.conf").read_text()
 
 
 @pytest.mark.parametrize("case", CASES["metacontroller"]["valid"])

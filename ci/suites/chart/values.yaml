@@ -15,6 +15,7 @@ seedlog:
     TLS from cert-manager: &cert-manager
       tls: { issuerRef: { name: my-ca, kind: ClusterIssuer, group: cert-manager.io } }
       gossip: { existingSecret: my-gossip-key }
+    passwords: { <<: *tls, passwords: true }
     encrypted gossip without TLS: { gossip: { existingSecret: my-gossip-key } }
     a service per pod from Metacontroller: { service: { lb: true, lbMode: metacontroller } }
     a service per pod from Helm: &outside
@@ -57,6 +58,7 @@ seedlog:
     - [{ service: { lbMode: helm } }, 'must be one of the following: "metacontroller", "static"']
     - [{ service: { address: log.example.org } }, "service.address: Does not match pattern"]
     - [{ service: { address: "a.org:1", lb: true, lbDomain: b.org } }, "Set service.address or service.lbDomain"]
+    - [{ passwords: true }, "Passwords need TLS"]
     - [{ tls: { existingSecret: a } }, "set gossip.existingSecret to a Secret with gossip.key"]
     - [{ tls: { existingSecret: a, issuerRef: { name: b } }, gossip: { existingSecret: c } }, "not both"]
 metacontroller:

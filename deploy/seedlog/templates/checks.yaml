@@ -5,6 +5,9 @@
 {{- if and (include "seedlog.certificate" .) (not .Values.gossip.existingSecret) -}}
 {{- fail "With TLS, the nodes also encrypt gossip: set gossip.existingSecret to a Secret with gossip.key" -}}
 {{- end -}}
+{{- if and .Values.passwords (not (include "seedlog.certificate" .)) -}}
+{{- fail "Passwords need TLS: set tls.existingSecret or tls.issuerRef" -}}
+{{- end -}}
 {{- if and .Values.service.address .Values.service.lb .Values.service.lbDomain -}}
 {{- fail "Set service.address or service.lbDomain, not both" -}}
 {{- end -}}

@@ -136,6 +136,10 @@ spec:
             - name: {{ $name }}
               value: /etc/seedlog/{{ $file }}
             {{- end }}
+            {{- if .Values.passwords }}
+            - name: SEEDLOG_PASSWORDS
+              value: "true"
+            {{- end }}
             {{- include "seedlog.clientEnv" . | nindent 12 }}
             {{- else }}
             - name: SEEDLOG_INSECURE
