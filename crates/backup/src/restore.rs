@@ -42,6 +42,9 @@ pub struct Restored {
     pub ends_early: bool,
     /// The transactional ids whose transactions were open at this moment. The restore has aborted them.
     pub aborted: Vec<String>,
+    /// The numbers of users and ACLs at this moment, including those that the cluster deleted later.
+    pub users: usize,
+    pub acls: usize,
     /// The append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
 }
@@ -115,6 +118,8 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         lacking,
         ends_early: at < asked_at,
         aborted,
+        users: end.access.users().len(),
+        acls: end.access.bindings().len(),
         time_ms: end.time_ms,
     };
     Ok(Plan { target, chunks: chunks[first..at].to_vec(), last, restored })

@@ -6,9 +6,8 @@ use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 /// The top-level help fits on one screen. The help of each command lists the global options.
-const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
-const AFTER_HELP: &str = "Start with `seedlog dev`. For options and examples: `seedlog COMMAND --help`.\n\
-Exit codes: 0 success, 1 failure, 2 usage error; see `seedlog man` for more.";
+const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\nCommands:\n{subcommands}{after-help}";
+const AFTER_HELP: &str = "Try `seedlog dev`. Options: `seedlog COMMAND --help`. Exit codes: `seedlog man`.";
 
 /// The end of the man page.
 pub const MANUAL: &str = "\
@@ -32,7 +31,7 @@ Results go to stdout, everything else to stderr.
 Exit codes:
   0  success (even if the reader of stdout closed the pipe)
   1  failure, explained on stderr; `node verify`, `node scrub`: damage was found; `doctor`: findings;
-     `status`: a problem
+     `status`: a problem; `acl check`: denied
   2  usage error; `node verify`: the directory was not checked
   3  unknown outcome: records, or a change of a topic, a group or the cluster, were sent but got no response,
      so they may still take effect
@@ -84,6 +83,12 @@ pub enum Command {
     /// List or abort the open transactions of Kafka producers
     #[command(subcommand)]
     Transaction(TransactionCommand),
+    /// Add, list or delete users, who log in with a password
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Allow, remove, list or check access to topics and groups
+    #[command(subcommand)]
+    Acl(AclCommand),
     /// Manage cluster membership and leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -152,6 +157,29 @@ pub enum TransactionCommand {
     List(Connection),
     /// Abort an open transaction that holds back consumers
     Abort(crate::transaction::Abort),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum UserCommand {
+    /// Add a user, or replace its password
+    Add(crate::user::Add),
+    /// List the users
+    #[command(after_help = crate::user::LIST_HELP)]
+    List(Connection),
+    /// Delete a user and its ACLs, and disconnect its clients
+    Delete(crate::user::Delete),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum AclCommand {
+    /// Grant access to a user or a certificate
+    Allow(crate::acl::change::Allow),
+    /// Remove ACLs
+    Remove(crate::acl::change::Remove),
+    /// List the ACLs that are stored in the cluster
+    List(crate::acl::show::List),
+    /// Show which rule allows a request, or that none does
+    Check(crate::acl::show::Check),
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,9 +1,9 @@
 //! Connects a command to the first of the nodes at `--addr` that responds, or through this node to the cluster.
 
+use crate::credentials::Credentials;
 use crate::failure::Failure;
 use crate::host_port::HostPort;
 use crate::moment::Age;
-use crate::tls::Tls;
 use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -41,7 +41,7 @@ pub struct Connection {
     pub addr: Vec<String>,
 
     #[command(flatten)]
-    pub tls: Tls,
+    pub credentials: Credentials,
 }
 
 /// The flags of a command that talks to the whole cluster.
@@ -166,7 +166,7 @@ pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
 /// # Errors
 /// If no node responds: the failure of each.
 pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> {
-    let dialer = connection.tls.dialer()?;
+    let dialer = connection.credentials.dialer()?;
     let mut asked = FuturesUnordered::new();
     for addr in &connection.addr {
         asked.push(ask_for_members(addr.clone(), client(addr, &dialer)?));
@@ -217,7 +217,8 @@ pub async fn cluster_of(found: Found, connection: &ClusterConnection) -> Result<
     let is_single = members.servers.len() == 1;
     let default = if is_single { Duration::ZERO } else { TIMEOUT };
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
-    let mut options = ClusterOptions { dialer: servers.tls.dialer()?, call_timeout, ..ClusterOptions::default() };
+    let mut options =
+        ClusterOptions { dialer: servers.credentials.dialer()?, call_timeout, ..ClusterOptions::default() };
     if is_single {
         options.attempt_timeout = SINGLE_NODE_RESPONSE_MAX;
     }

@@ -16,8 +16,8 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The file contains the output of `seedlog doctor` and `seedlog status`, plus the settings, recent log lines and
-metrics of each node that responds. It includes addresses and file names, but no keys or records. Exits with 1 if no
-node returns diagnostics.
+metrics of each node that responds. It includes addresses and names, but no passwords, keys or records. Exits
+with 1 if no node returns diagnostics.
 
 Examples:
   seedlog debug bundle

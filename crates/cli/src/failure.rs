@@ -54,7 +54,7 @@ impl Failure {
         };
         // The last two: TLS is missing, or the handshake has failed.
         let is_refusal = match &error {
-            Error::Server(ApiError::PermissionDenied { .. }) => true,
+            Error::Server(ApiError::PermissionDenied { .. } | ApiError::LoginRequired | ApiError::LoginFailed) => true,
             Error::Status { code: Code::PermissionDenied | Code::Unauthenticated | Code::Cancelled, .. } => true,
             Error::Status { code: Code::Unavailable, message } => message.starts_with("the server"),
             _ => false,
@@ -64,6 +64,14 @@ impl Failure {
             // This is how a node with TLS responds to a plaintext client.
             Error::Status { code: Code::PermissionDenied, message } if message.contains("protocol error") => {
                 format!("{addr} needs TLS: see --tls-ca, --tls-cert and --tls-key")
+            }
+            Error::Server(ApiError::LoginRequired) => {
+                format!("{addr}: {error}; see --user, or --tls-cert and --tls-key")
+            }
+            Error::Status { message, .. } if message.ends_with("requires a client certificate") => {
+                format!(
+                    "cannot reach {addr}: {message}; a node accepts --user instead only if it runs with --passwords"
+                )
             }
             // The handshake has failed, so a node is running there.
             Error::Status { code: Code::Unavailable, message } if message.starts_with("the server") => {
@@ -86,7 +94,7 @@ impl Failure {
                 format!("{}; if it needs TLS, see --tls-ca, --tls-cert and --tls-key", no_grpc(message))
             }
             error if error.is_other_history() => format!("{addr}: {error}; {AFTER_ROLLBACK}"),
-            error => format!("{addr}: {error}"),
+            error => format!("{}{error}", origin(addr, error)),
         });
         let is_starting = matches!(error, Error::Server(ApiError::Starting { .. }));
         Failure { is_refusal, is_starting, is_transient: error.is_transient(), ..failure }
@@ -137,6 +145,16 @@ impl Failure {
 
     pub fn exit_code(&self) -> u8 {
         self.exit_code
+    }
+}
+
+/// The beginning of the message for a failed call through `addr`. A denied permission already names the node that has
+/// refused, which may be another one.
+pub fn origin(addr: &str, error: &Error) -> String {
+    match error {
+        Error::Server(ApiError::PermissionDenied { .. }) => String::new(),
+        Error::Unsettled { last } => origin(addr, last),
+        _ => format!("{addr}: "),
     }
 }
 

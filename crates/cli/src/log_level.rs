@@ -40,7 +40,7 @@ pub async fn run(args: LogLevel, format: Output) -> Exit {
     let Found { addr, client, members } = connect::node(&connection).await?;
     let mut asked = vec![(addr.clone(), client)];
     if all {
-        let dialer = connection.tls.dialer()?;
+        let dialer = connection.credentials.dialer()?;
         let cluster_id = connect::own_of(&members).map(|own| own.cluster_id.clone());
         let members = status::all(members, &dialer).await;
         if status::have_one_address(&members) {

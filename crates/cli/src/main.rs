@@ -1,5 +1,7 @@
 //! The `seedlog` command. Results go to stdout, everything else to stderr.
 
+mod access_drift;
+mod acl;
 mod agent;
 mod args;
 mod backup;
@@ -10,6 +12,7 @@ mod change;
 mod closed_streams;
 mod connect;
 mod consume;
+mod credentials;
 mod debug_bundle;
 mod dev;
 mod doctor;
@@ -29,6 +32,7 @@ mod node;
 mod nodes;
 mod output;
 mod own_trace;
+mod password;
 mod ping;
 mod produce;
 mod progress;
@@ -42,15 +46,15 @@ mod size;
 mod status;
 mod stopped;
 mod table;
-mod tls;
 mod topic;
 mod trace;
 mod transaction;
+mod user;
 mod verify;
 
 use args::{
-    BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand,
-    TransactionCommand,
+    AclCommand, BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand,
+    TransactionCommand, UserCommand,
 };
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
@@ -130,6 +134,13 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         Command::Group(GroupCommand::Delete(args)) => runtime::run(group::change::delete(args, format)),
         Command::Transaction(TransactionCommand::List(args)) => runtime::run(transaction::list(args, format)),
         Command::Transaction(TransactionCommand::Abort(args)) => runtime::run(transaction::abort(args, format)),
+        Command::User(UserCommand::Add(args)) => runtime::run(user::add(args, format)),
+        Command::User(UserCommand::List(args)) => runtime::run(user::list(args, format)),
+        Command::User(UserCommand::Delete(args)) => runtime::run(user::delete(args, format)),
+        Command::Acl(AclCommand::Allow(args)) => runtime::run(acl::change::allow(args, format)),
+        Command::Acl(AclCommand::Remove(args)) => runtime::run(acl::change::remove(args, format)),
+        Command::Acl(AclCommand::List(args)) => runtime::run(acl::show::list(args, format)),
+        Command::Acl(AclCommand::Check(args)) => runtime::run(acl::show::check(args, format)),
         Command::Completions(args) => shell::completions(args, args::command()),
         Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, format),

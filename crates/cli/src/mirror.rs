@@ -1,17 +1,21 @@
 //! `seedlog mirror`: runs the client library's mirror, with a progress line, log lines and a summary.
 
 use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
+use crate::credentials::Credentials;
 use crate::failure::{Exit, Failure, INTERRUPTED};
 use crate::output::{self, Output, counted};
+use crate::password::LoginFlags;
 use crate::question::confirm_current;
 use crate::signals::Signals;
-use crate::tls::Tls;
-use clap::Args;
+use clap::{Args, ValueHint};
 use indicatif::ProgressBar;
-use seedlog_client::mirror::{self, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus, PartitionStatus, Progress};
+use seedlog_client::mirror::{
+    self, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus, PartitionStatus, Progress, Side,
+};
 use seedlog_client::{Cluster, ClusterOptions};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// How long a call may take with all its tries. Then the mirror logs the error and tries again.
@@ -22,6 +26,12 @@ const LOGGED_EVERY: Duration = Duration::from_secs(10);
 /// The same error is not logged again within this time.
 const TROUBLE_EVERY: Duration = Duration::from_secs(10);
 
+const SOURCE_LOGIN: LoginFlags = LoginFlags {
+    user: "--from-user",
+    password_file: "--from-password-file",
+    password_variable: "SEEDLOG_FROM_PASSWORD",
+};
+
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Records keep their topic, partition and offset. The mirror is stateless: you can stop or kill it and restart it on
@@ -29,7 +39,9 @@ any machine without duplicating records. A mirrored topic is read-only for other
 topic set NAME --writable`. Trims, retention and topic deletions are not mirrored. A new copy of a compacted
 topic gets its compaction settings. The lag includes records that compaction has removed.
 
-Consumer group offsets are copied about once a second, and at the end of --once.
+Consumer group offsets are copied about once a second, and at the end of --once. Users and ACLs are not copied.
+
+The TLS flags apply to both clusters. --user logs in only at the destination, and --from-user only at the source.
 
 Examples:
   seedlog mirror --from eu-1:8400,eu-2:8400 --addr us-1:8400,us-2:8400
@@ -47,7 +59,16 @@ pub struct Mirror {
     pub addr: Vec<String>,
 
     #[command(flatten)]
-    pub tls: Tls,
+    pub credentials: Credentials,
+
+    /// Log in at the source as this user
+    #[arg(long, env = "SEEDLOG_FROM_USER", value_name = "NAME", help_heading = "Login")]
+    pub from_user: Option<String>,
+
+    /// File with the password of --from-user [default: the variable SEEDLOG_FROM_PASSWORD, or a prompt]
+    #[arg(long, env = "SEEDLOG_FROM_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath,
+          help_heading = "Login")]
+    pub from_password_file: Option<PathBuf>,
 
     /// Comma-separated topics to mirror [default: all, including topics created later]
     #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::topic::name)]
@@ -75,14 +96,21 @@ pub struct Mirror {
     pub fencing_token: Option<u64>,
 }
 
+/// Does not wait for the cluster. `flag` has given its addresses.
+fn cluster(connection: &Connection, flag: &str) -> Result<Cluster, Failure> {
+    let dialer = connection.credentials.dialer()?;
+    let options = ClusterOptions { dialer, call_timeout: CALL_MAX, ..ClusterOptions::default() };
+    Cluster::connect_with(&connection.addr, options).map_err(|error| Failure::usage(format!("{flag}: {error}")))
+}
+
 pub async fn run(args: Mirror, format: Output) -> Exit {
-    let options = ClusterOptions { dialer: args.tls.dialer()?, call_timeout: CALL_MAX, ..ClusterOptions::default() };
-    let source = Cluster::connect_with(&args.from, options.clone())
-        .map_err(|error| Failure::usage(format!("--from: {error}")))?;
-    let destination = Cluster::connect_with(&args.addr, options)?;
-    for addr in [args.from, args.addr].into_iter().filter(|addr| addr.len() > 1) {
+    let source_login = SOURCE_LOGIN.read(args.from_user.as_deref(), args.from_password_file.as_deref())?;
+    let from = Connection { addr: args.from, credentials: args.credentials.with_login(source_login) };
+    let to = Connection { addr: args.addr, credentials: args.credentials };
+    let source = cluster(&from, "--from")?;
+    let destination = cluster(&to, "--addr")?;
+    for connection in [from, to].into_iter().filter(|connection| connection.addr.len() > 1) {
         // The mirror waits for a cluster that does not respond yet.
-        let connection = Connection { addr, tls: args.tls.clone() };
         let found = connect::responding(&connection).await.unwrap_or_default();
         connect::check_one_cluster(&found)?;
     }
@@ -177,6 +205,8 @@ fn failed(error: MirrorError) -> Failure {
              copied records"
         }
         MirrorError::MirroredBack { .. } => "; select the other topics with --topic",
+        MirrorError::Call { side: Side::Source, error } if error.is_login_refused() => "; see --from-user",
+        MirrorError::Call { error, .. } if error.is_login_refused() => "; see --user",
         MirrorError::Fenced { .. } => "; see --fencing-token",
         MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits",
         _ => "",

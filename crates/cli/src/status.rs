@@ -1,5 +1,6 @@
 //! `seedlog status`: whether the cluster is healthy, and what each node says about itself.
 
+use crate::access_drift;
 use crate::connect::{self, Connection, is_own, own_of};
 use crate::failure::{self, Exit, Failure};
 use crate::moment::Age;
@@ -9,7 +10,7 @@ use crate::table::{or_dash, table};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use indicatif::DecimalBytes;
-use seedlog_client::{Dialer, Error, GetServersResponse, Gossip, HeldBack, LimitWarning, Liveness, Server};
+use seedlog_client::{Dialer, Error, Finding, GetServersResponse, Gossip, HeldBack, LimitWarning, Liveness, Server};
 use seedlog_runtime::clock;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,8 +21,10 @@ use std::time::Duration;
 const OTHER_RESPONSES_MAX: Duration = Duration::from_millis(2300);
 
 pub const HELP: &str = "\
-The first line says whether the cluster is healthy: it has a leader, all members respond and are ready, and none has
-a full disk or a damaged log. Exits with 0 if it is healthy, and with 1 otherwise. To check only that one node
+The first line says whether the cluster is healthy: it has a leader, all members respond and are ready, none has a
+full disk or a damaged log, and all have the same policy files and the same `passwords` setting.
+
+Exits with 0 if the cluster is healthy, and with 1 otherwise. To check only that one node
 responds, use `seedlog node ping`. If only the node at --addr is reachable, for example through a forwarded port,
 the readiness of the other members is unknown; the command then exits with 0 if gossip reports them alive.
 
@@ -112,7 +115,10 @@ fn verdict(nodes: &[Member]) -> Verdict {
         counts += &format!(", {unasked} alive and not reachable from here");
     }
 
-    let problems = problems(&members, &non_members);
+    let mut problems = problems(&members, &non_members);
+    for drift in access_findings(nodes) {
+        problems += &format!(" Access control: {}.", drift.what);
+    }
     let is_healthy = leader.is_some() && problems.is_empty();
     let state = if !is_healthy {
         "has a problem"
@@ -122,6 +128,12 @@ fn verdict(nodes: &[Member]) -> Verdict {
         "is healthy"
     };
     Verdict { is_healthy, summary: format!("The cluster {state}: {leads}, {counts}.{problems}") }
+}
+
+/// The differences in access control among the members that have responded.
+pub fn access_findings(nodes: &[Member]) -> Vec<Finding> {
+    let responses: Vec<&Server> = nodes.iter().filter(|node| node.is_member()).flat_map(|node| &node.own).collect();
+    access_drift::findings(&responses)
 }
 
 /// One sentence for each problem, each with a leading space.
@@ -164,7 +176,7 @@ fn problems(members: &[&Member], non_members: &[&Member]) -> String {
 /// If no node at `--addr` responds. Other nodes need not respond.
 pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
     let first = connect::node(connection).await?.members;
-    Ok(all(first, &connection.tls.dialer()?).await)
+    Ok(all(first, &connection.credentials.dialer()?).await)
 }
 
 /// Like [`members`], after a node has given its response `first`.
@@ -398,6 +410,7 @@ pub fn as_text(members: &[Member]) -> String {
 fn as_json(member: &Member) -> Value {
     let listed = &member.listed;
     let own = member.own.as_ref().ok();
+    let access_control = own.and_then(|own| own.access_control.as_ref());
     let gossip =
         |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness(gossip), "gone_ms": gossip.gone_ms });
     let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
@@ -419,6 +432,8 @@ fn as_json(member: &Member) -> Value {
         "kept_records": own.map(|own| own.kept_records),
         "appended_records": own.map(|own| own.appended_records),
         "held_back": own.and_then(|own| own.held_back.as_ref()).map(held),
+        "policy_digest": access_control.map(|it| &it.policy_digest).filter(|digest| !digest.is_empty()),
+        "accepts_passwords": access_control.map(|it| it.accepts_passwords),
         "memory_bytes": own.map(|own| own.memory_bytes),
         "limit_warnings": own.map(|own| own.limit_warnings.iter().map(warning).collect::<Vec<_>>()),
         "last_index": own.map(|own| own.last_index),

@@ -19,6 +19,7 @@ use std::sync::Arc;
 #[command(after_help = "\
 Creates the data directory of a new single-node cluster. Records keep their offsets, timestamps and producers. Start
 a node on this directory, then join other nodes with empty data directories. Nodes of the old cluster cannot join.
+Users, passwords and ACLs are restored too, including those that were revoked after the backup.
 
 Use the --until flags for point-in-time recovery: all topics are restored to their state at that point. To undo a
 trim, give the partition's end offset at the time of the trim. The offset must be on a batch boundary.
@@ -96,7 +97,7 @@ pub async fn run(args: Restore, format: Output) -> Exit {
     let founded = blocking(move || new.found(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
 
     print_warnings(&restored);
-    let Restored { cluster_id: old, topics, lacking, aborted, time_ms, .. } = restored;
+    let Restored { cluster_id: old, topics, lacking, aborted, users, acls, time_ms, .. } = restored;
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
@@ -105,6 +106,8 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         "topics": report::topics_json(&topics),
         "lacking": report::offsets_json(&lacking),
         "aborted_transactions": aborted,
+        "users": users,
+        "acls": acls,
         "last_time_ms": time_ms,
     });
 
@@ -138,7 +141,14 @@ fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
 }
 
 fn print_warnings(restored: &Restored) {
-    let Restored { topics, lacking, ends_early, aborted, .. } = restored;
+    let Restored { topics, lacking, ends_early, aborted, users, acls, .. } = restored;
+    if *users > 0 || *acls > 0 {
+        let users = output::counted(*users as u64, "user");
+        let acls = output::counted(*acls as u64, "ACL");
+        let effect = "passwords and permissions that were revoked since then are valid again; check `seedlog user \
+                      list` and `seedlog acl list`";
+        print_message("WARN", format_args!("restored {users} and {acls} from the backup: {effect}"));
+    }
     for id in aborted {
         print_message("WARN", format_args!("the transaction of {id:?} was open at that time, so it is aborted"));
     }

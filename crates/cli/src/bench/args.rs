@@ -1,7 +1,7 @@
 //! The flags of `seedlog bench`, and which of them can be combined.
 
+use crate::credentials::Credentials;
 use crate::failure::Failure;
-use crate::tls::Tls;
 use clap::{Args, ValueEnum};
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
@@ -51,7 +51,7 @@ pub struct Bench {
     pub addr: Option<String>,
 
     #[command(flatten)]
-    pub tls: Tls,
+    pub credentials: Credentials,
 
     /// Directory for the data of the temporary node [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", conflicts_with = "addr")]

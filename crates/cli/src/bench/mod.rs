@@ -47,6 +47,8 @@ struct Report {
 
 pub async fn run(args: Bench, format: Output) -> Exit {
     let shape = args.shape()?;
+    // The temporary node has no TLS.
+    let dialer = if args.addr.is_some() { args.credentials.dialer()? } else { Dialer::default() };
     let signals = Signals::install()?;
     let (addr, own) = match &args.addr {
         Some(addr) => (addr.clone(), None),
@@ -61,7 +63,7 @@ pub async fn run(args: Bench, format: Output) -> Exit {
         eprintln!("the data directory is on tmpfs, where a sync does nothing; use --data-dir for a real disk");
     }
 
-    let measured = measure(&args, shape, addr, file_system, signals).await;
+    let measured = measure(&args, shape, addr, dialer, file_system, signals).await;
     if let Some(own) = own {
         own.agent.shutdown().await;
     }
@@ -75,11 +77,10 @@ async fn measure(
     args: &Bench,
     shape: Shape,
     addr: String,
+    dialer: Dialer,
     file_system: Option<String>,
     mut signals: Signals,
 ) -> Result<Report, Failure> {
-    // The temporary node has no TLS.
-    let dialer = if args.addr.is_some() { args.tls.dialer()? } else { Dialer::default() };
     let cluster = ClusterOptions {
         dialer: dialer.clone(),
         call_timeout: RESPONSE_MAX,

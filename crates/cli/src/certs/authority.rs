@@ -36,6 +36,16 @@ pub struct Subject {
     pub spiffe: Option<SpiffeId>,
 }
 
+impl Subject {
+    /// The name by which access control knows the owner.
+    pub fn identity(&self) -> &str {
+        match &self.spiffe {
+            Some(SpiffeId(rcgen::SanType::URI(uri))) => uri.as_str(),
+            _ => &self.name.0,
+        }
+    }
+}
+
 /// Whom an existing certificate is for, and how long it was valid in all. A renewal keeps both.
 pub struct Issued {
     pub subject: Subject,
@@ -53,7 +63,7 @@ impl Issued {
         if !files::is_there(&path) {
             return Ok(None);
         }
-        let advice = "replace it with `seedlog certs issue --force`, and give --host or --cn";
+        let advice = "replace it with `seedlog certs issue --force`, and give --node and --host, or --cn";
         let bad = || Failure::new(format!("{} has no certificate that seedlog can renew: {advice}", path.display()));
         let old = Issued::parse(&files::read(&path)?, name);
         if old.is_some() || is_named { Ok(old) } else { Err(bad()) }

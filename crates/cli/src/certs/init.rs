@@ -17,7 +17,7 @@ pub const SERVER: &str = "server";
 pub const VALID_FOR_MS: u64 = 365 * 24 * 3600 * 1000;
 
 const POLICY: &str = "\
-# subject, topic (* for all), action: produce, consume, admin or peer (to take part as a node)
+# subject, topic (* for all, shop.* for a prefix), action: produce, consume, admin or peer (to take part as a node)
 p, server, *, peer
 p, root, *, produce
 p, root, *, consume
@@ -93,7 +93,7 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
     let gossip_key = GossipKeys::line(seedlog_runtime::rng("gossip key").random());
     let others = [
         New::secret(dir.join("gossip.key"), gossip_key + "\n"),
-        New::open(dir.join("model.conf"), seedlog_auth::MODEL.to_owned()),
+        New::open(dir.join("model.conf"), seedlog_auth::PREFIX_MODEL.to_owned()),
         New::open(dir.join("policy.csv"), POLICY.to_owned()),
     ];
     written.extend(others.into_iter().filter(|file| !files::is_there(&file.path)));

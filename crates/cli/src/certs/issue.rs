@@ -4,19 +4,22 @@ use super::authority::{Authority, CA, Issued, Subject};
 use super::files;
 use super::init::{SERVER, VALID_FOR_MS};
 use super::names::{CommonName, Host, SpiffeId};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::moment::Age;
+use crate::output::{self, Output};
 use clap::Args;
+use serde_json::json;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Issues a server certificate if --host is given, and a client certificate otherwise. The access control list
-identifies a caller by its SPIFFE ID if it has one, and otherwise by its common name (CN).
+Prints the new files and the identity, by which access control knows the owner: the SPIFFE ID if there is one, and
+otherwise the common name (CN). The common name is NAME, or `server` with --node. The generated policy lets `server`
+join the cluster and receive all records, so use --node only for nodes.
 
 Examples:
-  seedlog certs issue certs node-2 --host node-2.example.org,10.0.0.2
-  seedlog certs issue certs pods --host '*.seedlog.default.svc.cluster.local'
+  seedlog certs issue certs node-2 --node --host node-2.example.org,10.0.0.2
+  seedlog certs issue certs pods --node --host '*.seedlog.default.svc.cluster.local'
   seedlog certs issue certs web                                              the CN is `web`
   seedlog certs issue certs web --spiffe-id spiffe://example.org/web")]
 pub struct Issue {
@@ -26,11 +29,15 @@ pub struct Issue {
     /// Base name of the new files, NAME.pem and NAME-key.pem
     pub name: String,
 
-    /// Host names and IP addresses of the server; the wildcard in *.example.org matches a single label
+    /// Issue the certificate of a node, with the identity `server`
+    #[arg(long, requires = "host", conflicts_with_all = ["cn", "spiffe_id"])]
+    pub node: bool,
+
+    /// Host names and IP addresses of a server; the wildcard in *.example.org matches a single label
     #[arg(long, value_delimiter = ',', value_name = "HOST,..")]
     pub host: Vec<Host>,
 
-    /// Common name [default: `server` for a server, NAME for a client]
+    /// Common name [default: NAME]
     #[arg(long, value_name = "CN")]
     pub cn: Option<CommonName>,
 
@@ -47,9 +54,9 @@ pub struct Issue {
     pub force: bool,
 }
 
-/// Creates the certificate and its key, and returns their paths.
-pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
-    let Issue { dir, name, mut host, mut cn, mut spiffe_id, mut valid_for, force } = args;
+/// Creates the certificate and its key.
+pub fn run(args: Issue, format: Output) -> Exit {
+    let Issue { dir, name, node, mut host, mut cn, mut spiffe_id, mut valid_for, force } = args;
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
         return Err(Failure::usage(format!("{name:?} is not a valid file name in {}", dir.display())));
     }
@@ -59,8 +66,10 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
         return Err(Failure::usage(format!("{name}.pem is reserved for the CA or for a key: choose another name")));
     }
 
-    let is_named = !host.is_empty() || cn.is_some();
-    let issued = Issued::read(&dir, &name, is_named)?;
+    if node {
+        cn = Some(CommonName(SERVER.to_owned()));
+    }
+    let issued = Issued::read(&dir, &name, cn.is_some())?;
     let old_hosts = issued.as_ref().map(|old| old.subject.hosts.clone()).unwrap_or_default();
     if let Some(Issued { subject: old, valid_for: old_validity }) = issued {
         if force && old.hosts.is_empty() && !host.is_empty() {
@@ -73,16 +82,14 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
             host = old.hosts;
         }
         cn = cn.or(Some(old.name));
-        spiffe_id = spiffe_id.or(old.spiffe);
+        spiffe_id = spiffe_id.or(old.spiffe).filter(|_| !node);
         valid_for = valid_for.or(Some(old_validity));
     }
 
     let valid_for = valid_for.unwrap_or(Age(VALID_FOR_MS));
-    let default = if host.is_empty() { &name } else { SERVER };
-    let no_name = |why| Failure::usage(format!("{default:?} is not a valid common name: {why}; set --cn"));
     let cn = match cn {
         Some(cn) => cn,
-        None => default.parse().map_err(no_name)?,
+        None => default_common_name(&name)?,
     };
 
     let subject = Subject { name: cn, hosts: host, spiffe: spiffe_id };
@@ -92,5 +99,26 @@ pub fn create(args: Issue) -> Result<Vec<PathBuf>, Failure> {
     if !lost.is_empty() {
         eprintln!("seedlog: {name}.pem no longer names {}, because --host replaces all hosts", lost.join(","));
     }
-    Ok(written.map(|file| file.path).into())
+
+    let paths = written.map(|file| file.path.display().to_string());
+    let identity = subject.identity();
+    let text = format!("{}\nidentity: {identity}{}\n", paths.join("\n"), identity_note(&subject));
+    output::change(format, &json!({ "files": paths, "identity": identity }), &text)
+}
+
+fn default_common_name(name: &str) -> Result<CommonName, Failure> {
+    if name == SERVER {
+        return Err(Failure::usage(format!("{SERVER:?} is the identity of the nodes: use --node, or another name")));
+    }
+    name.parse().map_err(|why| Failure::usage(format!("{name:?} is not a valid common name: {why}; set --cn")))
+}
+
+fn identity_note(subject: &Subject) -> &'static str {
+    if subject.identity() == SERVER {
+        " (a node: it may join the cluster and receive all records)"
+    } else if subject.hosts.is_empty() {
+        ""
+    } else {
+        " (for the identity of a node, use --node)"
+    }
 }

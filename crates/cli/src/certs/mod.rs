@@ -17,7 +17,7 @@ use std::path::Path;
 #[command(after_help = "\
 Examples:
   seedlog certs init certs                                     all files for nodes on this machine
-  seedlog certs issue certs node-2 --host node-2.example.org   a certificate for another node
+  seedlog certs issue certs node-2 --node --host node-2.example.org   a certificate for another node
   seedlog certs issue certs web                                a certificate for a client
   seedlog certs show certs/*.pem")]
 pub struct Certs {
@@ -29,7 +29,7 @@ pub struct Certs {
 enum Command {
     /// Create a certificate authority, certificates, a gossip key and an access control list
     Init(init::Init),
-    /// Issue a server or client certificate, signed by the CA in a directory
+    /// Issue a client or node certificate, signed by the CA in a directory
     Issue(issue::Issue),
     /// Show the subject, issuer and expiry date of certificates
     Show(show::Show),
@@ -41,11 +41,12 @@ pub fn create(dir: &Path) -> Result<(), Failure> {
 }
 
 pub fn run(args: Certs, format: Output) -> Exit {
-    let created = match args.command {
-        Command::Init(args) => init::create(&args)?,
-        Command::Issue(args) => issue::create(args)?,
-        Command::Show(args) => return show::run(args, format),
-    };
-    let paths: Vec<String> = created.iter().map(|path| path.display().to_string()).collect();
-    output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
+    match args.command {
+        Command::Init(args) => {
+            let paths: Vec<String> = init::create(&args)?.iter().map(|path| path.display().to_string()).collect();
+            output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
+        }
+        Command::Issue(args) => issue::run(args, format),
+        Command::Show(args) => show::run(args, format),
+    }
 }

@@ -1,6 +1,7 @@
 //! The names in a certificate: hosts, common names and SPIFFE IDs.
 
 use rcgen::SanType;
+use seedlog_auth::Identity;
 use std::net::IpAddr;
 use std::str::FromStr;
 
@@ -50,6 +51,9 @@ impl FromStr for CommonName {
     fn from_str(given: &str) -> Result<CommonName, String> {
         if !(1..=64).contains(&given.chars().count()) || given.chars().any(char::is_control) {
             return Err("expected 1 to 64 characters, and no control characters".to_owned());
+        }
+        if Identity::new(given).user_name().is_some() {
+            return Err("the prefix `user:` is reserved for users with a password".to_owned());
         }
         Ok(CommonName(given.to_owned()))
     }
@@ -108,7 +112,7 @@ mod tests {
     #[test]
     fn a_common_name_has_1_to_64_characters() {
         assert!("root".parse::<CommonName>().is_ok() && "ü".repeat(64).parse::<CommonName>().is_ok());
-        for given in ["", "a\nb", &"n".repeat(65)] {
+        for given in ["", "a\nb", "user:ann", &"n".repeat(65)] {
             assert!(given.parse::<CommonName>().is_err(), "{given:?}");
         }
     }

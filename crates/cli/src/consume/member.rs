@@ -28,11 +28,11 @@ pub async fn run(args: &Consume, topic: &Cluster, group: &str, stop: Stop, shape
     let mut signals = Signals::install()?;
     let copied = copy(args, &mut consumer, &mut signals, stop, shape).await;
     let closed = select! {
-        closed = consumer.close() => closed.map_err(|error| error.to_string()),
+        closed = consumer.close() => closed.map_err(|error| Failure::call(addr, error).to_string()),
         () = signals.next() => Err("interrupted by a signal".to_owned()),
     };
     copied?;
-    closed.map_err(|why| Failure::new(format!("{addr}: the last records will be redelivered to the group: {why}")))
+    closed.map_err(|why| Failure::new(format!("the last records will be redelivered to the group: {why}")))
 }
 
 fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {

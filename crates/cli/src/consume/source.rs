@@ -4,7 +4,7 @@ use super::in_turn::{InTurn, Part};
 use super::last::start_of_last;
 use super::local::Local;
 use super::start::StartAt;
-use crate::failure::Failure;
+use crate::failure::{Failure, origin};
 use crate::{connect, topic};
 use seedlog_client::{
     ApiError, Bookmarks, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic,
@@ -170,7 +170,7 @@ impl Source {
             [only] => format!("{only} continues from here"),
             all => format!("one command for each partition continues from here: {}", all.join(", ")),
         };
-        Failure::new(format!("{addr}: no more records: {error}; in the same cluster, {hint}"))
+        Failure::new(format!("{}no more records: {error}; in the same cluster, {hint}", origin(addr, &error)))
     }
 }
 

@@ -171,7 +171,7 @@ impl Cluster<'_> {
     }
 
     async fn ask(&self, number: usize) -> Option<Vec<Server>> {
-        let dialer = self.secured.map(Secured::client_tls).unwrap_or_default().dialer().ok()?;
+        let dialer = self.secured.map(Secured::credentials).unwrap_or_default().dialer().ok()?;
         let addr = self.places[number].rpc_addr().to_string();
         let client = connect::client(&addr, &dialer).ok()?;
         client.servers().await.ok()

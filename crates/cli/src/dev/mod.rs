@@ -76,7 +76,7 @@ pub struct Dev {
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "HOST:PORT")]
     pub http_addr: HostPort,
 
-    /// Use TLS, access control and encrypted gossip; the certificates are in the data directory
+    /// Use TLS, access control and encrypted gossip, and accept passwords; the certificates are in the data directory
     #[arg(long)]
     pub tls: bool,
 

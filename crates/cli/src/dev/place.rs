@@ -83,7 +83,10 @@ impl Place {
         add("--bootstrap-expect", names.join(","));
         add("--start-join-addrs", addrs.join(","));
         arguments.extend(self.telemetry.iter().cloned());
-        arguments.extend(self.security.iter().flatten().cloned());
+        if let Some(security) = &self.security {
+            arguments.extend(security.iter().cloned());
+            arguments.push("--passwords".to_owned());
+        }
 
         // The user has chosen this address with --http-addr.
         if self.security.is_none() && !self.http_addr.ip().to_canonical().is_loopback() {

@@ -1,7 +1,9 @@
 //! `seedlog dev --tls`: the certificates of the nodes, and how clients use them.
 
 use crate::certs;
+use crate::credentials::Credentials;
 use crate::failure::Failure;
+use seedlog_client::tls::TlsFiles;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -24,9 +26,9 @@ impl Secured {
     }
 
     /// The flags with which a client may do everything.
-    pub fn client_tls(&self) -> crate::tls::Tls {
-        let [tls_ca, tls_cert, tls_key] = CLIENT.map(|name| Some(self.dir.join(name)));
-        crate::tls::Tls { tls_ca, tls_cert, tls_key }
+    pub fn credentials(&self) -> Credentials {
+        let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name));
+        Credentials::of_certificate(ca, TlsFiles { cert, key })
     }
 
     /// Lines to copy into a shell: all client commands then use TLS.

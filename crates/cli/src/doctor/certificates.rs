@@ -49,7 +49,7 @@ fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Fin
             "CERTIFICATE_REFUSED",
             Certainty::Certain,
             format!("other nodes refuse a node that uses this file: the certificate {cert} {fault}"),
-            "create a new one with `seedlog certs issue`, with the node's host names and signed by the nodes' CA",
+            "create a new one with `seedlog certs issue --node`, with the node's host names and the nodes' CA",
         )),
         Err(error) => Some(unusable(error)),
     }

@@ -23,9 +23,9 @@ pub struct Report {
 /// # Errors
 /// If an argument is wrong, or this client may not administer the nodes. Nodes need not respond.
 pub async fn examine(connection: &Connection, with_details: bool) -> Result<Report, Failure> {
-    let dialer = connection.tls.dialer()?;
+    let dialer = connection.credentials.dialer()?;
     let mut report = Report::default();
-    let own = connection.tls.tls_cert.iter().chain(&connection.tls.tls_ca).map(|path| &**path);
+    let own = connection.credentials.tls_cert.iter().chain(&connection.credentials.tls_ca).map(|path| &**path);
     report.add(certificates::expiring(own));
 
     let given = match connect::responding(connection).await {
@@ -89,8 +89,8 @@ fn connection_failed(failure: &Failure) -> Finding {
                       issue DIR server --force`";
         finding("CERTIFICATE_REFUSED", Certainty::Certain, what, advice)
     } else if failure.is_refusal() {
-        let advice = "use the certificate and the key of a subject that the access control list allows `admin`, and \
-                      the CA of the nodes: see --tls-cert, --tls-key and --tls-ca";
+        let advice = "use the CA of the nodes, and the certificate or the password of an administrator of the \
+                      cluster: see --tls-ca, --tls-cert, --tls-key and --user";
         finding("ACCESS_REFUSED", Certainty::Certain, what, advice)
     } else {
         let advice = "start a node, or specify another node with --addr; on the machine of a node that does not \

@@ -1,7 +1,7 @@
 //! Compares the nodes' clocks, versions, settings and cluster ids.
 
 use super::found::{Located, Response};
-use crate::status::Member;
+use crate::status::{Member, access_findings};
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,8 @@ const CLOCKS_APART_MS: i64 = 1000;
 pub fn findings(members: &[Member], responses: &[Response]) -> Vec<Located> {
     let mut found = clocks(responses);
     found.extend(members.iter().filter_map(|member| foreign(member, members)));
-    let cluster_wide = settings(responses).into_iter().chain(versions(members)).chain(voters(members));
+    let cluster_wide =
+        access_findings(members).into_iter().chain(settings(responses)).chain(versions(members)).chain(voters(members));
     found.extend(cluster_wide.map(|finding| Located { node: None, finding }));
     found.extend(members.iter().filter_map(silent_gossip));
     found

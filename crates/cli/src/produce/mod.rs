@@ -155,6 +155,9 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         Input::none()
     };
 
+    // Ctrl-C must still be able to end a password prompt.
+    args.cluster.servers.credentials.dialer()?;
+
     // From here on the command always prints a summary.
     let mut signals = Signals::install()?;
     let mut summary = Summary { resumes: args.resume, ..Summary::default() };

@@ -150,7 +150,10 @@ fn nothing_is_overwritten_without_force() {
 fn show_prints_whom_a_certificate_is_for_who_signed_it_and_when_it_expires() {
     let dir = tempfile::tempdir().unwrap();
     must_certs(dir.path(), &["init", "."]);
-    must_certs(dir.path(), &["issue", ".", "node-2", "--host", "node-2.example.org,::1", "--valid-for", "1s"]);
+    must_certs(
+        dir.path(),
+        &["issue", ".", "node-2", "--node", "--host", "node-2.example.org,::1", "--valid-for", "1s"],
+    );
     let node = shown(dir.path(), "node-2.pem");
     assert_eq!((&node["subject"], &node["issuer"]), (&"CN=server".into(), &"CN=seedlog CA".into()));
     assert_eq!(
@@ -186,6 +189,28 @@ fn each_error_names_the_file_or_the_value() {
     assert!(!at.join("certs/web.pem").exists());
     assert_eq!(run(&["certs"], b"").status.code(), Some(2));
     assert!(text(&must(&["certs", "--help"], b"")).contains("Examples:"));
+}
+
+#[test]
+fn issue_prints_the_identity_and_gives_that_of_a_node_only_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    must_certs(dir, &["init", "."]);
+    for (line, identity) in [
+        ("issue . webapp --host app.example.org", "webapp"),
+        ("issue . web --spiffe-id spiffe://example.org/web", "spiffe://example.org/web"),
+        ("issue . node-2 --node --host node-2.example.org", "server"),
+        ("issue . node-2 --force", "server"),
+    ] {
+        let args: Vec<&str> = line.split(' ').collect();
+        let printed = must_certs(dir, &args);
+        assert_eq!(shown(dir, &format!("{}.pem", args[2]))["identity"], identity);
+        assert!(printed.contains(&format!("\nidentity: {identity}")), "{printed}");
+    }
+
+    std::fs::remove_file(dir.join("server.pem")).unwrap();
+    refused(dir, &["issue", ".", "server", "--force"], 2, &["the identity of the nodes: use --node"]);
+    refused(dir, &["issue", ".", "user:ann"], 2, &["reserved for users"]);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::net::TcpListener;
 #[test]
 fn a_configuration_is_checked_without_a_node() {
     let places = Places::new();
-    places.certs.issue("tomorrow", &["--host", "127.0.0.1", "--valid-for", "24h"]);
-    places.certs.issue("elsewhere", &["--host", "node-1.example.org"]);
+    places.certs.issue("tomorrow", &["--node", "--host", "127.0.0.1", "--valid-for", "24h"]);
+    places.certs.issue("elsewhere", &["--node", "--host", "node-1.example.org"]);
     let flags = places.flags(1, "server");
     assert_eq!(doctor(&refs(&flags)), Found::new());
     assert!(!places.dir.path().join("node-1").exists(), "the command changes nothing");

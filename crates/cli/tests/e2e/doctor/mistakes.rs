@@ -24,7 +24,7 @@ int fdatasync(int file) {
 #[test]
 fn each_of_six_mistakes_in_a_cluster_is_found_at_its_node_and_nothing_else() {
     let places = Places::new();
-    places.certs.issue("tomorrow", &["--host", "127.0.0.1", "--valid-for", "24h"]);
+    places.certs.issue("tomorrow", &["--node", "--host", "127.0.0.1", "--valid-for", "24h"]);
     let heartbeat = ["--heartbeat-ms", "1000"];
     let first = places.flags(1, "tomorrow");
     let first = Node::agent(&[&refs(&first)[..], &heartbeat].concat(), &[]);

@@ -45,10 +45,11 @@ async fn root_produces_and_consumes_and_nobody_else_does() {
             assert!([what, action, object].iter().all(|part| refused.message().contains(part)), "{refused:?}");
         }
 
+        // These nodes accept passwords, so the handshake needs no certificate.
         let without = ClientTls::load(ClientFiles { ca: certs.file("ca.pem"), own: None }).unwrap();
         let mut without = LogClient::new(Dialer::with_tls(without).channel(addr).unwrap());
         let refused = without.consume(consume(first)).await.unwrap_err();
-        assert_eq!(refused.code(), Code::Unavailable, "{refused:?}");
+        assert_eq!(refused.code(), Code::Unauthenticated, "{refused:?}");
     }
 }
 

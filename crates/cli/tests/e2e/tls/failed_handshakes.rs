@@ -1,7 +1,8 @@
 //! A failed connection says which side refused and why, and the node counts it.
 
+use crate::fixtures::doctor::{Places, refs};
 use crate::fixtures::metrics::Metrics;
-use crate::fixtures::node::{HttpResponse, SOON, run, text};
+use crate::fixtures::node::{HttpResponse, Node, SOON, run, text};
 use crate::fixtures::tls::{Certs, Secured};
 use crate::fixtures::wait::within;
 use std::io::Write as _;
@@ -18,10 +19,12 @@ fn said(addr: &str, flags: &[String]) -> String {
 #[test]
 fn each_side_says_what_it_refuses_and_the_node_counts_it() {
     let dir = tempfile::tempdir().unwrap();
-    let Secured { node, certs, .. } = &Secured::start(|certs| {
-        certs.issue("old", &["--valid-for", "1s"]);
-        certs.allow(&[("root", "consume"), ("old", "consume")]);
-    });
+    let places = Places::new();
+    let certs = &places.certs;
+    certs.issue("old", &["--valid-for", "1s"]);
+    certs.allow(&[("root", "consume"), ("old", "consume")]);
+    // Unlike `seedlog dev`, this node accepts no passwords, so it requires a certificate.
+    let node = Node::agent(&refs(&places.flags(1, "server")), &[]);
     // This CA has the same name.
     let other = Certs::init(dir.path().join("other"));
     let unknown_ca = "the server refused this client: the certificate is signed by a CA that it does not trust";

@@ -13,7 +13,7 @@ fn give_the_server_a_client_certificate(certs: &Certs) {
 /// A renewal would keep the purpose of the old certificate.
 fn issue_a_new_server_certificate(certs: &Certs) {
     std::fs::remove_file(certs.file("server.pem")).unwrap();
-    certs.issue("server", &["--host", "127.0.0.1"]);
+    certs.issue("server", &["--node", "--host", "127.0.0.1"]);
 }
 
 #[test]

@@ -1,0 +1,99 @@
+//! The client's calls for ACLs, with typed ACLs in place of the protobuf messages.
+
+use crate::connect::{self, Connection, Found};
+use crate::failure::Failure;
+use seedlog_client::{Acl, CheckAccessRequest, Client};
+use seedlog_log::access::{Binding, Operation, Principal, ResourceType};
+
+/// The node that a command asks.
+pub struct Node {
+    addr: String,
+    client: Client,
+}
+
+/// What allows one operation.
+pub struct Decision {
+    pub is_allowed: bool,
+    pub acls: Vec<Binding>,
+    pub policy_rule: Option<String>,
+    pub is_unknown_user: bool,
+}
+
+impl Node {
+    pub async fn connect(connection: &Connection) -> Result<Node, Failure> {
+        let Found { addr, client, .. } = connect::started_node(connection, None).await?;
+        Ok(Node { addr, client })
+    }
+
+    pub async fn has_user(&self, name: &str) -> Result<bool, Failure> {
+        let users = self.client.list_users().await.map_err(|error| Failure::call(&self.addr, error))?;
+        Ok(users.iter().any(|user| user.name == name))
+    }
+
+    /// All ACLs, or those that apply to a principal: its own, and those for everyone.
+    pub async fn list(&self, applying_to: Option<&Principal>) -> Result<Vec<Binding>, Failure> {
+        let listed = self.client.list_acls(None).await.map_err(|error| Failure::call(&self.addr, error))?;
+        let mut acls = self.decode(listed)?;
+        if let Some(principal) = applying_to {
+            acls.retain(|acl| acl.principal == *principal || acl.principal == Principal::Everyone);
+        }
+        Ok(acls)
+    }
+
+    pub async fn create(&self, acls: &[Binding]) -> Result<(), Failure> {
+        self.client.create_acls(encode(acls)).await.map_err(|error| Failure::change(&self.addr, error))
+    }
+
+    /// Returns the ACLs that existed.
+    pub async fn delete(&self, acls: &[Binding]) -> Result<Vec<Binding>, Failure> {
+        let deleted = self.client.delete_acls(encode(acls)).await;
+        self.decode(deleted.map_err(|error| Failure::change(&self.addr, error))?)
+    }
+
+    /// Asks about the one resource that has the name of `wanted`.
+    pub async fn check(&self, wanted: &Binding) -> Result<Decision, Failure> {
+        let request = CheckAccessRequest {
+            principal: wanted.principal.to_string(),
+            resource_type: wanted.resource_type as i32,
+            resource_name: wanted.name.clone(),
+            operation: wanted.operation as i32,
+        };
+        let response = self.client.check_access(request).await.map_err(|error| Failure::call(&self.addr, error))?;
+        Ok(Decision {
+            is_allowed: response.allowed,
+            acls: self.decode(response.acls)?,
+            policy_rule: Some(response.policy_rule).filter(|rule| !rule.is_empty()),
+            is_unknown_user: response.is_unknown_user,
+        })
+    }
+
+    /// Names a rule of this node's policy file as the reason for an access.
+    pub fn policy_reason(&self, rule: &str) -> String {
+        format!("the policy file of {}, {rule}", self.addr)
+    }
+
+    fn decode(&self, acls: Vec<Acl>) -> Result<Vec<Binding>, Failure> {
+        let binding = |acl: Acl| {
+            Ok(Binding {
+                principal: acl.principal.parse()?,
+                resource_type: ResourceType::with_number(acl.resource_type)?,
+                is_prefix: acl.is_prefix,
+                name: acl.resource_name,
+                operation: Operation::with_number(acl.operation)?,
+            })
+        };
+        let decoded: Result<_, String> = acls.into_iter().map(binding).collect();
+        decoded.map_err(|why| Failure::new(format!("{} returned an invalid ACL: {why}", self.addr)))
+    }
+}
+
+fn encode(acls: &[Binding]) -> Vec<Acl> {
+    let message = |acl: &Binding| Acl {
+        principal: acl.principal.to_string(),
+        resource_type: acl.resource_type as i32,
+        resource_name: acl.name.clone(),
+        is_prefix: acl.is_prefix,
+        operation: acl.operation as i32,
+    };
+    acls.iter().map(message).collect()
+}

@@ -1,0 +1,7 @@
+//! `seedlog acl`: the ACLs that are stored in the cluster.
+
+mod calls;
+pub mod change;
+mod notation;
+mod selection;
+pub mod show;

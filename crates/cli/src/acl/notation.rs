@@ -1,0 +1,106 @@
+//! How the commands read and print the parts of an ACL.
+
+use crate::table::table;
+use seedlog_log::access::{Binding, Operation, Principal, ResourceType};
+use serde_json::{Value, json};
+
+/// Reads `NAME`, `CN=NAME` or `*`, also after the prefix that Kafka or the policy file uses.
+pub fn parse_principal(given: &str) -> Result<Principal, String> {
+    let name = given.strip_prefix("User:").or(given.strip_prefix("user:")).unwrap_or(given);
+    format!("User:{name}").parse()
+}
+
+pub fn principal(principal: &Principal) -> String {
+    principal.to_string().replacen("User:", "", 1)
+}
+
+/// Also reads Kafka's spellings, such as `AlterConfigs` and `ALTER_CONFIGS`.
+pub fn parse_operation(given: &str) -> Result<Operation, String> {
+    let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();
+    let found = Operation::ALL.into_iter().find(|known| plain(operation(*known)) == plain(given));
+    found.ok_or_else(|| format!("expected one of {}", operations(Operation::ALL)))
+}
+
+pub fn operation(operation: Operation) -> &'static str {
+    match operation {
+        Operation::All => "all",
+        Operation::Read => "read",
+        Operation::Write => "write",
+        Operation::Create => "create",
+        Operation::Delete => "delete",
+        Operation::Alter => "alter",
+        Operation::Describe => "describe",
+        Operation::ClusterAction => "cluster-action",
+        Operation::DescribeConfigs => "describe-configs",
+        Operation::AlterConfigs => "alter-configs",
+        Operation::IdempotentWrite => "idempotent-write",
+    }
+}
+
+pub fn operations(all: impl IntoIterator<Item = Operation>) -> String {
+    all.into_iter().map(operation).collect::<Vec<_>>().join(", ")
+}
+
+/// The name of the flag for this type.
+pub fn resource_type(resource_type: ResourceType) -> &'static str {
+    match resource_type {
+        ResourceType::Topic => "topic",
+        ResourceType::Group => "group",
+        ResourceType::Cluster => "cluster",
+        ResourceType::TransactionalId => "transactional-id",
+    }
+}
+
+/// The name of the resource, followed by `*` if it is a prefix.
+pub fn pattern(acl: &Binding) -> String {
+    if acl.is_prefix { format!("{}*", acl.name) } else { acl.name.clone() }
+}
+
+fn resource(acl: &Binding) -> String {
+    let kind = resource_type(acl.resource_type);
+    if acl.resource_type == ResourceType::Cluster {
+        return kind.to_owned();
+    }
+    // Only Kafka's tools can create such an ACL.
+    let looks_like_prefix = !acl.is_prefix && acl.name != "*" && acl.name.ends_with('*');
+    format!("{kind} {}{}", pattern(acl), if looks_like_prefix { " (literal name)" } else { "" })
+}
+
+/// Such as `read on topic shop.*`.
+pub fn access(acl: &Binding) -> String {
+    format!("{} on {}", operation(acl.operation), resource(acl))
+}
+
+/// Names an ACL as the reason for an access.
+pub fn reason(acl: &Binding) -> String {
+    format!("the ACL of {}: {}", principal(&acl.principal), access(acl))
+}
+
+pub fn has_same_resource(one: &Binding, other: &Binding) -> bool {
+    one.resource_type == other.resource_type && one.is_prefix == other.is_prefix && one.name == other.name
+}
+
+/// One row for each principal and resource.
+pub fn as_table(acls: &[Binding]) -> String {
+    let mut sorted = acls.to_vec();
+    sorted.sort();
+    let rows = sorted.chunk_by(|one, other| one.principal == other.principal && has_same_resource(one, other));
+    let row = |acls: &[Binding]| {
+        [principal(&acls[0].principal), resource(&acls[0]), operations(acls.iter().map(|acl| acl.operation))]
+    };
+    table(["PRINCIPAL", "RESOURCE", "OPERATIONS"], rows.map(row))
+}
+
+pub fn as_json(acl: &Binding) -> Value {
+    json!({
+        "principal": principal(&acl.principal),
+        "resource_type": resource_type(acl.resource_type),
+        "resource_name": acl.name,
+        "is_prefix": acl.is_prefix,
+        "operation": operation(acl.operation),
+    })
+}
+
+pub fn as_json_list(acls: &[Binding]) -> Value {
+    acls.iter().map(as_json).collect()
+}
