@@ -14,6 +14,9 @@ use seedlog_log::{BadGroup, Committed, Committer, METADATA_BYTES_MAX, PartitionI
 use seedlog_raft::ProduceError;
 use std::collections::BTreeMap;
 
+/// From this version on, an OffsetFetch response has an error code for the whole group.
+const GROUP_ERROR_FROM_VERSION: i16 = 2;
+
 /// The log takes the offsets of all valid partitions together, or none.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
@@ -115,6 +118,9 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
                 .charge_memory(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum())
                 .await;
             all
+        }
+        _ if error == ErrorCode::GROUP_AUTHORIZATION_FAILED && handler.version >= GROUP_ERROR_FROM_VERSION => {
+            Vec::new()
         }
         asked => asked.unwrap_or_default(),
     };

@@ -77,10 +77,15 @@ fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, 
 
 fn created(handler: &Handler, info: TopicInfo) -> CreatedTopic {
     let service = &handler.service;
+    let id = uuid(service, info.id);
+    if !service.may(Permission::DESCRIBE_CONFIGS, &info.name) {
+        return CreatedTopic { name: info.name, id, ..CreatedTopic::default() };
+    }
+
     let shortened = |DescribedConfig { config, source, .. }| CreatedConfig { config, source, ..Default::default() };
     CreatedTopic {
         name: info.name,
-        id: uuid(service, info.id),
+        id,
         partitions: info.partitions.len() as i32,
         replication_factor: service.voters() as i16,
         configs: Some(describe_configs::of_topic(service, &info.settings).into_iter().map(shortened).collect()),

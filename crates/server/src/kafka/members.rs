@@ -50,7 +50,7 @@ pub async fn join(
     };
 
     match response.error {
-        ErrorCode::NONE | ErrorCode::MEMBER_ID_REQUIRED => return response,
+        ErrorCode::NONE | ErrorCode::MEMBER_ID_REQUIRED | ErrorCode::GROUP_AUTHORIZATION_FAILED => return response,
         // Kafka clients show only the code.
         ErrorCode::GROUP_MAX_SIZE_REACHED
         | ErrorCode::INCONSISTENT_GROUP_PROTOCOL

@@ -127,11 +127,16 @@ async fn find_by_id(handler: &Handler, id: Uuid) -> Result<Found, KafkaError> {
 async fn find_by_name(handler: &Handler, name: &str, creation: &mut Creation) -> Result<Found, KafkaError> {
     let opened = handler.open(Permission::DESCRIBE, name).await?;
     let mut found = handler.topic(&opened).await;
-    if found.is_err()
+    if let Err(missing) = &found
         && !matches!(creation, Creation::Off)
         && !is_reserved(name)
-        && let Ok(opened) = handler.open(Permission::CREATE_ON_FIRST_USE, name).await
     {
+        let opened = match handler.open(Permission::CREATE_ON_FIRST_USE, name).await {
+            Ok(opened) => opened,
+            // A producer learns of the refusal, whereas a consumer waits until someone else creates the topic.
+            Err(refused) if handler.service.may(Permission::WRITE, name) => return Err(refused),
+            Err(_) => return Err(missing.clone()),
+        };
         if let Creation::Failed(error) = creation {
             return Err(error.clone());
         }

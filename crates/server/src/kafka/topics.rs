@@ -144,8 +144,12 @@ pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsReques
         ByTopic { name: topic.name.clone(), partitions: partitions.collect() }
     });
     let topics = topics.filter(|topic| !topic.partitions.is_empty()).collect();
-    let directory = LogDir { error: handler.report(listed.err()).0, path: "/seedlog".to_owned(), topics };
-    DescribeLogDirsResponse { throttle_time_ms: 0, directories: vec![directory] }
+    let directories = match handler.report(listed.err()).0 {
+        // Before version 3, clients take an empty list for this error.
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Vec::new(),
+        error => vec![LogDir { error, path: "/seedlog".to_owned(), topics }],
+    };
+    DescribeLogDirsResponse { throttle_time_ms: 0, directories }
 }
 
 /// Each node has all partitions, so none is ever being reassigned.
