@@ -284,5 +284,5 @@ fn the_bytes_of_a_checkpoint_change_only_with_the_data_format() {
     write(&mut log, Kind::Command, Command::Trim(vec![(THIN, 3)]).encode());
     write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode());
     let checkpoint = Checkpoint { last: log.writer.last(), state: log.writer.state().clone(), ..Default::default() };
-    assert_eq!(seedlog_log::format::crc32c(&checkpoint.encode()), 1_886_680_630);
+    assert_eq!(seedlog_log::format::crc32c(&checkpoint.encode()), 3_936_629_113);
 }

@@ -65,6 +65,13 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
     (ADMIN, "log.v1.AdminService/TransferLeader", b"", &[("POST /v1/transfer-leader", "{}")]),
     (ADMIN, "log.v1.AdminService/RaiseFeatureLevel", b"", &[("POST /v1/raise-level", "")]),
+    (ADMIN, "log.v1.AdminService/SetUser", b"", &[]),
+    (ADMIN, "log.v1.AdminService/ListUsers", b"", &[]),
+    (ADMIN, "log.v1.AdminService/DeleteUser", b"", &[]),
+    (ADMIN, "log.v1.AdminService/CreateAcls", b"", &[]),
+    (ADMIN, "log.v1.AdminService/ListAcls", b"", &[]),
+    (ADMIN, "log.v1.AdminService/DeleteAcls", b"", &[]),
+    (ADMIN, "log.v1.AdminService/CheckAccess", b"", &[]),
     (ADMIN, "log.v1.AdminService/Scrub", b"", &[]),
     (ADMIN, "log.v1.AdminService/Backup", b"", &[]),
     (ADMIN, "log.v1.AdminService/Diagnose", b"", &[("GET /v1/doctor", "")]),
@@ -92,7 +99,8 @@ pub const TABLE: &[Row] = &[
 /// Routes that need no permission. Monitoring also reaches the last three without TLS.
 pub const FOR_EVERYONE: [&str; 4] = ["GET /v1/openapi.json", "GET /livez", "GET /readyz", "GET /metrics"];
 
-fn methods() -> BTreeSet<String> {
+/// All gRPC methods, from the descriptors that the server is generated from.
+pub fn methods() -> BTreeSet<String> {
     let mut pool = DescriptorPool::new();
     pool.decode_file_descriptor_set(FILE_DESCRIPTOR_SET).unwrap();
     pool.decode_file_descriptor_set(PEER_FILE_DESCRIPTOR_SET).unwrap();
@@ -100,8 +108,12 @@ fn methods() -> BTreeSet<String> {
     methods.map(|method| format!("{}/{}", method.parent_service().full_name(), method.name())).collect()
 }
 
-fn routes(openapi: &str) -> BTreeSet<String> {
-    let openapi: serde_json::Value = serde_json::from_str(openapi).unwrap();
+/// All HTTP routes, for the topic `default` and the group `g`. A test of the server proves that the OpenAPI document has
+/// exactly the routes of its table.
+pub fn routes() -> BTreeSet<String> {
+    let openapi = include_str!("../../../../../proto/log/v1/openapi.json");
+    let openapi = openapi.replace("{topic}", "default").replace("{group}", "g");
+    let openapi: serde_json::Value = serde_json::from_str(&openapi).unwrap();
     let paths = openapi["paths"].as_object().unwrap().iter();
     let of_path = |(path, methods): (&String, &serde_json::Value)| {
         let methods = methods.as_object().unwrap().keys();
@@ -163,12 +175,7 @@ async fn each_method_and_route_needs_its_action_and_grpc_and_http_answer_alike()
     let without_query = |(route, _): &Route| route.split('?').next().unwrap().to_owned();
     let listed = TABLE.iter().flat_map(|(_, _, _, routes)| routes.iter().map(without_query));
     let listed: BTreeSet<String> = listed.chain(FOR_EVERYONE.map(str::to_owned)).collect();
-    let openapi = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/log/v1/openapi.json"));
-    assert_eq!(
-        listed,
-        routes(&openapi.unwrap().replace("{topic}", "default").replace("{group}", "g")),
-        "each route has a row"
-    );
+    assert_eq!(listed, routes(), "each route has a row");
     for route in listed {
         let (method, path) = route.split_once(' ').unwrap();
         let answer = node.curl(method, path, "");
