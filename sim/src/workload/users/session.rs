@@ -86,8 +86,8 @@ impl Session<'_> {
 
         let is_cut_off = self.visitor.is_cut_off_since(called_ns);
         world.verify("access", format_args!("{event}"), |model| {
-            if is_cut_off && decision == Decision::Allowed {
-                return Err("the node has long been cut off, and cannot know whether the user exists".to_owned());
+            if is_cut_off {
+                return Err("the node has long been cut off, and cannot know the users and ACLs".to_owned());
             }
             let attempt = Attempt {
                 login,
