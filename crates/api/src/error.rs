@@ -160,6 +160,9 @@ errors! {
     /// Also ends a stream whose user was deleted, or has a new password.
     #[error("authentication failed: invalid user name or password")]
     LoginFailed = "LOGIN_FAILED", Unauthenticated, 401;
+    /// The node does not fall back to the caller's certificate, which may have more permissions than the user.
+    #[error("the call has a password, but the node runs without the setting `passwords`")]
+    PasswordsDisabled = "PASSWORDS_DISABLED", Unauthenticated, 403;
     #[error("there is no user {name:?}")]
     UnknownUser { name: String } = "UNKNOWN_USER", NotFound, 404;
     #[error("the user {name:?} already exists")]
@@ -167,7 +170,7 @@ errors! {
     /// A change of users or ACLs exceeds a limit, or could override a rule of the policy file that denies.
     #[error("{what}")]
     AccessRefused { what: String } = "ACCESS_REFUSED", FailedPrecondition, 412;
-    #[error("the node runs without TLS and access control, so every client may do everything, and ACLs have no effect")]
+    #[error("the node runs without TLS and access control, which users and ACLs need")]
     SecurityDisabled = "SECURITY_DISABLED", FailedPrecondition, 412;
     /// `what` names the caller and the action.
     #[error("{what}")]

@@ -72,6 +72,9 @@ impl Display for Refused {
         // Users mostly get their permissions from bindings, so the message has the terms of those.
         match permission.missing_operation(object).filter(|_| who.user_name().is_some()) {
             Some((operation, object)) => write!(f, "the operation {operation:?} on {}", shown(object)),
+            None if who.user_name().is_some() && *permission == Permission::ANY => {
+                f.write_str("anything; an administrator can grant access with `seedlog acl allow`")
+            }
             None => write!(f, "the action {} on {}", listed(permission.actions()), shown(object)),
         }
     }

@@ -42,8 +42,7 @@ impl Permission {
     /// To see only the name and the state of a group.
     pub const LIST_GROUP: Permission = Permission::either(&[Consume, Admin], Operation::Describe, Operation::Describe);
     pub const DESCRIBE_TRANSACTION: Permission = Permission::new(&[Produce, Admin], Operation::Describe);
-    /// As in Kafka, a caller who may write with a transactional id can also fence its producer.
-    pub const ABORT_TRANSACTION: Permission = Permission::either(&[Admin], Operation::Write, Operation::Alter);
+    pub const ABORT_TRANSACTION: Permission = Permission::either(&[Admin], Operation::Alter, Operation::Alter);
 
     // The object of these is `ANY_TOPIC`.
     /// The caller has some permission. That is enough to see the nodes.

@@ -44,6 +44,7 @@ pub fn credential(mechanism: Mechanism, salted_password: &[u8], salt: &[u8], ite
         salt: salt.to_vec(),
         stored_key: Secret(hash(mechanism, &sign(mechanism, salted_password, b"Client Key"))),
         server_key: Secret(sign(mechanism, salted_password, b"Server Key")),
+        is_paired: false,
     }
 }
 
@@ -64,7 +65,7 @@ pub fn decoy(key: &Secret, user: &str, mechanism: Mechanism, iterations: u32) ->
     let random = sign(mechanism, &key.0, user.as_bytes());
     let salt = random_text(random.first_chunk().expect("both hashes have 32 bytes or more")).into_bytes();
     let zeros = Secret(vec![0; key_bytes(mechanism)]);
-    Credential { mechanism, iterations, salt, stored_key: zeros.clone(), server_key: zeros }
+    Credential { mechanism, iterations, salt, stored_key: zeros.clone(), server_key: zeros, is_paired: false }
 }
 
 /// The first message of a client.

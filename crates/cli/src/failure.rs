@@ -54,7 +54,8 @@ impl Failure {
         };
         // The last two: TLS is missing, or the handshake has failed.
         let is_refusal = match &error {
-            Error::Server(ApiError::PermissionDenied { .. } | ApiError::LoginRequired | ApiError::LoginFailed) => true,
+            Error::Server(ApiError::PermissionDenied { .. }) => true,
+            Error::Server(_) => error.is_login_refused(),
             Error::Status { code: Code::PermissionDenied | Code::Unauthenticated | Code::Cancelled, .. } => true,
             Error::Status { code: Code::Unavailable, message } => message.starts_with("the server"),
             _ => false,

@@ -122,7 +122,7 @@ impl Error {
     /// Whether the client's credentials are missing or wrong, or cannot be sent. All nodes would refuse all its calls.
     pub fn is_login_refused(&self) -> bool {
         match self {
-            Error::Server(ApiError::LoginRequired | ApiError::LoginFailed) => true,
+            Error::Server(ApiError::LoginRequired | ApiError::LoginFailed | ApiError::PasswordsDisabled) => true,
             Error::Status { code, .. } => *code == Code::Unauthenticated,
             Error::Unsettled { last } => last.is_login_refused(),
             _ => false,

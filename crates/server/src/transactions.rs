@@ -25,8 +25,10 @@ impl Service {
     ) -> Result<ListTransactionsResponse, ApiError> {
         self.confirm().await?;
         let state = self.monitor().state();
+        let may_abort = |name| self.may(Permission::ABORT_TRANSACTION, &seedlog_auth::transaction(name));
+        let may_list = |name| self.may_see_transaction(name) || may_abort(name);
         let open = state.transactions.open();
-        let mut wanted = open.filter(|(name, ..)| **name > *request.after && self.may_see_transaction(name));
+        let mut wanted = open.filter(|(name, ..)| **name > *request.after && may_list(name));
 
         let mut transactions = Vec::new();
         let mut list_bytes = 0;

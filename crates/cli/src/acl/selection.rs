@@ -81,7 +81,7 @@ impl Role {
             (Role::Produce, Topic | TransactionalId) => &[Write],
             (Role::Admin, Topic) => &[Create, Delete, Alter, AlterConfigs],
             (Role::Admin, Group) => &[Delete],
-            (Role::Admin, TransactionalId) => &[Describe],
+            (Role::Admin, TransactionalId) => &[Alter],
             (Role::Admin, Cluster) => &[Create, Alter, AlterConfigs],
             _ => &[],
         }
@@ -103,7 +103,7 @@ fn operations_on(resource_type: ResourceType) -> &'static [Operation] {
     match resource_type {
         Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
         Group => &[Read, Delete, Describe],
-        TransactionalId => &[Write, Describe],
+        TransactionalId => &[Write, Alter, Describe],
         Cluster => &[Create, Alter, Describe, DescribeConfigs, AlterConfigs, IdempotentWrite],
     }
 }

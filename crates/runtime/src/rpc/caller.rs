@@ -15,6 +15,8 @@ pub struct Caller {
     pub host: Option<Arc<str>>,
     /// Counts the memory of the caller's connection.
     pub account: Account,
+    /// All requests of a connection share this lock, so that the connection can try only one password at a time.
+    pub login_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The owner of a client's certificate, or the user who has logged in.

@@ -74,7 +74,8 @@ impl Source {
 
         let address = tcp(&socket).peer_addr().ok();
         let host = server_name(&socket).map(Arc::from);
-        let caller = Caller { address, identity, host, account: connection.account().clone() };
+        let caller =
+            Caller { address, identity, host, account: connection.account().clone(), login_turn: Arc::default() };
         Accepted { socket, connection, caller }
     }
 }

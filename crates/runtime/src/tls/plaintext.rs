@@ -12,7 +12,7 @@ const HANDSHAKE: u8 = 22;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 const TO_HTTP_1: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
-    This port speaks TLS. Use https:// and a client certificate.\n";
+    This port speaks TLS. Use https://.\n";
 
 /// Two frames: SETTINGS, which must come first, and GOAWAY with the error INADEQUATE_SECURITY (12).
 const TO_HTTP_2: &[u8] = &[

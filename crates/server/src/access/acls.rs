@@ -33,7 +33,6 @@ impl Service {
     }
 
     pub(crate) async fn delete_acls(&self, request: DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
-        self.required_acl()?;
         self.change_access(|access, changes| {
             let mut existing = bindings_of(&request.acls)?;
             existing.retain(|binding| access.has_binding(binding));

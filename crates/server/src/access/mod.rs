@@ -30,6 +30,7 @@ impl Service {
         &self,
         plan: impl Fn(&Access, &mut Vec<AccessChange>) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
+        self.required_acl()?;
         self.open_cluster()?;
         let _turn = self.access_changes().acquire().await;
         let deadline = clock::now() + CONFLICTS_MAX;
@@ -97,7 +98,7 @@ impl Service {
     }
 
     /// # Errors
-    /// Without access control, anyone could store ACLs that take effect when the operator switches it on.
+    /// Without access control, anyone could store users and ACLs that take effect once it is switched on.
     pub(crate) fn required_acl(&self) -> Result<&Acl, ApiError> {
         self.acl().ok_or(ApiError::SecurityDisabled)
     }

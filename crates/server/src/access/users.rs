@@ -43,7 +43,7 @@ impl Service {
         let mut rng = rng("salt");
         let derive = move |mechanism| {
             let salt = scram::random_text(&rng.random());
-            password.credential(mechanism, salt.as_bytes(), iterations)
+            Credential { is_paired: true, ..password.credential(mechanism, salt.as_bytes(), iterations) }
         };
         blocking(move || [Mechanism::Sha512, Mechanism::Sha256].map(derive)).await
     }

@@ -17,7 +17,7 @@ use seedlog_auth::{BadLogin, Identity, Password};
 use seedlog_log::access::{Access, Credentials, Mechanism, StoredCredential};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::{self, Authenticator, Caller};
-use seedlog_runtime::{rng, select};
+use seedlog_runtime::{rng, select, spawn};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,32 +55,53 @@ pub struct ScramLogin {
     pub challenge: Challenge,
 }
 
-/// Checks Basic authentication for gRPC. `None` if the node accepts no passwords.
+/// Checks Basic authentication for gRPC. `None` if the node has no access control.
 pub fn authenticator(service: Service) -> Option<Authenticator> {
-    if !service.accepts_passwords() {
-        return None;
-    }
+    service.acl()?;
     Some(Arc::new(move |header, caller| {
-        let service = service.clone();
+        let service = service.called_by(Some(&caller));
         let header = header.to_vec();
-        async move { Ok(service.node().log_in_with_basic(caller, &header).await?) }.boxed()
+        async move { Ok(service.log_in_with_basic(&header).await?) }.boxed()
     }))
 }
 
-impl GuardedNode {
+impl Service {
     /// An `authorization` header with another scheme, as a proxy may add it, leaves the caller unchanged.
-    pub async fn log_in_with_basic(&self, caller: Caller, header: &[u8]) -> Result<Caller, ApiError> {
+    pub(crate) async fn log_in_with_basic(&self, header: &[u8]) -> Result<Caller, ApiError> {
         match Password::of_basic(header) {
-            Some(password) => self.log_in(&caller, "Basic", password).await,
-            None => Ok(caller),
+            Some(password) => self.log_in("Basic", password).await,
+            None => Ok(self.caller().clone()),
         }
     }
 
-    pub async fn log_in_with_plain(&self, caller: &Caller, message: &[u8]) -> Result<Caller, ApiError> {
-        self.log_in(caller, "PLAIN", Password::of_plain(message)).await
+    pub(crate) async fn log_in_with_plain(&self, message: &[u8]) -> Result<Caller, ApiError> {
+        self.log_in("PLAIN", Password::of_plain(message)).await
     }
 
-    async fn log_in(
+    async fn log_in(&self, mechanism: &'static str, password: Result<Password, BadLogin>) -> Result<Caller, ApiError> {
+        if !self.accepts_passwords() {
+            return Err(ApiError::PasswordsDisabled);
+        }
+        let turn = self.caller().login_turn.clone().lock_owned().await;
+        if let Ok(password) = &password
+            && let Some(serial) = self.node().remembered_serial(password)
+        {
+            return Ok(as_user(self.caller(), &password.user, serial));
+        }
+
+        // A remembered password succeeds at once, so a client could guess by cancelling each call that takes longer.
+        // The task therefore keeps the connection's turn until a failure is logged, and its delay is over.
+        let service = self.clone();
+        let verification = spawn(async move {
+            let _turn = turn;
+            service.node().verify(service.caller(), mechanism, password).await
+        });
+        verification.await.map_err(|_| ApiError::ShuttingDown)?
+    }
+}
+
+impl GuardedNode {
+    async fn verify(
         &self,
         caller: &Caller,
         mechanism: &'static str,
@@ -91,18 +112,15 @@ impl GuardedNode {
             Ok(password) => password,
             Err(bad) => return Err(self.fail(&attempt(caller, "", mechanism), bad, began).await),
         };
-        if let Some(serial) = self.remembered_serial(&password) {
-            return Ok(as_user(caller, &password.user, serial));
-        }
 
-        let attempt = attempt(caller, &password.user, mechanism);
-        let mut unfinished = Unfinished { failed: &self.logins.failed, attempt: Some(&attempt) };
-        let access = Box::pin(self.confirmed_access()).await?;
+        let access = self.confirmed_access().await?;
         let stored = access.user(&password.user).and_then(Credentials::newest).cloned();
         let stored = stored.unwrap_or_else(|| self.decoy(&access, &password.user, Mechanism::Sha256));
-        let is_match = self.logins.checks.check(&password, &stored).await?;
-        unfinished.attempt = None;
 
+        let attempt = attempt(caller, &password.user, mechanism);
+        let checked = self.logins.checks.check(&password, &stored, caller.address).await;
+        let is_match =
+            checked.inspect_err(|_| self.logins.failed.note(&attempt, "not checked: too many logins wait"))?;
         if !is_match {
             return Err(self.fail(&attempt, reason(stored.serial, BadLogin::WrongPassword), began).await);
         }
@@ -177,21 +195,6 @@ impl GuardedNode {
         self.logins.failed.note(attempt, reason);
         clock::sleep_until(began + FAILURE_DELAY).await;
         ApiError::LoginFailed
-    }
-}
-
-/// Logs a login that ends before its password is checked. A remembered password succeeds at once, so a client could
-/// otherwise guess without a trace: it would cancel each call that takes longer.
-struct Unfinished<'a> {
-    failed: &'a FailedLogins,
-    attempt: Option<&'a Attempt>,
-}
-
-impl Drop for Unfinished<'_> {
-    fn drop(&mut self) {
-        if let Some(attempt) = self.attempt {
-            self.failed.note(attempt, "not checked: the client left, or the node is busy or has no leader");
-        }
     }
 }
 

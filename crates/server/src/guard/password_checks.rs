@@ -5,11 +5,12 @@ use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Password;
 use seedlog_log::access::{StoredCredential, USERS_MAX};
-use seedlog_runtime::{blocking, clock, rng, spawn};
+use seedlog_runtime::{blocking, clock, rng};
 use std::collections::BTreeMap;
-use std::sync::{Arc, RwLock};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::RwLock;
 use std::time::Duration;
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::Mutex;
 
 /// How long a login waits for its turn.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -22,7 +23,9 @@ pub struct PasswordChecks {
     key: [u8; 32],
     /// By user.
     remembered: RwLock<BTreeMap<String, Verified>>,
-    turn: Arc<Mutex<()>>,
+    /// Only the first login of each lane waits for the turn. So a flood from one host hardly delays other hosts.
+    lanes: [Mutex<()>; 256],
+    turn: Mutex<()>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -31,9 +34,22 @@ struct Verified {
     fingerprint: Vec<u8>,
 }
 
+fn lane_of(address: SocketAddr) -> u8 {
+    let octets = match address.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
+        IpAddr::V6(ip) => ip.octets(),
+    };
+    octets.into_iter().fold(0, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte))
+}
+
 impl Default for PasswordChecks {
     fn default() -> PasswordChecks {
-        PasswordChecks { key: rng("password key").random(), remembered: RwLock::default(), turn: Arc::default() }
+        PasswordChecks {
+            key: rng("password key").random(),
+            remembered: RwLock::default(),
+            lanes: std::array::from_fn(|_| Mutex::default()),
+            turn: Mutex::default(),
+        }
     }
 }
 
@@ -44,13 +60,22 @@ impl PasswordChecks {
         self.remembered.read().expect("no holder panics").get(&password.user) == Some(&wanted)
     }
 
-    /// Whether the password matches the credential.
+    /// Whether the password matches the credential. The call must not be cancelled: that would skip the pause.
     ///
     /// # Errors
     /// If too many logins wait.
-    pub async fn check(&self, password: &Password, stored: &StoredCredential) -> Result<bool, ApiError> {
+    pub async fn check(
+        &self,
+        password: &Password,
+        stored: &StoredCredential,
+        from: Option<SocketAddr>,
+    ) -> Result<bool, ApiError> {
         let busy = |_| ApiError::NotReady { what: "too many logins wait for the check of their password".to_owned() };
-        let turn = clock::timeout(WAIT_MAX, self.turn.clone().lock_owned()).await.map_err(busy)?;
+        let queued = async {
+            let _lane = self.lanes[usize::from(from.map_or(0, lane_of))].lock().await;
+            self.turn.lock().await
+        };
+        let _turn = clock::timeout(WAIT_MAX, queued).await.map_err(busy)?;
         if self.is_remembered(password, stored) {
             return Ok(true);
         }
@@ -60,21 +85,12 @@ impl PasswordChecks {
             let credential = stored.credential.clone();
             move || password.matches(&credential)
         };
-        // The task keeps the turn even if the client goes away.
-        let (sender, outcome) = oneshot::channel();
-        drop(spawn(async move {
-            let began = clock::now();
-            let is_match = blocking(matches).await;
-            let _ = sender.send(is_match);
-            if !is_match {
-                clock::sleep(PAUSE_MAX.min(began.elapsed() * PAUSE_FACTOR)).await;
-            }
-            drop(turn);
-        }));
-
-        let is_match = outcome.await.map_err(|_| ApiError::ShuttingDown)?;
+        let began = clock::now();
+        let is_match = blocking(matches).await;
         if is_match {
             self.remember(password, stored);
+        } else {
+            clock::sleep(PAUSE_MAX.min(began.elapsed() * PAUSE_FACTOR)).await;
         }
         Ok(is_match)
     }

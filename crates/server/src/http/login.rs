@@ -24,10 +24,8 @@ pub async fn authenticate(stage: &Stage, parts: &mut Parts) -> Result<(), ApiErr
         Stage::Starting { reason, .. } => return Err(ApiError::Starting { what: reason.clone() }),
     };
 
-    if service.accepts_passwords()
-        && let Some(authorization) = parts.headers.get(header::AUTHORIZATION)
-    {
-        caller = service.node().log_in_with_basic(caller, authorization.as_bytes()).await?;
+    if let Some(authorization) = parts.headers.get(header::AUTHORIZATION) {
+        caller = service.called_by(Some(&caller)).log_in_with_basic(authorization.as_bytes()).await?;
     }
     if caller.identity.is_none() {
         return Err(service.node().unauthenticated());

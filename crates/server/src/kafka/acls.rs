@@ -56,7 +56,6 @@ pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAcls
 pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let service = &handler.service;
     let deleted = service.change_access(|access, changes| {
-        service.required_acl()?;
         let mut by_filter = Vec::new();
         let mut matches = Vec::new();
         for filter in &request.filters {

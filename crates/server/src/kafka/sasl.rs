@@ -100,7 +100,7 @@ impl Sasl {
         let caller = service.caller();
         match expects {
             Step::Plain => {
-                *self = Sasl::Succeeded(node.log_in_with_plain(caller, message).await.map_err(failure)?);
+                *self = Sasl::Succeeded(service.log_in_with_plain(message).await.map_err(failure)?);
                 Ok(Bytes::new())
             }
             Step::ScramFirst(mechanism) => {

@@ -93,6 +93,12 @@ impl UserChanges<'_> {
         }
 
         let mut changes = Vec::new();
+        // Otherwise the password from `seedlog user add` would stay valid with the mechanism that is not named.
+        for existing in access.user(user).into_iter().flat_map(Credentials::iter) {
+            if existing.is_paired && !mechanisms.contains(&(existing.mechanism as i8)) {
+                changes.push(AccessChange::DeleteCredential { user: user.to_owned(), mechanism: existing.mechanism });
+            }
+        }
         for deletion in &self.deletions {
             let mechanism = mechanism_with_number(deletion.mechanism)?;
             if access.user(user).and_then(|credentials| credentials.get(mechanism)).is_none() {

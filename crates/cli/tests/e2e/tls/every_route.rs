@@ -70,7 +70,8 @@ impl Intruder {
             _ if self == WrongPassword => KafkaOutcome::Closed,
             Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => KafkaOutcome::ShowsNothing,
             _ if self == WithoutCredentials => KafkaOutcome::Closed,
-            Api::ListGroups | Api::ListTransactions | Api::DescribeCluster => KafkaOutcome::ShowsNothing,
+            Api::ListGroups | Api::ListTransactions | Api::DescribeLogDirs => KafkaOutcome::ShowsNothing,
+            Api::DescribeCluster | Api::FindCoordinator => KafkaOutcome::ShowsNothing,
             _ => KafkaOutcome::Denied,
         }
     }

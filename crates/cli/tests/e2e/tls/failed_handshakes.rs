@@ -45,7 +45,7 @@ fn each_side_says_what_it_refuses_and_the_node_counts_it() {
     let mut socket = TcpStream::connect(&node.rpc).unwrap();
     socket.write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     let answer = HttpResponse::read(&mut socket);
-    assert_eq!((answer.status, &*answer.body), (400, "This port speaks TLS. Use https:// and a client certificate.\n"));
+    assert_eq!((answer.status, &*answer.body), (400, "This port speaks TLS. Use https://.\n"));
 
     // The client may have its answer a moment before the node counts.
     let wanted = [("no_certificate", 1.0), ("bad_certificate", 2.0), ("plaintext", 2.0), ("other", 1.0)];

@@ -7,6 +7,7 @@ mod expiry;
 mod failed_handshakes;
 mod floods;
 mod invalid_reload;
+mod login_abuse;
 mod memory;
 mod password_secrecy;
 mod password_sources;

@@ -1,13 +1,14 @@
 //! A user from its creation to its deletion.
 
 use crate::fixtures::cluster::Cluster;
+use crate::fixtures::kafka_samples;
 use crate::fixtures::node::{Node, SOON};
 use crate::fixtures::process::{LogFile, Process};
 use crate::fixtures::tls::{Certs, Secured, shown};
 use crate::fixtures::user::{User, follow, followed};
 use crate::fixtures::wait::within;
-use seedlog_client::kafka::Connection;
-use seedlog_client::kafka::messages::MetadataRequest;
+use seedlog_client::kafka::messages::{AddOffsetsToTxnRequest, DescribeTransactionsRequest, MetadataRequest};
+use seedlog_client::kafka::{Api, Connection};
 use seedlog_client::tls::{ClientFiles, ClientTls};
 use seedlog_client::{ApiError, Client, ClusterOptions, Dialer, Error, Login, Options, Record, Start};
 use seedlog_runtime::clock::timeout;
@@ -187,4 +188,27 @@ fn users_and_acls_survive_a_restart_and_a_restore_brings_back_deleted_ones() {
     let restored = root.path("restored");
     std::os::unix::fs::symlink(&certs.dir, restored.join("certs")).unwrap();
     assert_eq!(billing(&start(&restored)).must("consume -t orders"), "paid\n");
+}
+
+#[tokio::test]
+async fn an_administrator_of_the_cluster_or_of_a_transactional_id_aborts_its_transaction() {
+    let Secured { node, certs, .. } = &Secured::start(|_| {});
+    let root = User::of(&node.rpc).with_certificate(certs, "root-client");
+    for (name, resource) in [("ann", "--cluster"), ("bob", "--transactional-id bob")] {
+        let mut connection = Connection::open(&certs.dialer("root-client"), &node.rpc).await.unwrap();
+        kafka_samples::call(&mut connection, Api::InitProducerId, name).await.unwrap();
+        let described = connection.call(&DescribeTransactionsRequest { transactional_ids: vec![name.into()] }).await;
+        let producer_id = described.unwrap().transactions[0].producer_id;
+        let begin = AddOffsetsToTxnRequest {
+            transactional_id: name.into(),
+            producer_id,
+            producer_epoch: 0,
+            group: name.into(),
+        };
+        connection.call(&begin).await.unwrap();
+
+        let admin = User::of(&node.rpc).with_login(certs, name, &root.add_user(name));
+        root.must(&format!("acl allow {name} --admin {resource}"));
+        admin.must(&format!("transaction abort {name} --yes"));
+    }
 }

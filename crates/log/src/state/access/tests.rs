@@ -14,7 +14,14 @@ fn changed(access: &Access, changes: impl IntoIterator<Item = AccessChange>) -> 
 
 fn set(user: &str, mechanism: Mechanism) -> AccessChange {
     let key = Secret(vec![201; 4]);
-    let credential = Credential { mechanism, iterations: 1, salt: vec![1], stored_key: key.clone(), server_key: key };
+    let credential = Credential {
+        mechanism,
+        iterations: 1,
+        salt: vec![1],
+        stored_key: key.clone(),
+        server_key: key,
+        is_paired: false,
+    };
     AccessChange::SetCredential { user: user.to_owned(), credential }
 }
 

@@ -30,6 +30,8 @@ pub struct Credential {
     pub salt: Vec<u8>,
     pub stored_key: Secret,
     pub server_key: Secret,
+    /// The node has derived this credential and that of the other mechanism from one password. They end together.
+    pub is_paired: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
