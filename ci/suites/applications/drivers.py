@@ -16,6 +16,9 @@ A driver's arguments are BROKERS and one of the commands below. Each line of its
     rewind-group TOPIC GROUP    resets the group to the earliest offsets
     delete-group GROUP
 
+If the environment has LOGIN_USER, LOGIN_PASSWORD, LOGIN_MECHANISM and LOGIN_CA_FILE, all drivers but that of kafka-go
+use TLS and log in.
+
 The libraries keep their default settings, except where a comment in the driver says otherwise.
 """
 

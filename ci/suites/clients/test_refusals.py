@@ -1,4 +1,4 @@
-"""What seedlog lacks fails promptly, with an error that names it."""
+"""What a node does not offer fails promptly, with an error that names it."""
 
 import pytest
 
@@ -7,13 +7,13 @@ from clients.libraries.common import Record
 from clients.refusal import refused
 
 
-def test_sasl_is_refused_with_the_reason_in_the_error(cluster):
-    with refused("seedlog has no SASL"):
+def test_sasl_without_passwords_is_refused_with_the_reason_in_the_error(cluster):
+    with refused("setting passwords is off"):
         confluent.log_in(cluster.brokers)
 
 
 @pytest.mark.parametrize("client", [kafka_python, aio], ids=["kafka-python", "aiokafka"])
-def test_sasl_is_refused_with_the_reason_in_the_client_log(cluster, client, caplog):
+def test_sasl_without_passwords_is_refused_with_the_reason_in_the_client_log(cluster, client, caplog):
     with caplog.at_level("ERROR"), refused("Unable to bootstrap"):
         client.log_in(cluster.brokers)
     assert "UnsupportedSaslMechanism" in caplog.text

@@ -1,10 +1,11 @@
-"""The two clusters, which all cases share."""
+"""The clusters that the cases share."""
 
 import pytest
 
 from fixtures import KafkaCluster, SeedlogCluster
 
-from .system import System, announced_versions
+from .secured import SecuredKafkaCluster, SecuredSystem
+from .system import System, versions_in_common
 from .tool_runner import ToolRunner
 
 KAFKA_SETTINGS = {
@@ -45,12 +46,7 @@ def seedlog_cluster():
 
 @pytest.fixture(scope="session")
 def common_versions(kafka_cluster, seedlog_cluster) -> dict[str, range]:
-    """For each API that seedlog announces, the versions that Kafka announces as well."""
-    kafka = announced_versions(kafka_cluster)
-    return {
-        api: range(max(versions.start, kafka[api].start), min(versions.stop, kafka[api].stop))
-        for api, versions in announced_versions(seedlog_cluster).items()
-    }
+    return versions_in_common(kafka_cluster, seedlog_cluster)
 
 
 @pytest.fixture(scope="session")
@@ -64,6 +60,25 @@ def seedlog(seedlog_cluster, common_versions):
 
 
 @pytest.fixture(scope="session")
+def secured_systems():
+    """One node of Kafka and one of seedlog, which demand a login and check ACLs."""
+    with (
+        SecuredKafkaCluster(KAFKA_SETTINGS | {"min.insync.replicas": 1}) as kafka,
+        SeedlogCluster(1, ["--passwords"], policy="") as seedlog,
+    ):
+        versions = versions_in_common(kafka, seedlog)
+        yield [SecuredSystem(kafka, versions), SecuredSystem(seedlog, versions)]
+
+
+@pytest.fixture
+def systems(request, case):
+    """Kafka and seedlog, as the case needs them. Only the clusters of the selected cases are started."""
+    if case.secured:
+        return request.getfixturevalue("secured_systems")
+    return [request.getfixturevalue("kafka"), request.getfixturevalue("seedlog")]
+
+
+@pytest.fixture(scope="session")
 def tool_runner():
     with ToolRunner.start() as runner:
         yield runner
@@ -71,5 +86,6 @@ def tool_runner():
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "nightly: not in the short part of the suite")
+    config.addinivalue_line("markers", "secured: uses the clusters that demand a login and check ACLs")
     # kafka-python loads its schemas with these functions.
     config.addinivalue_line("filterwarnings", "ignore:(read|open)_text is deprecated:DeprecationWarning")

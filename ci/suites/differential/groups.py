@@ -112,5 +112,12 @@ def commit(run: Run, offset: int, partition: int = 0, **fields) -> None:
     run.system.call("OffsetCommit", group_id=run.group, topics=offsets(run.topic, offset, partition, **fields))
 
 
+def committed_offset(run: Run) -> int:
+    """The group's offset in partition 0, or -1."""
+    topics = [{"name": run.topic, "partition_indexes": [0]}]
+    response = run.system.call("OffsetFetch", group_id=run.group, topics=topics)
+    return response["topics"][0]["partitions"][0]["committed_offset"]
+
+
 def compare_offsets(run: Run, label: str = "offsets") -> None:
     run.compare_effect(label, "OffsetFetch", group_id=run.group, topics=None)

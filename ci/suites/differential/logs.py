@@ -59,6 +59,11 @@ def list_offsets_request(topic: str, timestamp: int, partition: int = 0, **field
     return {"topics": [{"name": topic, "partitions": [query]}]}
 
 
+def offset_at(run: Run, timestamp: int) -> int:
+    response = run.system.call("ListOffsets", **list_offsets_request(run.topic, timestamp))
+    return response["topics"][0]["partitions"][0]["offset"]
+
+
 def position(offset: int = 0, partition: int = 0, **fields) -> dict:
     return {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20, **fields}
 

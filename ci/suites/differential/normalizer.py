@@ -16,7 +16,8 @@ FREE_TEXT_FIELDS = {"error_message", "batch_index_error_message"}
 
 # The order of an array has no meaning if its elements have one of these fields, which identify them.
 KEY_FIELDS = (
-    "name topic resource_name group_id member_id transactional_id partition_index index current_txn_start_offset"
+    "name topic resource_name group_id member_id transactional_id partition_index index current_txn_start_offset "
+    "principal user mechanism"
 ).split()
 
 TIME_FIELDS = {
@@ -99,6 +100,8 @@ class Normalizer:
             case "isr_nodes":
                 return sorted(self.roles(value, struct["leader_id"]))
             case "partitions" if value and isinstance(value[0], int):
+                return sorted(value)
+            case "mechanisms":
                 return sorted(value)
             case "log_dir" if value.startswith("/"):
                 return "<directory>"

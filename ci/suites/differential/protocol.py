@@ -1,7 +1,9 @@
 """Raw requests and responses as dictionaries. kafka-python encodes them according to Kafka's own schemas."""
 
+import contextlib
 import select
 import socket
+import ssl
 import time
 
 from kafka.errors import ConcurrentTransactionsError, CoordinatorLoadInProgressError
@@ -15,6 +17,7 @@ CORRELATION_ID = 7
 
 # Takes the place of the response if the broker closes the connection instead of answering.
 DISCONNECTED = "disconnected"
+CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
 # After these errors, a client repeats its request on the same connection. seedlog sends the first to a connection that
 # is new to a transaction, and Kafka the second while it writes the markers of the previous transaction.
@@ -39,10 +42,35 @@ def build(struct_class, fields: dict):
     return struct_class(**values)
 
 
-class Exchange:
-    """A request that has been sent on a connection of its own. Fields that its version lacks are not sent."""
+def connect(node: Node, tls: ssl.SSLContext | None = None) -> socket.socket:
+    connection = socket.create_connection(("127.0.0.1", node.port), timeout=TIMEOUT_MS / 1000)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return tls.wrap_socket(connection, server_hostname="127.0.0.1") if tls else connection
 
-    def __init__(self, node: Node, api: str, version: int, fields: dict):
+
+def write(connection: socket.socket, data: bytes) -> None:
+    """If the broker has closed the connection, the next read shows it."""
+    with contextlib.suppress(*CLOSED):
+        connection.sendall(data)
+
+
+def read_frame(connection: socket.socket) -> bytes | None:
+    """Returns None if the broker has closed the connection."""
+    with connection.makefile("rb") as stream, contextlib.suppress(*CLOSED):
+        if length := stream.read(4):
+            return stream.read(int.from_bytes(length))
+    return None
+
+
+def ask(connection: socket.socket, api: str, version: int, **fields) -> dict | str:
+    """Returns the response to a request, and leaves the connection open."""
+    return Exchange(connection, api, version, fields).receive()
+
+
+class Exchange:
+    """A request that has been sent. Fields that its version lacks are not sent."""
+
+    def __init__(self, connection: socket.socket, api: str, version: int, fields: dict):
         request_class = MESSAGE_CLASSES[f"{api}Request"]
         self.response_class = MESSAGE_CLASSES[f"{api}Response"]
 
@@ -58,8 +86,8 @@ class Exchange:
         request.header.request_api_version = version
 
         self.frame = request.encode(header=True, framed=True)
-        self.connection = socket.create_connection(("127.0.0.1", node.port), timeout=TIMEOUT_MS / 1000)
-        self.connection.sendall(self.frame)
+        self.connection = connection
+        write(self.connection, self.frame)
 
     def is_answered(self) -> bool:
         readable, _, _ = select.select([self.connection], [], [], 0)
@@ -69,16 +97,17 @@ class Exchange:
         """Waits for a response that does not ask for a repetition, and closes the connection."""
         deadline = time.monotonic() + TIMEOUT_MS / 1000
         with self.connection:
-            response = self._receive()
+            response = self.receive()
             while error_codes(response) & ASK_AGAIN and time.monotonic() < deadline:
                 time.sleep(ASK_AGAIN_SECONDS)
-                self.connection.sendall(self.frame)
-                response = self._receive()
+                write(self.connection, self.frame)
+                response = self.receive()
         return response
 
-    def _receive(self) -> dict | str:
-        frame = self._read_frame()
-        if not frame:
+    def receive(self) -> dict | str:
+        """Waits for the next response."""
+        frame = read_frame(self.connection)
+        if frame is None:
             return DISCONNECTED
 
         # Use the generic decoder: that of ApiVersionsResponse assumes version 0 whenever there is an error.
@@ -87,13 +116,6 @@ class Exchange:
         assert response.header.correlation_id == CORRELATION_ID
         assert len(response.encode(header=True)) == len(frame), f"the {response.name} has surplus bytes"
         return response.to_dict(json=False)
-
-    def _read_frame(self) -> bytes:
-        with self.connection.makefile("rb") as stream:
-            try:
-                return stream.read(int.from_bytes(stream.read(4)))
-            except ConnectionResetError:
-                return b""
 
 
 def error_codes(value) -> set[int]:

@@ -11,6 +11,9 @@ class Case:
     first_version: int = 0
     last_version: int = 1000
     short: bool = False
+    # Whether the case runs on the systems that demand a login and check ACLs.
+    secured: bool = False
+    compares_rights: bool = False
 
     @property
     def name(self) -> str:
@@ -37,11 +40,16 @@ def case(api: str, **options):
     return register
 
 
-def tool_case(tool: str):
+def rights_case(api: str, **options):
+    """Declares a case that calls `compare_rights`."""
+    return case(api, secured=True, compares_rights=True, **options)
+
+
+def tool_case(tool: str, **options):
     """Declares a function of a `ToolRun` as a case for one of Kafka's command-line tools."""
 
     def register(function: Callable) -> Callable:
-        TOOL_CASES.append(Case(tool, function))
+        TOOL_CASES.append(Case(tool, function, **options))
         return function
 
     return register

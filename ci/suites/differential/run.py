@@ -1,12 +1,23 @@
 """One run of a case against one system."""
 
+import socket
+
 from fixtures import Node
 
 from .normalizer import Normalizer
 from .protocol import Exchange
 from .system import System
 
-CHANGES_METADATA = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs"}
+CHANGES_METADATA = {
+    "CreateTopics",
+    "DeleteTopics",
+    "CreatePartitions",
+    "AlterConfigs",
+    "IncrementalAlterConfigs",
+    "CreateAcls",
+    "DeleteAcls",
+    "AlterUserScramCredentials",
+}
 
 
 class Run:
@@ -38,6 +49,11 @@ class Run:
         """Sends a request of the API and version under test."""
         self.requests_sent += 1
         return self.system.send(self.api, node, self.version, **fields)
+
+    def send_on(self, connection: socket.socket, **fields) -> Exchange:
+        """Like `send`, but on a connection of the case, which need not have all rights."""
+        self.requests_sent += 1
+        return Exchange(connection, self.api, self.version, fields)
 
     def compare(self, label: str, node: Node | None = None, **fields) -> dict:
         """Sends a request of the API and version under test, and observes the response."""

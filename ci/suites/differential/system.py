@@ -1,10 +1,11 @@
 """One of the two clusters under comparison."""
 
 import itertools
+import socket
 
 from fixtures import Cluster, KafkaCluster, Node, until
 
-from .protocol import Exchange, succeeded, version_ranges
+from .protocol import Exchange, connect, succeeded, version_ranges
 
 TOPIC_RESOURCE = 2
 TRANSACTION_KEY = 1
@@ -20,7 +21,17 @@ BARRIER_TOPIC = "case0-barrier"
 
 
 def announced_versions(cluster: Cluster) -> dict[str, range]:
-    return version_ranges(Exchange(cluster.nodes[0], "ApiVersions", 0, {}).response())
+    connection = connect(cluster.nodes[0], cluster.tls_context())
+    return version_ranges(Exchange(connection, "ApiVersions", 0, {}).response())
+
+
+def versions_in_common(kafka_cluster: Cluster, seedlog_cluster: Cluster) -> dict[str, range]:
+    """For each API that seedlog announces, the versions that Kafka announces as well."""
+    kafka = announced_versions(kafka_cluster)
+    return {
+        api: range(max(versions.start, kafka[api].start), min(versions.stop, kafka[api].stop))
+        for api, versions in announced_versions(seedlog_cluster).items()
+    }
 
 
 class System:
@@ -46,21 +57,32 @@ class System:
         self.leader = self.nodes[self.leader_id]
         found = self.retry("FindCoordinator", self.leader, key="any", key_type=TRANSACTION_KEY)
         self.transaction_coordinator = self.nodes[found["node_id"]]
-        self.follower = next(node for node in cluster.nodes if node not in (self.leader, self.transaction_coordinator))
         self.retry("OffsetFetch", self.leader, group_id="any", topics=None)
-        self.retry("InitProducerId", self.follower, transactional_id=None)
-        self.retry("InitProducerId", self.transaction_coordinator, transactional_id=None)
+        for node in cluster.nodes:
+            self.retry("InitProducerId", node, transactional_id=None)
         self.retry("ListTransactions", self.transaction_coordinator)
 
         self.create_topic(BARRIER_TOPIC)
 
+    @property
+    def follower(self) -> Node:
+        return next(node for node in self.cluster.nodes if node not in (self.leader, self.transaction_coordinator))
+
+    def connect(self, node: Node) -> socket.socket:
+        """Opens a connection that has all rights."""
+        return connect(node)
+
+    def tool_options(self) -> list[str]:
+        """The options with which Kafka's command-line tools connect."""
+        return ["--bootstrap-server", self.cluster.brokers]
+
     def send(self, api: str, node: Node | None = None, version: int | None = None, **fields) -> Exchange:
-        """Sends a request, by default to the node that is in charge and in the highest common version."""
+        """Sends a request on a new connection, by default to the node in charge and in the highest common version."""
         if node is None:
             node = self.transaction_coordinator if api in TRANSACTION_COORDINATOR_APIS else self.leader
         if version is None:
             version = self.versions[api][-1]
-        return Exchange(node, api, version, fields)
+        return Exchange(self.connect(node), api, version, fields)
 
     def call(self, api: str, node: Node | None = None, **fields) -> dict:
         """Returns the response to a request that must succeed."""
@@ -90,7 +112,7 @@ class System:
         self.settle()
 
     def settle(self) -> None:
-        """Waits until every node has applied all earlier changes of topics and settings.
+        """Waits until every node has applied all earlier changes of topics, settings, users and ACLs.
 
         A Kafka broker reports a batch of changes before it applies them to its partitions. It has finished with the
         batch of the first barrier when it reports the second one.

@@ -36,6 +36,8 @@ def fail_if_any(heading: str, findings: list) -> None:
 
 def run_on_both(case: Case, kafka: Run, seedlog: Run, intended: IntendedDifferences) -> list[Difference]:
     for run in (kafka, seedlog):
+        if case.secured:
+            run.system.delete_all_acls()
         case.function(run)
         assert run.requests_sent and run.observations, f"the case does not test {case.subject}"
 
@@ -47,7 +49,10 @@ def run_on_both(case: Case, kafka: Run, seedlog: Run, intended: IntendedDifferen
 
 
 def parameter(case: Case):
-    return pytest.param(case, id=case.name, marks=[] if case.short else [pytest.mark.nightly])
+    marks = [] if case.short else [pytest.mark.nightly]
+    if case.secured:
+        marks.append(pytest.mark.secured)
+    return pytest.param(case, id=case.name, marks=marks)
 
 
 def test_each_announced_api_has_cases_for_its_lowest_and_highest_version(common_versions):
@@ -58,12 +63,18 @@ def test_each_announced_api_has_cases_for_its_lowest_and_highest_version(common_
         assert {common[0], common[-1]} <= tested, api
 
 
+@pytest.mark.secured
+def test_each_announced_api_is_compared_with_kafkas_authorizer(secured_systems):
+    compared = {case.subject for case in API_CASES if case.compares_rights}
+    assert compared == set(secured_systems[0].versions) - {"SaslHandshake", "SaslAuthenticate"}
+
+
 @pytest.mark.parametrize("case", [parameter(case) for case in API_CASES])
-def test_api(case, kafka, seedlog, common_versions, intended, unfinished_cases):
+def test_api(case, systems, intended, unfinished_cases):
     findings = []
-    for version in case.versions(common_versions[case.subject]):
+    for version in case.versions(systems[0].versions[case.subject]):
         prefix = next(PREFIXES)
-        runs = [Run(system, prefix, case.subject, version) for system in (kafka, seedlog)]
+        runs = [Run(system, prefix, case.subject, version) for system in systems]
         findings += [f"version {version}: {difference}" for difference in run_on_both(case, *runs, intended)]
 
     unfinished_cases.remove(case.name)
@@ -71,9 +82,9 @@ def test_api(case, kafka, seedlog, common_versions, intended, unfinished_cases):
 
 
 @pytest.mark.parametrize("case", [parameter(case) for case in TOOL_CASES])
-def test_tool(case, kafka, seedlog, tool_runner, intended, unfinished_cases):
+def test_tool(case, systems, tool_runner, intended, unfinished_cases):
     prefix = next(PREFIXES)
-    runs = [ToolRun(system, prefix, case.subject, tool_runner) for system in (kafka, seedlog)]
+    runs = [ToolRun(system, prefix, case.subject, tool_runner) for system in systems]
     findings = run_on_both(case, *runs, intended)
 
     unfinished_cases.remove(case.name)

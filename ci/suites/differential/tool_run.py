@@ -12,6 +12,8 @@ EXCEPTION = re.compile(r"\w+Exception\b")
 REPLICAS = re.compile(r"Leader: (?P<leader>\d+)\tReplicas: (?P<replicas>[\d,]+)\tIsr: (?P<isr>[\d,]+)")
 TOPIC_ID = re.compile(r"(?<=TopicId: )(?!A{22})[\w-]{22}")
 BROKER_MESSAGE = re.compile(r"(Error while executing topic command :|Exception:) .*")
+# Kafka lists the credentials of a user in arbitrary order.
+CREDENTIALS = re.compile(r"SCRAM-SHA-\d+=iterations=.*")
 FIRST_WORD = re.compile(r"[^\s=:]*")
 
 
@@ -27,7 +29,7 @@ class ToolRun(Run):
         Without `fails`, the tool must succeed on Kafka: a mistyped command would fail alike on both systems.
         """
         self.requests_sent += 1
-        result = self.runner.run(self.tool, ["--bootstrap-server", self.system.cluster.brokers, *arguments.split()])
+        result = self.runner.run(self.tool, self.system.tool_options() + arguments.split())
         self.system.settle()
 
         exceptions = sorted(set(EXCEPTION.findall(result.stdout + result.stderr)))
@@ -57,6 +59,7 @@ class ToolRun(Run):
         output = re.sub(rf"\bbroker {self.system.leader_id}\b", "broker <node>", output)
         output = REPLICAS.sub(self._replica_roles, output)
         output = TOPIC_ID.sub(lambda match: self.normalizer.placeholder("topic", match[0]), output)
+        output = CREDENTIALS.sub(lambda match: ", ".join(sorted(match[0].split(", "))), output)
         output = BROKER_MESSAGE.sub(r"\1 <message>", output)
         return output.replace(self.prefix, "")
 

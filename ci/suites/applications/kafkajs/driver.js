@@ -1,4 +1,5 @@
 // The driver for KafkaJS. ../drivers.py describes the command line.
+const fs = require("node:fs");
 const readline = require("node:readline");
 const { once } = require("node:events");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -10,8 +11,18 @@ const RETRY_PAUSE_MS = 500;
 const [brokers, command, ...args] = process.argv.slice(2);
 // The default logger writes to stdout, which is reserved for results.
 const logCreator = () => (entry) => console.error(JSON.stringify(entry.log));
-const kafka = new Kafka({ brokers: brokers.split(","), logCreator });
+const kafka = new Kafka({ brokers: brokers.split(","), logCreator, ...loginOptions(process.env) });
 const admin = kafka.admin();
+
+function loginOptions({ LOGIN_CA_FILE, LOGIN_MECHANISM, LOGIN_USER, LOGIN_PASSWORD }) {
+  if (!LOGIN_USER) {
+    return {};
+  }
+  return {
+    ssl: { ca: fs.readFileSync(LOGIN_CA_FILE) },
+    sasl: { mechanism: LOGIN_MECHANISM.toLowerCase(), username: LOGIN_USER, password: LOGIN_PASSWORD },
+  };
+}
 
 function print(value) {
   console.log(JSON.stringify(value));

@@ -29,12 +29,6 @@ def invalid_software(run):
     run.compare("empty version", client_software_name="suite", client_software_version="")
 
 
-@case("SaslHandshake", short=True)
-def without_sasl(run):
-    run.compare("known mechanism", mechanism="PLAIN")
-    run.compare("unknown mechanism", mechanism="UNKNOWN")
-
-
 @case("Metadata", short=True)
 def topics(run):
     run.create_topic(partitions=3)

@@ -29,6 +29,7 @@ func main() {
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {
+	options = append(options, loginOptions()...)
 	return Must(kgo.NewClient(append(options, kgo.SeedBrokers(Brokers()...))...))
 }
 

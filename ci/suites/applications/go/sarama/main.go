@@ -21,11 +21,11 @@ func main() {
 }
 
 func admin() sarama.ClusterAdmin {
-	return Must(sarama.NewClusterAdmin(Brokers(), sarama.NewConfig()))
+	return Must(sarama.NewClusterAdmin(Brokers(), newConfig()))
 }
 
 func (library) Producer(topic, codec string) Send {
-	config := sarama.NewConfig()
+	config := newConfig()
 	config.Producer.Return.Successes = true // required by SyncProducer
 	Check(config.Producer.Compression.UnmarshalText([]byte(codec)))
 	producer := Must(sarama.NewSyncProducer(Brokers(), config))
@@ -44,7 +44,7 @@ func (library) Producer(topic, codec string) Send {
 }
 
 func (library) Consume(running context.Context, topic, group string) {
-	config := sarama.NewConfig()
+	config := newConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	consumer := Must(sarama.NewConsumerGroup(Brokers(), group, config))
 	defer consumer.Close()
@@ -126,7 +126,7 @@ func (library) DescribeGroup(topic, group string) Group {
 }
 
 func (library) RewindGroup(topic, group string) {
-	client := Must(sarama.NewClient(Brokers(), sarama.NewConfig()))
+	client := Must(sarama.NewClient(Brokers(), newConfig()))
 	offsets := Must(sarama.NewOffsetManagerFromClient(group, client))
 
 	for _, partition := range Must(client.Partitions(topic)) {

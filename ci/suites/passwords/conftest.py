@@ -1,0 +1,35 @@
+"""Kafka clients that log in with a password."""
+
+import contextlib
+
+import pytest
+
+from applications.conftest import start  # noqa: F401 (a fixture)
+from applications.reference_client import ReferenceClient
+from clients.libraries import confluent
+from fixtures import STABLE_LEADER, SeedlogCluster
+from fixtures.topics import unique_name
+from passwords.accounts import Account
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "nightly: not in the short part of the suite")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with SeedlogCluster(3, ["--passwords", STABLE_LEADER], policy="") as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def root(cluster):
+    """A client with the certificate `root`."""
+    files = (str(cluster.certs / name) for name in ("ca.pem", "root-client.pem", "root-client-key.pem"))
+    with contextlib.closing(ReferenceClient(cluster, confluent.tls(*files))) as client:
+        yield client
+
+
+@pytest.fixture
+def account(cluster) -> Account:
+    return Account.create(cluster, unique_name("application"))

@@ -1,0 +1,12 @@
+"""Clients report a missing permission, also where seedlog refuses a later request than Kafka does."""
+
+import pytest
+
+from differential.sasl import SHA_512
+from passwords.libraries import NOT_AUTHORIZED, driver_with_login, parameters, wait_for_error
+
+
+@pytest.mark.parametrize("library", parameters(short=[]))
+def test_a_consumer_in_another_group_gets_an_authorization_error(library, account, start):
+    consumer = driver_with_login(library, SHA_512, account, start).consumer(account.topic, "another-group")
+    wait_for_error(consumer, NOT_AUTHORIZED)
