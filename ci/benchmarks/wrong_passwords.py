@@ -30,6 +30,8 @@ port, user, method, connections = sys.argv[1:]
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 tls.check_hostname = False
 tls.verify_mode = ssl.CERT_NONE
+# This key exchange costs the sender about half as much as the default one.
+tls.set_ecdh_curve("prime256v1")
 
 # An attempt is `refused` because of its password, or `dropped` without a verdict. Any other outcome is an error.
 totals = {"connections": 0, "refused": 0, "dropped": 0, "errors": 0}
