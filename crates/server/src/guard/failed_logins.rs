@@ -1,4 +1,4 @@
-//! Counts and logs failed logins. Anyone can cause them, so the log gets a limited number each second.
+//! Counts, logs and delays failed logins. Anyone can cause them, so the log gets a limited number each second.
 
 use seedlog_runtime::clock::{self, Instant};
 use std::fmt::Display;
@@ -6,6 +6,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 const LINES_PER_SECOND_MAX: u32 = 20;
+const DELAY_MIN: Duration = Duration::from_millis(500);
+const DELAY_MAX: Duration = Duration::from_secs(5);
+/// The time between two responses. A Kafka client needs a new TLS handshake for each attempt, so hundreds of clients
+/// that retry at once would otherwise keep the node busy.
+const RESPONSE_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
 pub struct FailedLogins(Mutex<Counts>);
@@ -17,6 +22,7 @@ struct Counts {
     lines_in_second: u32,
     /// The failures since the last line.
     not_logged: u64,
+    last_response: Option<Instant>,
 }
 
 /// Who tries to log in, and how.
@@ -41,6 +47,15 @@ impl FailedLogins {
         );
     }
 
+    /// When the client of a login that `began` at this time may learn of its failure.
+    pub fn response_time(&self, began: Instant) -> Instant {
+        let mut counts = self.0.lock().expect("no holder panics");
+        let in_turn = counts.last_response.map_or(began, |last| last + RESPONSE_INTERVAL);
+        let time = in_turn.clamp(began + DELAY_MIN, began + DELAY_MAX);
+        counts.last_response = counts.last_response.max(Some(time));
+        time
+    }
+
     #[cfg(feature = "http")]
     pub fn total(&self) -> u64 {
         self.0.lock().expect("no holder panics").total
@@ -61,5 +76,19 @@ impl Counts {
         }
         self.lines_in_second += 1;
         Some(std::mem::take(&mut self.not_logged))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_delay_grows_during_a_flood_and_returns_to_its_minimum() {
+        let failed = FailedLogins::default();
+        let now = clock::now();
+        let delays_ms: Vec<_> = (0..1000).map(|_| (failed.response_time(now) - now).as_millis()).collect();
+        assert_eq!([delays_ms[0], delays_ms[100], delays_ms[999]], [500, 2500, 5000]);
+        assert_eq!(failed.response_time(now + DELAY_MAX), now + DELAY_MAX + DELAY_MIN);
     }
 }

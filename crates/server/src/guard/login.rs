@@ -8,21 +8,16 @@ use super::confirmations::Confirmations;
 use super::failed_logins::{Attempt, FailedLogins};
 use super::password_checks::PasswordChecks;
 use super::{GuardedNode, address_of, state_unknown};
-use crate::service::Service;
-use futures_util::FutureExt as _;
 use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::scram::{self, Challenge, ClientFirst};
 use seedlog_auth::{BadLogin, Identity, Password};
 use seedlog_log::access::{Access, Credentials, Mechanism, StoredCredential};
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::rpc::{self, Authenticator, Caller};
-use seedlog_runtime::{rng, select, spawn};
+use seedlog_runtime::rpc::{self, Caller};
+use seedlog_runtime::{rng, select};
 use std::sync::Arc;
-use std::time::Duration;
 
-/// A failed login takes at least this long, which slows down clients that retry at once.
-const FAILURE_DELAY: Duration = Duration::from_millis(500);
 /// No stored credential has this serial number.
 const DECOY_SERIAL: u64 = 0;
 
@@ -55,53 +50,8 @@ pub struct ScramLogin {
     pub challenge: Challenge,
 }
 
-/// Checks Basic authentication for gRPC. `None` if the node has no access control.
-pub fn authenticator(service: Service) -> Option<Authenticator> {
-    service.acl()?;
-    Some(Arc::new(move |header, caller| {
-        let service = service.called_by(Some(&caller));
-        let header = header.to_vec();
-        async move { Ok(service.log_in_with_basic(&header).await?) }.boxed()
-    }))
-}
-
-impl Service {
-    /// An `authorization` header with another scheme, as a proxy may add it, leaves the caller unchanged.
-    pub(crate) async fn log_in_with_basic(&self, header: &[u8]) -> Result<Caller, ApiError> {
-        match Password::of_basic(header) {
-            Some(password) => self.log_in("Basic", password).await,
-            None => Ok(self.caller().clone()),
-        }
-    }
-
-    pub(crate) async fn log_in_with_plain(&self, message: &[u8]) -> Result<Caller, ApiError> {
-        self.log_in("PLAIN", Password::of_plain(message)).await
-    }
-
-    async fn log_in(&self, mechanism: &'static str, password: Result<Password, BadLogin>) -> Result<Caller, ApiError> {
-        if !self.accepts_passwords() {
-            return Err(ApiError::PasswordsDisabled);
-        }
-        let turn = self.caller().login_turn.clone().lock_owned().await;
-        if let Ok(password) = &password
-            && let Some(serial) = self.node().remembered_serial(password)
-        {
-            return Ok(as_user(self.caller(), &password.user, serial));
-        }
-
-        // A remembered password succeeds at once, so a client could guess by cancelling each call that takes longer.
-        // The task therefore keeps the connection's turn until a failure is logged, and its delay is over.
-        let service = self.clone();
-        let verification = spawn(async move {
-            let _turn = turn;
-            service.node().verify(service.caller(), mechanism, password).await
-        });
-        verification.await.map_err(|_| ApiError::ShuttingDown)?
-    }
-}
-
 impl GuardedNode {
-    async fn verify(
+    pub(super) async fn verify(
         &self,
         caller: &Caller,
         mechanism: &'static str,
@@ -128,7 +78,7 @@ impl GuardedNode {
     }
 
     /// The credential that this password has matched before, if it is still the user's.
-    fn remembered_serial(&self, password: &Password) -> Option<u64> {
+    pub(super) fn remembered_serial(&self, password: &Password) -> Option<u64> {
         let store = self.node.access();
         let access = store.applied();
         let stored = access.user(&password.user)?.newest()?;
@@ -193,7 +143,7 @@ impl GuardedNode {
 
     async fn fail(&self, attempt: &Attempt, reason: BadLogin, began: Instant) -> ApiError {
         self.logins.failed.note(attempt, reason);
-        clock::sleep_until(began + FAILURE_DELAY).await;
+        clock::sleep_until(self.logins.failed.response_time(began)).await;
         ApiError::LoginFailed
     }
 }
@@ -208,7 +158,7 @@ fn reason(serial: u64, bad: BadLogin) -> BadLogin {
 }
 
 /// The user replaces the identity of a certificate.
-fn as_user(caller: &Caller, user: &str, serial: u64) -> Caller {
+pub(super) fn as_user(caller: &Caller, user: &str, serial: u64) -> Caller {
     let subject = Identity::of_user(user).subject().to_owned();
     let identity = rpc::Identity { subject, is_client: true, is_node: false, credential: Some(serial) };
     Caller { identity: Some(Arc::new(identity)), ..caller.clone() }

@@ -1,6 +1,6 @@
 //! An ACL binding, as Kafka defines it (KIP-11, KIP-290). Here every binding allows, and applies to all hosts.
 
-use super::{check_name, check_user_name};
+use super::names::{check_name, check_user_name};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;

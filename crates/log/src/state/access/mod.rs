@@ -1,21 +1,20 @@
 //! The users and ACL bindings of the cluster. The crate `auth` checks passwords and permissions against them.
 
 mod binding;
+mod names;
 mod user;
 
 pub use binding::{Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
-pub use user::{Credential, Credentials, Mechanism, StoredCredential, check_user_name};
+pub use names::check_user_name;
+pub use user::{Credential, Credentials, Mechanism, Secret, StoredCredential};
 
 use crate::state::codec;
 use crate::state::refusal::BadAccess;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 pub const USERS_MAX: usize = 1000;
 pub const BINDINGS_MAX: usize = 10_000;
-/// For the name of a user, of a certificate in a principal, and of a resource.
-const NAME_BYTES_MAX: usize = 255;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Access {
@@ -27,16 +26,6 @@ pub struct Access {
     users: OrdMap<String, Credentials>,
     #[serde(with = "codec::map")]
     bindings: OrdMap<Binding, ()>,
-}
-
-/// Key material, which `Debug` does not show.
-#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Secret(pub Vec<u8>);
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret")
-    }
 }
 
 /// Changes that apply together or not at all.
@@ -182,17 +171,6 @@ impl Access {
     pub(crate) fn estimated_bytes(&self) -> usize {
         280 * self.users.len() + 48 * self.bindings.len()
     }
-}
-
-/// `what` names the kind of name in the error.
-fn check_name(what: &str, name: &str) -> Result<(), String> {
-    if name.is_empty() || name.len() > NAME_BYTES_MAX {
-        return Err(format!("the {what} has {} bytes, expected 1 to {NAME_BYTES_MAX}", name.len()));
-    }
-    if name.contains(char::is_control) {
-        return Err(format!("the {what} {name:?} contains a control character"));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What the cluster stores about a password: the keys of SCRAM (RFC 5802, section 3).
 
-use super::{Secret, check_name};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// The number of a variant is that of Kafka's protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,6 +19,16 @@ impl Mechanism {
             Mechanism::Sha256 => "SCRAM-SHA-256",
             Mechanism::Sha512 => "SCRAM-SHA-512",
         }
+    }
+}
+
+/// Key material, which `Debug` does not show.
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Secret(pub Vec<u8>);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret")
     }
 }
 
@@ -72,17 +82,4 @@ impl Credentials {
     pub(super) fn remove(&mut self, mechanism: Mechanism) {
         self.0.retain(|stored| stored.credential.mechanism != mechanism);
     }
-}
-
-/// # Errors
-/// Why no user can have this name.
-pub fn check_user_name(name: &str) -> Result<(), String> {
-    check_name("user name", name)?;
-    if name.contains(':') {
-        return Err(format!("the user name {name:?} contains `:`, which Basic authentication does not allow"));
-    }
-    if name == "*" || name.starts_with("CN=") {
-        return Err(format!("the user name {name:?} is reserved: in ACLs, `*` is everyone and `CN=` a certificate"));
-    }
-    Ok(())
 }
