@@ -182,16 +182,15 @@ fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     workload.pause_ms_mean = 100;
     workload.users = true;
     plan.config.access_control = true;
-    // The follower must know for some time that it is cut off.
-    plan.config.heartbeat_ms = plan.config.heartbeat_ms.min(150);
     // The first node leads, and has led for long enough that no other node may start a term.
     plan.trouble_ms += 1_000;
     let away = Target::Node(plan.nodes);
     let down_ms = rng.random_range(1..=300);
-    plan.then(away, Fault::Isolate { way: Way::Both, clients: false, for_ms: 7_000 }, 1_500);
+    // Its election timeout passes before the next fault, and in the end it must know that it is cut off.
+    plan.then(away, Fault::Isolate { way: Way::Both, clients: false, for_ms: 8_000 }, 3_000);
     // Three nodes would have no majority without the second one's disk.
     let change = if plan.nodes > 3 { Fault::Wipe { down_ms } } else { Fault::NewAddress { down_ms } };
-    plan.then(Target::Node(2), change, 7_500);
+    plan.then(Target::Node(2), change, 7_000);
     plan.then(away, Fault::ProcessCrash { down_ms }, 1_500);
     let lost = Fault::Damage { what: Damage::Lost, stores: 8, seed: rng.random(), down_ms, live: false };
     plan.then(plan.any_node(rng), lost, 3_000);

@@ -66,7 +66,7 @@ impl Change {
         let is_kafka = rng.random_bool(0.4);
         let mechanism = is_kafka.then(|| pick(&Mechanism::ALL, rng));
         if !state.users().contains(user) || rng.random_bool(0.25) {
-            return Change::SetPassword(Login { user, password: format!("{:x}", rng.random::<u64>()), mechanism });
+            return Change::SetPassword(Login { user, password: draw_password(rng), mechanism });
         }
         if rng.random_bool(0.15) {
             return Change::DeleteUser { user, mechanism };

@@ -2,6 +2,7 @@
 //! clients, which no fault cuts off. So a node also gets requests while it lags or reaches no other node.
 
 mod admin;
+mod newcomer;
 mod requests;
 mod session;
 mod streams;
@@ -23,6 +24,8 @@ use std::sync::{Arc, Mutex};
 
 /// `root` is also the name of a certificate that may do everything.
 const NAMES: [&str; 3] = [READING_USER, "alice", "root"];
+/// PLAIN, and the two kinds of SCRAM.
+const MECHANISMS: [Option<Mechanism>; 3] = [None, Some(Mechanism::Sha256), Some(Mechanism::Sha512)];
 const DEFAULT: &str = Place::DEFAULT.topic;
 /// Nothing has this name, so requests for it change nothing. It has a common prefix with `default`.
 const ABSENT: &str = "dealers";
@@ -38,6 +41,7 @@ pub(super) fn start(posts: Posts<'_>, admin: &NodeHandle, machines: &[NodeHandle
     let passwords = Passwords::default();
     working.writing.push(admin.spawn(admin::work(plan.clone(), world.clone(), passwords.clone())));
 
+    let mut newcomers = Vec::new();
     for node in 1..=plan.nodes {
         let visitor = |client: u32, task: &str| Visitor {
             client,
@@ -52,7 +56,9 @@ pub(super) fn start(posts: Posts<'_>, admin: &NodeHandle, machines: &[NodeHandle
             working.reading.push(machine.spawn(requests::work(visitor(client, "requests"))));
         }
         working.reading.push(machines[0].spawn(streams::work(visitor(USERS, "streams"))));
+        newcomers.push(visitor(USERS_WITH_A_CERTIFICATE, "newcomer"));
     }
+    working.writing.push(machines[1].spawn(newcomer::work(plan.clone(), world.clone(), newcomers)));
 }
 
 /// A client that logs in at one node again and again.
@@ -70,7 +76,7 @@ impl Visitor {
     /// Most often the password that the node has. Otherwise the newest one, which it may not have yet, or the one
     /// before. `None` if there is no such password.
     fn draw_login(&mut self, user: &'static str, is_kafka: bool) -> Option<Login> {
-        let mechanism = pick(&[None, Some(Mechanism::Sha256), Some(Mechanism::Sha512)], &mut self.rng);
+        let mechanism = pick(&MECHANISMS, &mut self.rng);
         let mechanism = mechanism.filter(|_| is_kafka);
         let passwords = self.passwords.lock().expect("no holder panics");
         let own = passwords.iter().rev().filter(|login| login.user == user);
@@ -88,6 +94,10 @@ impl Visitor {
     fn state_of_the_node(&self) -> Access {
         self.world.lock().model.access_on(self.node, now_ns())[0].clone()
     }
+}
+
+fn draw_password(rng: &mut ChaCha12Rng) -> String {
+    format!("{:x}", rng.random::<u64>())
 }
 
 fn pick<T: Copy>(choices: &[T], rng: &mut ChaCha12Rng) -> T {
