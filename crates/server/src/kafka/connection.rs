@@ -79,6 +79,10 @@ impl Connection {
             self.serve_caller(reader).await?;
         }
 
+        if matches!(self.sasl, Sasl::Failed) {
+            // kafka-python discards a response that arrives together with the end of the connection.
+            let _ = clock::timeout(LINGER_MAX, reader.readable()).await;
+        }
         let Sasl::Succeeded(user) = std::mem::replace(&mut self.sasl, Sasl::Over) else { return Ok(()) };
         self.service = self.service.called_by(Some(&user));
         self.serve_caller(reader).await

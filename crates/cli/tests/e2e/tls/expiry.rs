@@ -27,7 +27,7 @@ fn the_metrics_tell_when_each_certificate_expires_and_that_a_broken_one_is_not_u
     std::fs::write(certs.file("server.pem"), "no certificate").unwrap();
     within(SOON, || (metrics().get("rejected_certificates_total") > 0.0).then_some(()));
     assert!((1.9..2.1).contains(&hours("server")), "the old certificate stays in use");
-    certs.issue("server", &["--host", "127.0.0.1", "--valid-for", "9h"]);
+    certs.issue("server", &["--node", "--host", "127.0.0.1", "--valid-for", "9h"]);
     within(SOON, || (hours("server") > 8.9 && hours("peer") > 8.9).then_some(()));
 }
 
