@@ -109,7 +109,9 @@ def login_figures(node: Node, newcomer: Account) -> dict[str, float]:
 def measure(cluster: SeedlogCluster, writer: Writer, method: str, options) -> dict[str, float]:
     leader = cluster.wait_until_ready()
 
-    # The login with PLAIN also waits for whatever the previous flood has left in the node's queue.
+    # This login waits for whatever the previous flood has left in the node's queue.
+    login_ms(leader, PLAIN, Account.create(cluster, unique_name("newcomer")))
+
     alone = login_figures(leader, Account.create(cluster, unique_name("newcomer")))
     newcomer = Account.create(cluster, unique_name("newcomer"))
     rate_alone = writer.rate(options.seconds)
