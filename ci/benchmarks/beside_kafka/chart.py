@@ -6,6 +6,7 @@ from html import escape
 from . import rows
 from .results import KAFKA, OTHER_SEEDLOG, SEEDLOG, SYNCING_KAFKA, Results
 from .rows import Row, number
+from .tables import warnings
 
 WIDTH = 880
 MARGIN = 28
@@ -79,6 +80,10 @@ def chart(results: Results) -> str:
                 parts += group(results, row, systems, x, y)
                 y += 30 + len(systems) * BAR_PITCH
         bottom = max(bottom, y)
+
+    for warning in warnings(results):
+        parts.append(text(MARGIN, bottom + 4, "note", warning))
+        bottom += BAR_PITCH
 
     note = "Bars are medians; lines span the rounds. Each group has its own scale."
     parts.append(text(MARGIN, bottom + 4, "note", note))
