@@ -69,13 +69,15 @@ pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
     let shared = if switched.is_empty() { None } else { Some(build()?) };
     // The builds of the other bugs replace the shared one.
     wanted.sort_by_key(|bug| !switched.contains(&bug.name));
+    // Writing the matrix makes the work tree dirty.
+    let commit = commit();
     let mut all_caught = true;
     for bug in wanted {
         let program = match &shared {
             Some(shared) if switched.contains(&bug.name) => switch::on(shared, &bug.name)?,
             _ => tree.with(&bug.patch).and_then(|()| build())?,
         };
-        let measured = measure(bug, &program, args)?;
+        let measured = measure(bug, &program, &commit, args)?;
         say!("{}", measured.summary());
         all_caught &= measured.is_caught() && measured.faults_left.is_none_or(|left| left <= FAULTS_MAX);
         if !args.no_matrix {
@@ -96,7 +98,7 @@ fn chosen<'a>(bugs: &'a [Bug], only: &[String]) -> Result<Vec<&'a Bug>, String> 
     if only.is_empty() { Ok(bugs.iter().collect()) } else { only.iter().map(find).collect() }
 }
 
-fn measure(bug: &Bug, program: &Path, args: &BugsArgs) -> Result<Row, String> {
+fn measure(bug: &Bug, program: &Path, commit: &str, args: &BugsArgs) -> Result<Row, String> {
     let size = Size { nodes: bug.nodes, mirror: bug.mirror };
     let mut counts = Vec::new();
     let mut checks = BTreeSet::new();
@@ -125,7 +127,7 @@ fn measure(bug: &Bug, program: &Path, args: &BugsArgs) -> Result<Row, String> {
             shrunk.map(|shrunk| shrunk.plan.faults.len())
         }
     };
-    Ok(Row { name: bug.name.clone(), counts, seeds: args.seeds, checks, faults_left, commit: commit() })
+    Ok(Row { name: bug.name.clone(), counts, seeds: args.seeds, checks, faults_left, commit: commit.to_owned() })
 }
 
 /// A patch, and the fields of its header.
