@@ -20,12 +20,13 @@ use seedlog_runtime::memory::Charge;
 /// With this limit, a gap and the span of a batch fit into 32 bits together.
 const GAP_MAX: u32 = i32::MAX as u32;
 
-/// A request whose fields and records have passed their checks.
+/// A request whose fields and records have passed their checks. Finding its target checks the limits of the topic.
 pub(crate) struct ValidRequest<'a> {
     service: &'a Service,
     opened: Opened<'a>,
     topic_id: Option<TopicId>,
     partition: Option<u32>,
+    valid: ValidBatch,
     pub append: Append,
     /// An empty record has two bytes in a request, and about 16 in the batch. Nothing else counts the difference.
     _growth: Charge,
@@ -88,18 +89,8 @@ impl Service {
         let check = if mirror_claim.is_some() { ValidBatch::from_mirror } else { ValidBatch::new::<ApiError> };
         let valid = self.examine(append.batch, check).await?;
 
-        let check_limits = || {
-            // All partitions have the same limits, and a batch with a sequence names its partition.
-            let partition = opened.local(topic_id).and_then(|topic| topic.partition(partition.unwrap_or(0)));
-            valid.check_for(partition.as_ref(), self.limits())
-        };
-        if check_limits().is_err() {
-            Box::pin(self.confirm()).await?;
-            check_limits()?;
-        }
-
-        let append = Append { batch: valid.batch, ..append };
-        Ok(ValidRequest { service: self, opened, topic_id, partition, append, _growth })
+        let append = Append { batch: valid.batch.clone(), ..append };
+        Ok(ValidRequest { service: self, opened, topic_id, partition, valid, append, _growth })
     }
 }
 
@@ -131,21 +122,30 @@ impl ValidRequest<'_> {
     pub async fn confirmed_target(&self) -> Result<Target, ApiError> {
         let conditions = &self.append.conditions;
         let producer = self.append.batch.producer();
-        let suits_new_topic = self.topic_id.is_none()
+        let fits_new_topic = self.valid.check_for(None, self.service.limits());
+        let suits_new_topic = fits_new_topic.is_ok()
+            && self.topic_id.is_none()
             && conditions.mirror_claim.is_none()
             && self.partition.unwrap_or(0) == 0
             && conditions.expected_offset.unwrap_or(0) == 0
             && producer.is_none_or(|producer| producer.sequence == 0);
 
         let topic = if suits_new_topic {
-            self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await?
+            self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await
         } else {
-            self.opened.confirmed(self.topic_id).await?
+            self.opened.confirmed(self.topic_id).await
         };
-        self.target_in(&topic).await
+        if matches!(topic, Err(ApiError::UnknownTopic { .. })) {
+            fits_new_topic?;
+        }
+        self.target_in(&topic?).await
     }
 
     async fn target_in(&self, topic: &Topic) -> Result<Target, ApiError> {
+        // All partitions have the same limits, and a batch with a sequence names its partition.
+        let partition = topic.partition(self.partition.unwrap_or(0));
+        self.valid.check_for(partition.as_ref(), self.service.limits())?;
+
         let Append { conditions, batch, .. } = &self.append;
         let partitions = topic.partitions();
         // A sequence and an expected offset hold for one partition, so the node must not choose another one for a
