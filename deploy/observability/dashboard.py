@@ -119,7 +119,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Failed requests",
             "reqps",
-            "Failed calls by the reason that the client got; docs/clients.md explains the reasons. OFFSET_OUT_OF_RANGE is also the "
+            "Failed calls by the reason that the client got; docs/reference/errors.md explains the reasons. OFFSET_OUT_OF_RANGE is also the "
             "normal response at the end of the log.",
             {"{{reason}}": rate("seedlog_refused_requests_total", "reason")},
         ),

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. docs/runbook.md says for each one what it means and what to do.
+# Alerts for Prometheus. docs/guides/runbook.md says for each one what it means and what to do.
 #
 # severity `critical`: somebody must act at once. `warning`: somebody must act on the next working day.
 # `runbook_url` is a path in seedlog's repository. Put the address of your copy in front of it.
@@ -12,35 +12,35 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No node of the cluster {{ $labels.job }} is ready, so it accepts no records
-          runbook_url: docs/runbook.md#seedlogunavailable
+          runbook_url: docs/guides/runbook.md#seedlogunavailable
       - alert: SeedlogNodeDown
         expr: up{job=~"seedlog.*"} == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The node {{ $labels.instance }} does not respond
-          runbook_url: docs/runbook.md#seedlognodedown
+          runbook_url: docs/guides/runbook.md#seedlognodedown
       - alert: SeedlogNodeNotReady
         expr: seedlog_ready == 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: The node {{ $labels.instance }} runs and is not ready
-          runbook_url: docs/runbook.md#seedlognodenotready
+          runbook_url: docs/guides/runbook.md#seedlognodenotready
       - alert: SeedlogFollowerBehind
         expr: seedlog_peer_lag_entries > 1000 and seedlog_peer_reachable == 1
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: The follower {{ $labels.peer }} lacks {{ $value }} entries and does not catch up
-          runbook_url: docs/runbook.md#seedlogfollowerbehind
+          runbook_url: docs/guides/runbook.md#seedlogfollowerbehind
       - alert: SeedlogClockOffset
         expr: abs(seedlog_clock_offset_seconds) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}
-          runbook_url: docs/runbook.md#seedlogclockoffset
+          runbook_url: docs/guides/runbook.md#seedlogclockoffset
 
       - alert: SeedlogDiskFull
         # The largest request needs 8 MiB. The node refuses it when the reserve would not be left.
@@ -49,21 +49,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The disk of {{ $labels.instance }} is full, so the node refuses records
-          runbook_url: docs/runbook.md#seedlogdiskfull
+          runbook_url: docs/guides/runbook.md#seedlogdiskfull
       - alert: SeedlogDiskFullSoon
         expr: predict_linear(seedlog_disk_free_bytes[6h], 24 * 3600) - seedlog_disk_reserve_bytes < 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within a day
-          runbook_url: docs/runbook.md#seedlogdiskfullsoon
+          runbook_url: docs/guides/runbook.md#seedlogdiskfullsoon
       - alert: SeedlogDiskStalled
         expr: seedlog_disk_stalled == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The disk of {{ $labels.instance }} does not finish a write
-          runbook_url: docs/runbook.md#seedlogdiskstalled
+          runbook_url: docs/guides/runbook.md#seedlogdiskstalled
       - alert: SeedlogDiskSlow
         # The mean. Above half a heartbeat (75 ms), followers may replace a healthy leader.
         expr: rate(seedlog_sync_duration_seconds_sum[10m]) / rate(seedlog_sync_duration_seconds_count[10m]) > 0.05
@@ -71,7 +71,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A sync of the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}
-          runbook_url: docs/runbook.md#seedlogdiskslow
+          runbook_url: docs/guides/runbook.md#seedlogdiskslow
 
       - alert: SeedlogDamage
         # On a single node, no peer has the entries, and the node abandons the repair after each scrub.
@@ -80,20 +80,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The log of {{ $labels.instance }} is damaged, and no peer has repaired it
-          runbook_url: docs/runbook.md#seedlogdamage
+          runbook_url: docs/guides/runbook.md#seedlogdamage
       - alert: SeedlogTailLost
         expr: seedlog_tail_lost == 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: The node {{ $labels.instance }} has lost the end of its log and does not vote
-          runbook_url: docs/runbook.md#seedlogtaillost
+          runbook_url: docs/guides/runbook.md#seedlogtaillost
       - alert: SeedlogEntriesSilentlyLost
         expr: seedlog_silently_lost_entries_total > 0
         labels: { severity: warning }
         annotations:
           summary: The disk of {{ $labels.instance }} has lost {{ $value }} synced entries without an error
-          runbook_url: docs/runbook.md#seedlogentriessilentlylost
+          runbook_url: docs/guides/runbook.md#seedlogentriessilentlylost
 
       - alert: SeedlogCertificateExpires
         expr: seedlog_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -103,7 +103,7 @@ groups:
           summary: >-
             The certificate `{{ $labels.certificate }}` of {{ $labels.instance }} expires in
             {{ $value | humanizeDuration }}
-          runbook_url: docs/runbook.md#seedlogcertificateexpires
+          runbook_url: docs/guides/runbook.md#seedlogcertificateexpires
       - alert: SeedlogFileRejected
         expr: >-
           increase(seedlog_rejected_policies_total[1h]) > 0
@@ -111,7 +111,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A changed certificate or policy of {{ $labels.instance }} is broken; the node uses the old one
-          runbook_url: docs/runbook.md#seedlogfilerejected
+          runbook_url: docs/guides/runbook.md#seedlogfilerejected
 
       - alert: SeedlogLimitNear
         # Any node can become the leader, so the one with the least memory counts.
@@ -120,7 +120,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The cluster uses {{ $value | humanizePercentage }} of its limit for {{ $labels.limit }}
-          runbook_url: docs/runbook.md#seedloglimitnear
+          runbook_url: docs/guides/runbook.md#seedloglimitnear
       - alert: SeedlogCompactionBehind
         # Only the leader reports these values.
         expr: >-
@@ -130,7 +130,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Compaction in the cluster {{ $labels.job }} is blocked or cannot keep up
-          runbook_url: docs/runbook.md#seedlogcompactionbehind
+          runbook_url: docs/guides/runbook.md#seedlogcompactionbehind
       - alert: SeedlogTransactionOpenLong
         # Flink keeps a transaction open until its next checkpoint. Raise the limit if yours are further apart.
         expr: min without (instance, pod) (seedlog_transaction_oldest_open_seconds) > 600
@@ -138,7 +138,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: An open transaction in the cluster {{ $labels.job }} has held back consumers for over ten minutes
-          runbook_url: docs/runbook.md#seedlogtransactionopenlong
+          runbook_url: docs/guides/runbook.md#seedlogtransactionopenlong
       - alert: SeedlogGroupLagGrows
         # A busy group always has some lag. The lag of a group that keeps up returns to its earlier minimum.
         expr: >-
@@ -149,7 +149,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}, and falls back
-          runbook_url: docs/runbook.md#seedloggrouplaggrows
+          runbook_url: docs/guides/runbook.md#seedloggrouplaggrows
       - alert: SeedlogGroupLagUnknown
         # During a rebalance, no partition has a member. The range bridges these gaps when members keep crashing.
         expr: max without (instance, pod) (max_over_time(seedlog_group_uncommitted_partitions[5m])) > 0
@@ -157,4 +157,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The group {{ $labels.group }} has no offset for {{ $value }} of its partitions in {{ $labels.topic }}
-          runbook_url: docs/runbook.md#seedloggrouplagunknown
+          runbook_url: docs/guides/runbook.md#seedloggrouplagunknown

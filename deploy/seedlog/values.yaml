@@ -1,7 +1,7 @@
-# All values of the chart with their defaults. docs/kubernetes.md shows how to use them.
+# All values of the chart with their defaults. docs/guides/kubernetes.md shows how to use them.
 
 # How many nodes the cluster has. Three continue when one fails, five when two fail. Before you lower the number, remove
-# the last nodes from the cluster: docs/kubernetes.md#scale.
+# the last nodes from the cluster: docs/guides/kubernetes.md#scale.
 replicaCount: 3
 
 image:
@@ -16,12 +16,12 @@ nameOverride: ""
 fullnameOverride: ""
 
 persistence:
-  # Space for the log of one node. To enlarge it later, see docs/kubernetes.md#enlarge-the-volumes.
+  # Space for the log of one node. To enlarge it later, see docs/guides/kubernetes.md#enlarge-the-volumes.
   size: 10Gi
   # The default is the cluster's default storage class.
   storageClass: ""
 
-# Settings of the nodes by their names in docs/configuration.md: limits, traces, auto-create-topics, dead-server-grace
+# Settings of the nodes by their names in docs/reference/configuration.md: limits, traces, auto-create-topics, dead-server-grace
 # and the log's filter, such as:
 #   auto-create-max-age: 7d
 #   segment-bytes-max: 16MiB
@@ -30,7 +30,7 @@ config: {}
 # Further environment variables, in the format of a container's `env`.
 extraEnv: []
 
-# Without TLS, everyone who reaches a pod can read and write the log. See docs/kubernetes.md#tls.
+# Without TLS, everyone who reaches a pod can read and write the log. See docs/guides/kubernetes.md#tls.
 tls:
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
@@ -38,14 +38,14 @@ tls:
   issuerRef: {}
 
 # Lets clients log in with a user name and a password instead of a certificate. It needs TLS.
-# See docs/kubernetes.md#passwords.
+# See docs/guides/kubernetes.md#passwords.
 passwords: false
 
 gossip:
   # A Secret with gossip.key, the keys that encrypt gossip. TLS needs it. It also works without TLS.
   existingSecret: ""
 
-# The access control list, in casbin's format. It is in force with TLS. See docs/security.md#decide-who-may-do-what.
+# The access control list, in casbin's format. It is in force with TLS. See docs/guides/security.md#decide-who-may-do-what.
 acl:
   # The nodes may do everything, because commands that run in a pod (`kubectl exec`) use the certificate of the node.
   policy: |

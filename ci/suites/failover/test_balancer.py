@@ -14,7 +14,7 @@ from fixtures.lines import assert_same_lines
 HOST = "192.0.2.1"
 ADDRESS = f"{HOST}:8400"
 
-# The configuration of docs/kafka.md.
+# The configuration of docs/guides/kafka.md.
 CONFIGURATION = f"""
 listen seedlog
     bind {ADDRESS}

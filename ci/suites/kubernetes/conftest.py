@@ -63,7 +63,7 @@ def certificates(namespace, tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def tls_release(release, certificates):
-    """The release after the switch to TLS that docs/kubernetes.md describes, and the pod `client`."""
+    """The release after the switch to TLS that docs/guides/kubernetes.md describes, and the pod `client`."""
     kubectl("scale", "statefulset", NAME, "--replicas=0")
     kubectl("wait", "--for=delete", "pod", *release.pods, "--timeout=2m")
     release.upgrade("tls.existingSecret=server", "gossip.existingSecret=gossip", *ONE_ADDRESS)

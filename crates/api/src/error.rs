@@ -1,5 +1,5 @@
 //! [`ApiError`]: all errors of the API, each with its reason, its gRPC code and its HTTP status. A test compares them
-//! with the tables in docs/clients.md.
+//! with the tables in docs/reference/errors.md.
 
 use crate::declare::{Fact, Field, errors};
 use crate::details::{Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};

@@ -121,7 +121,7 @@ pub async fn run(args: Mirror, format: Output) -> Exit {
 fn not_a_node(flag: &str, broker: &str) -> Failure {
     Failure::usage(format!(
         "{flag}: {broker} is a Kafka broker, and this command copies only between seedlog clusters; use Kafka's \
-         MirrorMaker 2 (connect-mirror-maker.sh), as docs/mirror.md describes"
+         MirrorMaker 2 (connect-mirror-maker.sh), as docs/guides/mirror.md describes"
     ))
 }
 

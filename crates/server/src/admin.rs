@@ -12,7 +12,7 @@ use seedlog_raft::Peer;
 
 impl Service {
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the node may or may not be
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be
     /// removed.
     pub async fn remove_server(&self, request: RemoveServerRequest) -> Result<RemoveServerResponse, ApiError> {
         let membership = self.open_cluster()?.membership();
@@ -34,7 +34,7 @@ impl Service {
     }
 
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the leadership may or may not
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the leadership may or may not
     /// have moved.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, ApiError> {
         let membership = self.open_cluster()?.membership();
@@ -50,7 +50,7 @@ impl Service {
     }
 
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the node may or may not be
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be
     /// replaced.
     pub async fn replace_server(&self, request: ReplaceServerRequest) -> Result<ReplaceServerResponse, ApiError> {
         let membership = self.open_cluster()?.membership();

@@ -182,7 +182,7 @@ impl Calls {
 
 /// An error that ends a call.
 pub trait Failed {
-    /// The gRPC code, and the reason as in `docs/clients.md`.
+    /// The gRPC code, and the reason as in `docs/reference/errors.md`.
     fn code_and_reason(&self) -> (Code, Cow<'static, str>);
 }
 

@@ -1,5 +1,5 @@
 //! [`ClientAddrs`]: the addresses of the nodes for clients outside the nodes' network, and which clients these are.
-//! docs/kafka.md#addresses has the rule for users.
+//! docs/guides/kafka.md#addresses has the rule for users.
 
 use seedlog_runtime::network::{is_loopback, is_neighbour};
 use seedlog_runtime::rpc::Caller;

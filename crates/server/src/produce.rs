@@ -37,7 +37,7 @@ impl Service {
     /// committed.
     ///
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the records may or may not be
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be
     /// in the log.
     pub async fn produce(&self, mut request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
         let name = std::mem::take(&mut request.topic);

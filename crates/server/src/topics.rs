@@ -21,7 +21,7 @@ const NO_CLEANUP: &str = "none";
 
 impl Service {
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them. After [`ApiError::OutcomeUnknown`] the change may or may not be
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be
     /// made.
     pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
         let opened = self.open(Permission::CREATE, &request.topic)?;
@@ -60,7 +60,7 @@ impl Service {
     }
 
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them.
+    /// Any [`ApiError`].
     pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
         let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local, bookmarks } = request;
         let opened = self.open(if for_produce { Permission::WRITE } else { Permission::DESCRIBE }, &name)?;

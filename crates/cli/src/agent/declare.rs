@@ -1,5 +1,5 @@
 //! The macro [`settings`]: the flag, the environment variable, the key in a file, the help and the row in
-//! docs/configuration.md all follow from one declaration of a setting.
+//! docs/reference/configuration.md all follow from one declaration of a setting.
 
 use super::value::{Kind, Value};
 

@@ -1,5 +1,5 @@
 //! Every setting of `seedlog agent`. To add one, declare it here and use it in `config.rs`. A test then prints its row
-//! for docs/configuration.md.
+//! for docs/reference/configuration.md.
 
 use super::declare::{Declared, settings};
 use super::error::BadSetting;
@@ -179,7 +179,7 @@ mod tests {
         let table = |of: &[Declared]| format!("|---|---|---|\n{}\n", of.iter().map(row).collect::<String>());
         let tables = ALL.chunk_by(|one, next| one.heading == next.heading).map(table);
         let missing: String =
-            tables.filter(|it| !include_str!("../../../../docs/configuration.md").contains(it)).collect();
-        assert!(missing.is_empty(), "docs/configuration.md lacks these rows:\n{missing}");
+            tables.filter(|it| !include_str!("../../../../docs/reference/configuration.md").contains(it)).collect();
+        assert!(missing.is_empty(), "docs/reference/configuration.md lacks these rows:\n{missing}");
     }
 }

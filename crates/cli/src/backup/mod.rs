@@ -23,7 +23,7 @@ incremental: the next backup to the same target copies only new records. If a ba
 one stays intact; run the command again to resume.
 
 For a bucket, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. For providers other than AWS, also set
-AWS_ENDPOINT. See docs/backup.md for details.
+AWS_ENDPOINT. See docs/guides/backup.md for details.
 
 Examples:
   seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400

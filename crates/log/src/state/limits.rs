@@ -64,7 +64,7 @@ pub(crate) fn for_newcomers(bytes: usize) -> usize {
 }
 
 impl StateLimits {
-    /// The limits of a node with this memory. docs/sizing.md has them in a table.
+    /// The limits of a node with this memory. docs/guides/sizing.md has them in a table.
     pub fn of(budget: Budget) -> StateLimits {
         StateLimits {
             topics: budget.per_gib(1000),

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 impl Service {
     /// # Errors
-    /// Any [`ApiError`]; docs/clients.md lists them.
+    /// Any [`ApiError`].
     pub async fn get_offsets(&self, request: GetOffsetsRequest) -> Result<GetOffsetsResponse, ApiError> {
         self.open_group(Permission::DESCRIBE_OFFSETS, &request.group)?;
         self.check_bookmarks(&request.bookmarks).await?;

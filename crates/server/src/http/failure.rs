@@ -225,7 +225,10 @@ mod tests {
             let code = code_name(error.code());
             let columns = format!("| `{code}` | {} |", Failure::Api(error).status().as_u16());
             let is_row = |line: &str| line.split_once(&columns).is_some_and(|(first, _)| first.contains(&reason));
-            assert!(include_str!("../../../../docs/clients.md").lines().any(is_row), "no row has {reason} {columns}");
+            assert!(
+                include_str!("../../../../docs/guides/clients.md").lines().any(is_row),
+                "no row has {reason} {columns}"
+            );
         }
     }
 

@@ -1,4 +1,4 @@
-//! The Kafka protocol. Every node serves every request. docs/kafka.md lists the differences from Kafka, and
+//! The Kafka protocol. Every node serves every request. docs/guides/kafka.md lists the differences from Kafka, and
 //! docs/internals/kafka.md has the reasons.
 
 mod acls;

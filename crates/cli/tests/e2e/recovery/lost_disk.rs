@@ -8,9 +8,10 @@ use crate::fixtures::ports::free_ports;
 use crate::fixtures::process::signal;
 use crate::fixtures::wait::within;
 
-/// The commands in docs/operations.md that start a node.
+/// The commands in docs/guides/operations.md that start a node.
 fn documented() -> Vec<Vec<String>> {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md")).unwrap();
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/operations.md")).unwrap();
     let page = page.replace("\\\n", " ");
     let commands = page.lines().filter_map(|line| line.strip_prefix("seedlog "));
     let words = commands.map(|command| command.split_whitespace().map(str::to_owned).collect::<Vec<_>>());

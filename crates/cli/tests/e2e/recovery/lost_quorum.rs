@@ -20,7 +20,7 @@ fn rpc(number: usize) -> String {
     format!("{}:8400", host(number))
 }
 
-/// Starts a node as docs/operations.md does, with the data directory `dir`.
+/// Starts a node as docs/guides/operations.md does, with the data directory `dir`.
 fn start(number: usize, dir: &Path) -> Agent {
     let joined: Vec<String> = (0..3).map(|number| format!("{}:8401", host(number))).collect();
     let args = [
