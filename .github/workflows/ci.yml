@@ -14,7 +14,8 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    # .ci/run takes up to an hour on two cores.
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v5
@@ -26,6 +27,8 @@ jobs:
         with: { go-version-file: ci/suites/applications/go/go.mod, cache: false }
       - uses: actions/setup-node@v4
         with: { node-version: "20" }
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
       # As root, because the tests create networks and containers.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
 
@@ -37,17 +40,23 @@ jobs:
     needs: [check, nightly]
     if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     permissions:
       contents: write
     steps:
       - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
       - name: Install what builds for aarch64
         run: |
           sudo apt-get update -q
           sudo apt-get install -qy gcc-aarch64-linux-gnu
           rustup target add aarch64-unknown-linux-gnu
       - run: ci/release "${GITHUB_REF_NAME#v}"
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes target/releases/*/*
+      - name: Publish the files
+        run: |
+          files=target/releases/${GITHUB_REF_NAME#v}
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "seedlog ${GITHUB_REF_NAME#v}" \
+            --notes-file "$files/RELEASE-NOTES.md" "$files"/*
         env:
           GH_TOKEN: ${{ github.token }}
