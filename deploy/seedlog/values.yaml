@@ -45,7 +45,7 @@ gossip:
   # A Secret with gossip.key, the keys that encrypt gossip. TLS needs it. It also works without TLS.
   existingSecret: ""
 
-# The access control list, in casbin's format. It is in force with TLS. See docs/guides/security.md#decide-who-may-do-what.
+# The access control list, in casbin's format. It is in force with TLS. See docs/guides/security.md#the-policy-file.
 acl:
   # The nodes may do everything, because commands that run in a pod (`kubectl exec`) use the certificate of the node.
   policy: |
