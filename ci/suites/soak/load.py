@@ -1,4 +1,4 @@
-"""Producers, and a consumer on each node that verifies what they write."""
+"""The gRPC load: producers, and a consumer on each node that verifies what they write."""
 
 import collections
 import contextlib
@@ -10,7 +10,7 @@ from log.v1 import log_pb2 as pb
 from seedlog import Log, LogError
 
 from fixtures import Node, SeedlogCluster
-from fixtures.background import repeating
+from soak.supervisor import Supervisor
 
 
 @dataclass
@@ -91,11 +91,11 @@ class Load:
             consumer.start()
 
     @contextlib.contextmanager
-    def producing(self):
+    def producing(self, supervisor: Supervisor):
         with contextlib.ExitStack() as stack:
             for producer in self.small:
-                stack.enter_context(repeating(producer.write_batch, 0.3))
-            stack.enter_context(repeating(self.large.write_batch, 2))
+                stack.enter_context(supervisor.repeating(producer.write_batch, 0.3))
+            stack.enter_context(supervisor.repeating(self.large.write_batch, 2))
             yield
 
     def end_offset(self) -> int:

@@ -9,8 +9,8 @@ import time
 from pathlib import Path
 
 from fixtures import Node, SeedlogCluster
-from fixtures.background import repeating
 from soak.load import Load
+from soak.supervisor import Supervisor
 
 RESOURCES = ["memory MiB", "files", "threads", "disk MiB"]
 
@@ -29,7 +29,7 @@ class Sampler:
         self.last_fault = ""
 
     @contextlib.contextmanager
-    def sampling(self):
+    def sampling(self, supervisor: Supervisor):
         """Collects `rows`, and writes them to samples.csv as well."""
         columns = ["seconds", "fault", "latency ms", "sync ms", "latency syncs"]
         columns += [f"{resource} {node.name}" for resource in RESOURCES for node in self.cluster.nodes]
@@ -41,8 +41,8 @@ class Sampler:
             table = csv.DictWriter(file, columns)
             table.writeheader()
             with (
-                repeating(lambda: self._probe_disk(probe.fileno()), 0.2),
-                repeating(lambda: table.writerow(self._sample()), self.interval),
+                supervisor.repeating(lambda: self._probe_disk(probe.fileno()), 0.2),
+                supervisor.repeating(lambda: table.writerow(self._sample()), self.interval),
             ):
                 yield
 

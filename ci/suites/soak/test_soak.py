@@ -8,10 +8,11 @@ import math
 import time
 
 from fixtures import Node, SeedlogCluster, until
-from fixtures.background import repeating
 from fixtures.faults import injected
+from soak.kafka_load import KafkaLoad
 from soak.load import Load
 from soak.sampler import Sampler
+from soak.supervisor import Supervisor
 from soak.trends import growing_columns, plot
 
 FAULTS = ["kill", "stall", "full", "fail", "slow", "full everywhere"]
@@ -23,22 +24,31 @@ HTTP_ERRORS = (OSError, http.client.HTTPException)
 
 def test_no_record_is_lost_and_resource_usage_stays_flat(new_cluster, request):
     seconds = request.config.getoption("time")
+    retained_seconds = max(seconds / 10, 10)
     with new_cluster as cluster:
         print(f"\nsamples.csv, soak.png and the logs are in {cluster.directory}")
+        supervisor = Supervisor()
         load = Load(cluster)
+        kafka = KafkaLoad(cluster, supervisor, retained_seconds)
         sampler = Sampler(cluster, load, interval=min(max(seconds / 120, 1), 5))
         try:
-            with load.producing(), sampler.sampling(), trimming(cluster, load, sampler, max(seconds / 10, 10)):
-                inject_faults(cluster, load, sampler, seconds)
+            with (
+                load.producing(supervisor),
+                kafka.running(),
+                sampler.sampling(supervisor),
+                trimming(cluster, supervisor, load, sampler, retained_seconds),
+            ):
+                inject_faults(cluster, supervisor, load, kafka, sampler, seconds)
         finally:
             plot(cluster, sampler.rows)
 
         check_records(load)
+        kafka.check_records()
         stop_and_compare_logs(cluster)
         assert growing_columns(cluster, sampler.rows) == []
 
 
-def trimming(cluster: SeedlogCluster, load: Load, sampler: Sampler, retained_seconds: float):
+def trimming(cluster: SeedlogCluster, supervisor: Supervisor, load: Load, sampler: Sampler, retained_seconds: float):
     end_offsets = collections.deque(maxlen=math.ceil(retained_seconds / sampler.interval))
 
     def trim() -> None:
@@ -48,13 +58,15 @@ def trimming(cluster: SeedlogCluster, load: Load, sampler: Sampler, retained_sec
             with contextlib.suppress(*HTTP_ERRORS):
                 cluster.nodes[0].http("/v1/topics/default/trim", {"first_offset": first_offset})
 
-    return repeating(trim, sampler.interval)
+    return supervisor.repeating(trim, sampler.interval)
 
 
-def inject_faults(cluster: SeedlogCluster, load: Load, sampler: Sampler, seconds: float) -> None:
+def inject_faults(
+    cluster: SeedlogCluster, supervisor: Supervisor, load: Load, kafka: KafkaLoad, sampler: Sampler, seconds: float
+) -> None:
     deadline = time.monotonic() + seconds
     for turn in itertools.count():
-        time.sleep(max(8, 4 * sampler.interval))
+        supervisor.sleep(max(8, 4 * sampler.interval))
         if time.monotonic() >= deadline:
             return
 
@@ -67,19 +79,18 @@ def inject_faults(cluster: SeedlogCluster, load: Load, sampler: Sampler, seconds
             node = cluster.nodes[(turn + cycle) % 3]
 
         with sampler.during_fault(fault if fault == "full everywhere" else f"{fault} {node.name}"):
+            print(f"{time.strftime('%T')} {sampler.last_fault}")
             if cycle % 2 == 0:
                 with contextlib.suppress(*HTTP_ERRORS):
                     cluster.transfer_leadership(node)
-            inject(cluster, node, fault)
+            inject(cluster, supervisor, node, fault)
 
             cluster.wait_until_ready(RECOVERY_SECONDS_MAX)
-            end = load.end_offset()
-            until(
-                f"all nodes have new records after {fault}", lambda: load.consumed_offset() > end, RECOVERY_SECONDS_MAX
-            )
+            check_progress(supervisor, load)
+            kafka.check_progress()
 
 
-def inject(cluster: SeedlogCluster, node: Node, fault: str) -> None:
+def inject(cluster: SeedlogCluster, supervisor: Supervisor, node: Node, fault: str) -> None:
     with contextlib.ExitStack() as stack:
         if fault == "kill":
             node.kill()
@@ -90,15 +101,22 @@ def inject(cluster: SeedlogCluster, node: Node, fault: str) -> None:
 
         if fault == "fail":
             assert node.process.wait(RECOVERY_SECONDS_MAX) == 1, "a node must exit after a failed sync"
-        time.sleep(FAULT_SECONDS)
+        supervisor.sleep(FAULT_SECONDS)
 
     if fault in FATAL_FAULTS:
         node.start()
 
 
+def check_progress(supervisor: Supervisor, load: Load) -> None:
+    end = load.end_offset()
+    for producer in load.producers:
+        supervisor.until(f"producer {producer.name} writes", lambda: producer.end_offset > end, RECOVERY_SECONDS_MAX)
+    supervisor.until("all nodes have new records", lambda: load.consumed_offset() > end, RECOVERY_SECONDS_MAX)
+
+
 def check_records(load: Load) -> None:
     until("all nodes have all records", lambda: load.consumed_offset() >= load.end_offset(), RECOVERY_SECONDS_MAX)
-    print(f"{load.end_offset()} records acknowledged")
+    print(f"gRPC: {load.end_offset()} records acknowledged")
 
     acknowledged = {producer.name: producer.acknowledged for producer in load.producers}
     for consumer in load.consumers:
