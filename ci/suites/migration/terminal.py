@@ -1,0 +1,72 @@
+"""The shell in which a reader of the page runs its commands."""
+
+import contextlib
+import os
+import shlex
+import signal
+import subprocess
+from pathlib import Path
+
+from applications.waiting import PATIENCE
+from fixtures import KafkaCluster, SeedlogCluster, need, run, running, until
+from fixtures.java import class_path, java_command
+from fixtures.pages import Block
+
+
+class Terminal:
+    def __init__(self, kafka: KafkaCluster, seedlog: SeedlogCluster):
+        need("kcat", "jq")
+        self.kafka = kafka
+        self.directory = seedlog.directory
+        self.programs = self.directory / "bin"
+        self.programs.mkdir()
+        (self.programs / "seedlog").symlink_to(Path(seedlog.program).resolve())
+
+        self._add_script("connect-mirror-maker.sh", "mirror", "connect.mirror.MirrorMaker")
+        self._add_script("kafka-topics.sh", "kafka", "tools.TopicCommand")
+        self._add_script("kafka-consumer-groups.sh", "kafka", "tools.consumer.group.ConsumerGroupCommand")
+
+        environment = seedlog.client_environment() | {"PATH": f"{self.programs}:{os.environ['PATH']}"}
+        self.options = {"cwd": self.directory, "env": environment}
+
+    def _add_script(self, name: str, libraries: str, main_class: str) -> None:
+        """Maven has Kafka's programs, but not the scripts that start them."""
+        command = java_command(class_path(libraries), f"org.apache.kafka.{main_class}")
+        script = self.programs / name
+        script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+        script.chmod(0o755)
+
+    def _command(self, code: str) -> list[str]:
+        return ["bash", "-euo", "pipefail", "-c", code.replace("kafka-1:9092", self.kafka.brokers)]
+
+    def run(self, code: str, input: str = "") -> str:
+        return run(*self._command(code), input=input, **self.options)
+
+    def try_run(self, code: str) -> subprocess.CompletedProcess:
+        return subprocess.run(self._command(code), stdout=subprocess.PIPE, text=True, timeout=PATIENCE, **self.options)
+
+    def repeat(self, block: Block) -> None:
+        """Runs the block until it prints what the page shows."""
+        until(block.output, lambda: block.matches_output(self.try_run(block.code).stdout), PATIENCE, interval=2)
+
+    @contextlib.contextmanager
+    def running(self, name: str, code: str):
+        """Runs the code for the duration of the `with` statement, with its output in NAME.log."""
+        with (
+            (self.directory / f"{name}.log").open("w") as log,
+            running(*self._command(code), stdout=log, stderr=log, process_group=0, **self.options) as shell,
+        ):
+            try:
+                yield
+            finally:
+                os.killpg(shell.pid, signal.SIGKILL)
+
+    def login(self, user: str) -> dict[str, str]:
+        """The librdkafka settings of a user that the page has created."""
+        return {
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": self.options["env"]["SEEDLOG_TLS_CA"],
+            "sasl.mechanism": "SCRAM-SHA-512",
+            "sasl.username": user,
+            "sasl.password": (self.directory / f"{user}.password").read_text().strip(),
+        }

@@ -1,0 +1,200 @@
+"""Runs the commands of the migration page: from Apache Kafka to a secured cluster, and back."""
+
+import re
+import urllib.request
+
+import pytest
+from confluent_kafka import OFFSET_END, TopicPartition
+
+from applications.reference_client import ReferenceClient
+from applications.waiting import eventually, eventually_equal
+from fixtures import ROOT, STABLE_LEADER, KafkaCluster, SeedlogCluster
+from fixtures.pages import Page
+from migration.shop import PARTITIONS, TOPIC, Group, Shop, abort_a_transaction
+from migration.terminal import Terminal
+
+PAGE = "getting-started/migrating-from-kafka.md"
+TEXT = (ROOT / "docs" / PAGE).read_text()
+# This topic has no records at the cutover.
+QUIET_TOPIC = "shop.refunds"
+
+
+@pytest.fixture(scope="module")
+def kafka():
+    with KafkaCluster(1, {"log.retention.hours": 168}) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def seedlog():
+    with SeedlogCluster(3, [STABLE_LEADER, "--passwords"], policy="") as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def terminal(kafka, seedlog):
+    return Terminal(kafka, seedlog)
+
+
+class Migration:
+    """The group `billing` lags a little whenever it moves. `audit` stays among the records from before the copy."""
+
+    def __init__(self, kafka: KafkaCluster, seedlog: SeedlogCluster, terminal: Terminal):
+        self.page = Page(PAGE)
+        self.seedlog = seedlog
+        self.terminal = terminal
+        self.kafka = ReferenceClient(kafka)
+        self.shop = Shop()
+        self.billing = Group("billing")
+        self.audit = Group("audit")
+
+    def run_section(self, heading: str) -> None:
+        for block in self.page.take(heading):
+            self.terminal.run(block.code)
+
+    def log_in(self, user: str) -> ReferenceClient:
+        return ReferenceClient(self.seedlog, self.terminal.login(user))
+
+    def create_trimmed_topic(self, topic: str) -> None:
+        """Its offsets begin at 50, and those of its copy at 0."""
+        self.kafka.create_topic(topic, PARTITIONS)
+        for number in range(50 * PARTITIONS):
+            self.kafka.send(topic, "order", "deleted", partition=number % PARTITIONS)
+        self.kafka.flush()
+        ends = [TopicPartition(topic, partition, OFFSET_END) for partition in range(PARTITIONS)]
+        for response in self.kafka.admin.delete_records(ends).values():
+            response.result()
+
+    def fill_kafka(self) -> None:
+        self.create_trimmed_topic(TOPIC)
+        self.create_trimmed_topic(QUIET_TOPIC)
+        self.shop.write(self.kafka, 1500)
+        abort_a_transaction(self.kafka)
+        self.shop.write(self.kafka, 1500)
+        self.billing.read(self.kafka, 2000)
+        self.audit.read(self.kafka, 300)
+
+    def move_billing(self, source: ReferenceClient, target: ReferenceClient, describe: str) -> None:
+        old_count = self.shop.count
+        eventually("the copy catches up", lambda: len(target.records_so_far(TOPIC)) >= old_count)
+        old_records = [record for record in target.records_so_far(TOPIC) if int(record.value) < old_count]
+
+        def has_translated_offsets() -> bool:
+            offsets = target.committed_offsets("billing", TOPIC)
+            return all(record.offset < offsets[record.partition] for record in old_records)
+
+        self.shop.wait_for_more(600)
+        self.billing.read(source, self.shop.count - 60)
+        eventually("the offsets of the group are translated", has_translated_offsets)
+        assert TOPIC in self.terminal.run(describe)
+        assert min(self.billing.read(target, self.shop.count)) >= old_count
+
+    def move_to_seedlog(self) -> None:
+        configure, copy = self.page.take("2. Start MirrorMaker")
+        create_check, check = self.page.take("3. Check that the copy has caught up")
+        [describe] = self.page.take("4. Move the consumer groups")
+        final_check, save_offsets = self.page.take("5. Move the producers")
+
+        self.terminal.run(configure.code)
+        with self.terminal.running("to-seedlog", copy.code):
+            with self.shop.writing(self.kafka):
+                self.terminal.run(create_check.code)
+                self.move_billing(self.kafka, self.log_in("billing"), describe.code)
+                self.terminal.repeat(check)
+                self.audit.read(self.log_in("mirrormaker"), 600)
+
+            # Now each partition ends with offsets that MirrorMaker never copies.
+            abort_a_transaction(self.kafka)
+            self.terminal.repeat(final_check)
+        self.terminal.run(save_offsets.code)
+        self.check_orders(self.log_in("billing"))
+        assert all(topic.startswith(("shop.", "__")) for topic in self.kafka.admin.list_topics().topics)
+
+        self.kafka.send(QUIET_TOPIC, "refund", "overlooked", partition=0)
+        self.kafka.flush()
+        result = self.terminal.try_run(final_check.code)
+        assert result.returncode == 1
+        assert result.stdout.startswith(f"{QUIET_TOPIC}, partition 0:")
+
+    def set_retention(self) -> None:
+        admin = self.log_in("mirrormaker")
+        assert admin.settings(TOPIC)["retention.ms"] == "-1"
+        self.run_section("6. Set the retention")
+        assert admin.settings(TOPIC)["retention.ms"] == "604800000"
+
+    def monitor_lag(self) -> None:
+        self.run_section("Monitor consumer lag")
+        self.billing.read(self.log_in("billing"), self.shop.count)
+        self.shop.write(self.log_in("shop"), 42)
+
+        monitor = self.log_in("lag-monitor")
+        committed = monitor.committed_offsets("billing", TOPIC)
+        assert sum(monitor.end_offsets(TOPIC).values()) - sum(committed.values()) == 42
+        with urllib.request.urlopen(f"http://{self.seedlog.leader().http_address}/metrics", timeout=30) as metrics:
+            assert f'seedlog_group_lag_records{{group="billing",topic="{TOPIC}"}} 42\n' in metrics.read().decode()
+
+    def move_back(self) -> None:
+        store_position, copy = self.page.take("Copy the new records back")
+        describe, final_check = self.page.take("Move the applications back")
+
+        # Kafka has one broker, so one of the page's special cases applies.
+        factors = re.findall(r"`([\w.-]*replication\.factor)`", section("Special cases"))
+        self.terminal.run("cat >> common.properties", input="".join(f"{name}=1\n" for name in factors))
+
+        producer = self.log_in("shop")
+        producer.send(QUIET_TOPIC, "refund", "new", partition=0)
+        self.terminal.run(store_position.code)
+        assert "seconds behind" in self.terminal.try_run(final_check.code).stdout
+
+        with self.terminal.running("to-kafka", copy.code):
+            with self.shop.writing(producer):
+                self.move_billing(self.log_in("billing"), self.kafka, describe.code)
+            self.terminal.repeat(final_check)
+
+        self.shop.write(self.kafka, 30)
+        self.billing.read(self.kafka, self.shop.count)
+        self.audit.read(self.kafka, self.shop.count)
+        self.check_orders(self.kafka)
+        eventually_equal("the refunds", lambda: values(self.kafka, QUIET_TOPIC, 0), ["overlooked", "new"])
+
+    def check_orders(self, client: ReferenceClient) -> None:
+        """Each order is in its partition, once and in order."""
+        for partition in range(PARTITIONS):
+            expected = [str(number) for number in range(partition, self.shop.count, PARTITIONS)]
+            eventually_equal(f"the orders of partition {partition}", lambda: values(client, TOPIC, partition), expected)
+
+
+def values(client: ReferenceClient, topic: str, partition: int) -> list[str]:
+    return [record.value for record in client.records_so_far(topic) if record.partition == partition]
+
+
+def section(heading: str) -> str:
+    return TEXT.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
+
+def code_in_column(heading: str, column: int) -> list[str]:
+    cells = [line.split("|")[column] for line in section(heading).splitlines() if line.startswith("|")]
+    code = re.findall("`(.+?)`", " ".join(cells))
+    assert code
+    return code
+
+
+def test_the_commands_of_the_table_work(terminal):
+    for command in code_in_column("Commands", 3):
+        terminal.run(command, input="a record\n")
+
+
+def test_the_settings_of_the_table_exist(terminal):
+    flags = re.findall(r"--([\w-]+)", terminal.run("seedlog agent --help"))
+    assert set(code_in_column("Broker settings", 2)) <= set(flags)
+
+
+def test_no_group_misses_a_record_on_the_way_to_seedlog_or_back(kafka, seedlog, terminal):
+    migration = Migration(kafka, seedlog, terminal)
+    migration.fill_kafka()
+    migration.run_section("1. Create users and ACLs")
+    migration.move_to_seedlog()
+    migration.set_retention()
+    migration.monitor_lag()
+    migration.move_back()
+    migration.page.assert_all_taken()
