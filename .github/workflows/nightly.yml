@@ -11,7 +11,8 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    # ci/nightly takes up to four hours on two cores. Six hours is the maximum on hosted runners.
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5
         with:

@@ -5,10 +5,11 @@
 
 data-dir: /var/lib/seedlog
 
-# Starts a log on this machine alone, if the directory holds none. The node listens on loopback only.
+# Starts a single-node cluster if the data directory is empty. The node listens on loopback only.
 bootstrap: true
 
-# For a cluster of three, remove `bootstrap` and use these settings, with each node's own name and address:
+# For a cluster of three, replace `bootstrap` with these settings before the first start. Give each node its own name
+# and address:
 #
 # node-name: a
 # bind-addr: 10.0.0.1:8401
@@ -16,4 +17,11 @@ bootstrap: true
 # bootstrap-expect: [a, b, c]
 # start-join-addrs: ["10.0.0.1:8401", "10.0.0.2:8401", "10.0.0.3:8401"]
 #
-# A node that other machines reach needs TLS, or `insecure: true`.
+# A node that other machines can reach needs TLS, or `insecure: true`. `seedlog certs init` creates these files:
+#
+# server-tls-cert-file: /etc/seedlog/server.pem
+# server-tls-key-file: /etc/seedlog/server-key.pem
+# server-tls-ca-file: /etc/seedlog/ca.pem
+# gossip-key-file: /etc/seedlog/gossip.key
+# acl-model-file: /etc/seedlog/model.conf
+# acl-policy-file: /etc/seedlog/policy.csv
