@@ -24,7 +24,7 @@ def seconds(text: str) -> int:
 
 
 def pytest_addoption(parser):
-    parser.addoption("--time", type=seconds, default="2m", help="the length of the run, such as 2m or 2h")
+    parser.addoption("--time", type=seconds, default="8m", help="the length of the run, such as 8m or 2h")
     parser.addoption("--dir", type=Path, help="a new directory for all files (default: below target/soak)")
 
 
@@ -47,6 +47,7 @@ def new_cluster(request, monkeypatch) -> SeedlogCluster:
     with contextlib.suppress(PermissionError):
         os.nice(-10)
 
-    cluster = SeedlogCluster(3, ["--segment-bytes-max=1MiB"], directory=directory)
+    # Small segments and caches reach their steady state early, and at the same size on every machine.
+    cluster = SeedlogCluster(3, ["--segment-bytes-max=1MiB", "--memory=256MiB"], directory=directory)
     enable_faults(cluster)
     return cluster

@@ -90,6 +90,11 @@ class Load:
         for consumer in self.consumers:
             consumer.start()
 
+    def warm_up(self) -> None:
+        """Fills the nodes' caches, whose growth would otherwise look like a leak."""
+        for _ in range(64):
+            self.large.write_batch()
+
     @contextlib.contextmanager
     def producing(self, supervisor: Supervisor):
         with contextlib.ExitStack() as stack:

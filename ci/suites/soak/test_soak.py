@@ -30,6 +30,8 @@ def test_no_record_is_lost_and_resource_usage_stays_flat(new_cluster, request):
         supervisor = Supervisor()
         load = Load(cluster)
         kafka = KafkaLoad(cluster, supervisor, retained_seconds)
+        load.warm_up()
+
         sampler = Sampler(cluster, load, interval=min(max(seconds / 120, 1), 5))
         try:
             with (
