@@ -17,6 +17,8 @@ mod action;
 mod decisions;
 mod files;
 mod functions;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 mod identity;
 mod model;
 mod object;

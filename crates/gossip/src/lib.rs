@@ -22,6 +22,8 @@ mod config;
 mod contacts;
 mod copies;
 mod counters;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 mod gossip;
 mod identity;
 mod keys;

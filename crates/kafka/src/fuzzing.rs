@@ -1,14 +1,25 @@
 //! The fuzz target of the codec.
 
 use crate::api::{Api, with_apis};
+use crate::consumer::{self, Assignment, Subscription};
+use crate::frame::RequestHeader;
 use crate::messages;
 use crate::wire::{Decoder, Version, Wire};
 
-/// The first two bytes select an API and its version. The rest is decoded as its request and as its response.
+/// The first two bytes select an API and its version. The rest is decoded as its request and as its response. The
+/// whole input is also decoded as a request header, a subscription and an assignment.
 ///
 /// # Panics
 /// If a decoded message does not keep its encoding.
 pub fn message(bytes: &[u8]) {
+    round_trip::<RequestHeader>(bytes, RequestHeader::VERSION);
+    if let Some(subscription) = consumer::decode::<Subscription>(bytes) {
+        assert_eq!(consumer::decode(&subscription.to_bytes(true)), Some(subscription));
+    }
+    if let Some(assignment) = consumer::decode::<Assignment>(bytes) {
+        assert_eq!(consumer::decode(&assignment.to_bytes()), Some(assignment));
+    }
+
     let [api, version, bytes @ ..] = bytes else { return };
     let api = Api::ALL[usize::from(*api) % Api::ALL.len()];
     let version = api.version(api.versions().start() + i16::from(*version) % api.versions().len() as i16);

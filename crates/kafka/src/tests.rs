@@ -86,6 +86,31 @@ proptest! {
     }
 }
 
+/// Prints an input for ci/fuzz to start from: `head`, and a message with one element in each list.
+fn print_sample<M: Wire>(head: [u8; 2], version: Version) {
+    let one = if version.is_flexible { 2 } else { 1 };
+    let input = [&head[..], &encoded(&sample::<M>(version, &[one; 200]), version)].concat();
+    println!("sample kafka {}", BASE64_STANDARD.encode(&input));
+    fuzzing::message(&input);
+}
+
+#[test]
+fn the_samples_hold() {
+    macro_rules! print_all {
+        ($($name:ident = $key:literal, $versions:expr, $flexible:expr, $request:ident, $response:ident;)*) => {$(
+            let api_index = Api::ALL.iter().position(|api| *api == Api::$name).unwrap();
+            for (version_index, number) in Api::$name.versions().enumerate() {
+                let head = [api_index as u8, version_index as u8];
+                print_sample::<messages::$request>(head, Api::$name.version(number));
+                print_sample::<messages::$response>(head, Api::$name.version(number));
+            }
+        )*};
+    }
+    with_apis!(print_all);
+    print_sample::<crate::consumer::Subscription>([0, 2], Version::classic(2));
+    print_sample::<crate::consumer::Assignment>([0, 0], Version::classic(0));
+}
+
 #[test]
 fn the_kept_inputs_still_pass() {
     let corpus = include_str!("../../fuzz/corpus/kafka.base64");

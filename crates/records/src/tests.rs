@@ -34,6 +34,17 @@ fn the_samples_hold_the_same_records_and_without_a_codec_the_same_bytes_as_ours(
 }
 
 #[test]
+fn the_samples_hold_with_gaps() {
+    for codec in Compression::ALL {
+        let mut sample = ours(codec).filter(1 << 20, |record| record.offset_delta != 1).unwrap().bytes().to_vec();
+        // The target then removes the last record.
+        sample[0] = 0b100;
+        println!("sample records {}", BASE64_STANDARD.encode(&sample));
+        fuzzing::records(&sample);
+    }
+}
+
+#[test]
 fn a_filtered_batch_keeps_offsets_and_timestamps_and_ends_with_its_last_record() {
     let checked = |batch: &Batch| {
         let mut records = Vec::new();

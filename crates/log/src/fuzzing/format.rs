@@ -5,8 +5,8 @@ use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader, STORE_HEADER_BYTES,
     StoreHeader, crc_in_place, crc32c, padded,
 };
-use crate::{EntryId, Identity, Kind};
-use bytes::Bytes;
+use crate::{Entry, EntryId, Identity, Kind, put_frame, take_frames};
+use bytes::{Bytes, BytesMut};
 
 /// Decodes the bytes as headers and frames: as they are, with corrected magics and checksums, and as the payload of a
 /// frame. Whatever decodes must encode to the same bytes, and a truncation or a flipped bit must be noticed.
@@ -72,6 +72,7 @@ fn whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cu
     let frame = read(&bytes, position).expect("it was written just now");
     assert_eq!((frame.header, &frame.payload[..]), (header, payload));
     assert_eq!(frame.clone().into_entry().payload.into_bytes(), frame.payload);
+    in_a_backup(frame.into_entry(), cut);
 
     let cut = cut % bytes.len();
     assert!(matches!(read(&bytes[..cut], position), Err(FrameFault::Short(needed)) if needed > cut));
@@ -81,6 +82,19 @@ fn whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cu
     // No checksum covers the padding. It is not used.
     let unused = bit / 8 >= FRAME_HEADER_BYTES + payload.len();
     assert_eq!(read(&bytes, position).is_ok(), unused, "bit {bit}");
+}
+
+/// The frames of a backup chunk decode only if the last one is complete.
+fn in_a_backup(entry: Entry, cut: usize) {
+    let mut frames = BytesMut::new();
+    put_frame(&mut frames, &entry);
+    let frame_bytes = frames.len();
+    put_frame(&mut frames, &entry);
+    let frames = frames.freeze();
+
+    let cut = cut % frames.len();
+    assert_eq!(take_frames(frames.slice(..cut)).is_ok(), cut.is_multiple_of(frame_bytes));
+    assert_eq!(take_frames(frames), Ok(vec![entry; 2]));
 }
 
 /// The bytes as each of the three headers, with correct magic and checksum.

@@ -6,6 +6,8 @@
 
 mod damage;
 mod format;
+#[cfg(test)]
+mod history;
 mod input;
 mod reopen;
 #[cfg(test)]
@@ -25,13 +27,19 @@ use crate::state::checkpoint::Checkpoint;
 use crate::state::command::Command;
 use crate::state::entry::{Entry, EntryId, Kind};
 use crate::state::level::FeatureLevel;
+use crate::state::settings::{CONFIG_BYTES_MAX, ConfigKey, Settings, TopicChange};
 use bytes::Bytes;
 
 /// More entries and records than any input contains.
 const FOLDED_MAX: u64 = 1 << 40;
 
 /// Decodes the payload of an entry. `decode` and `inspect` must agree, and the result must encode to the same bytes.
+/// A text is also tried as the value of each topic setting.
 pub fn payloads(payload: &[u8]) {
+    if let Ok(text) = str::from_utf8(payload) {
+        setting_values(text);
+    }
+
     let payload = Bytes::copy_from_slice(payload);
     match (Append::decode(&payload), Append::inspect(&payload)) {
         (Ok(batch), Ok(header)) => {
@@ -47,11 +55,26 @@ pub fn payloads(payload: &[u8]) {
     }
 }
 
+/// A client can send back the value that it reads, and only `cleanup.policy` can disable compaction.
+fn setting_values(text: &str) {
+    for &key in ConfigKey::ALL {
+        let value_type = key.definition().value_type;
+        let Some(value) = value_type.normalize(text) else { continue };
+        assert_eq!(value_type.normalize(&value).as_ref(), Some(&value));
+
+        let change = TopicChange::default().with(key, &value).with(ConfigKey::CleanupPolicy, "compact");
+        match Settings::default().changed(change) {
+            Ok(settings) => assert!(settings.compaction().is_some(), "{key:?} is {value}"),
+            Err(refusal) => assert!(value.len() + "compact".len() > CONFIG_BYTES_MAX, "{refusal:?}"),
+        }
+    }
+}
+
 /// Decodes a checkpoint and applies entries to it. Each checkpoint must survive encoding, no prefix of it may decode,
 /// and the state must stay valid.
 ///
 /// ```text
-/// | length u16 | checkpoint | per entry: kind u8, time u64, length u8, payload |
+/// | length u16 | checkpoint | cut u16 | per entry: kind u8, time u64, length u8, payload, cut u16 |
 /// ```
 pub fn checkpoint(input: &[u8]) {
     let mut input = Input::new(input);

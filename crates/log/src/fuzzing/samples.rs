@@ -1,69 +1,30 @@
 //! The first inputs for the fuzzer, made with the encoders of the product.
 
+use super::history::{History, Step};
 use super::reopen::{OWNER, SALT};
 use crate::segment::format::{BatchHeader, FrameHeader, StoreHeader, crc32c};
-use crate::state::batch::{Append, Conditions};
-use crate::state::checkpoint::Checkpoint;
-use crate::state::command::Command;
-use crate::state::entry::{Entry, EntryId, Kind};
-use crate::state::level::FeatureLevel;
-use crate::{Placement, TopicChange};
-use bytes::Bytes;
-use seedlog_records::{Batch, ProducerSequence};
+use crate::{Checkpoint, EntryId, Kind, Placement};
 
 /// Pairs of fuzz target and input.
 pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
+    let history = History::of_all_commands();
     let mut samples = Vec::new();
-    let batches = batches().into_iter().map(|batch| batch.encode());
-    let commands = [
-        Command::CreateTopic { name: "t".into(), settings: TopicChange { partitions: Some(2), ..Default::default() } },
-        Command::SetTopic { topic: 1, change: TopicChange { mirror_of: Some("m".into()), ..Default::default() } },
-        Command::ContinueAt {
-            partition: 2,
-            offset: 1,
-            expected_offset: None,
-            fencing_token: None,
-            mirror_claim: 1,
-            source_clean_end: Some(1),
-        },
-        Command::Trim(vec![(0, 3)]),
-        Command::DeleteTopic { topic: 7 },
-        Command::RegisterProducer { id: 1 },
-        Command::CountTime { term: 1, ms: 60_000 },
-        Command::RaiseLevel { term: 1, level: FeatureLevel::SUPPORTED },
-    ];
-    let payloads: Vec<Bytes> = commands.iter().map(Command::encode).chain(batches).collect();
-    samples.extend(payloads.iter().map(|payload| ("payloads", payload.to_vec())));
+    samples.extend(history.steps.iter().map(|step| ("payloads", step.entry.payload.to_vec())));
+    samples.extend(history.steps.iter().map(|step| ("checkpoint", checkpoint_and_entry(step))));
     samples.extend(headers().into_iter().map(|header| ("format", header)));
-    samples.push(("checkpoint", sized(&[], &Checkpoint::default().encode())));
-    samples.push(("checkpoint", sized(&[], &checkpoint_after(&payloads).encode())));
-    samples.extend(scripts(&checkpoint_after(&payloads)).into_iter().map(|script| ("store", script)));
+    samples.extend(scripts(&history.end).into_iter().map(|script| ("store", script)));
     samples.extend(changes().into_iter().map(|changes| ("damage", changes)));
     samples
 }
 
-fn batches() -> [Append; 3] {
-    let batch = Batch::from_iter(["", "two"]).with_producer(Some(ProducerSequence { id: 1, epoch: 1, sequence: 0 }));
-    let conditions =
-        Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror_claim: Some(1), any_start: true };
-    [
-        Append::from(vec![Bytes::from_static(b"one")]),
-        Append { partition: 2, conditions, gap: 0, batch },
-        Append::from(Vec::new()),
-    ]
-}
-
-fn checkpoint_after(payloads: &[Bytes]) -> Checkpoint {
-    let mut checkpoint = Checkpoint::default();
-    let mut apply = |kind, payload: &Bytes| {
-        let id = EntryId { term: 1, index: checkpoint.next_index() };
-        checkpoint.apply(&Entry { id, kind, time_ms: 9, payload: payload.clone().into() }).expect("written just now");
-    };
-    apply(Kind::Membership, &"members".into());
-    for payload in payloads {
-        apply(if Append::inspect(payload).is_ok() { Kind::Records } else { Kind::Command }, payload);
-    }
-    checkpoint
+/// An input for [`super::checkpoint`].
+fn checkpoint_and_entry(Step { before, entry }: &Step) -> Vec<u8> {
+    let mut input = sized(&[], &before.encode());
+    input.extend([0, 0, entry.kind as u8 - 1]);
+    input.extend(entry.time_ms.to_le_bytes());
+    input.push(entry.payload.len().try_into().expect("the payloads are short"));
+    input.extend_from_slice(&entry.payload);
+    input
 }
 
 fn headers() -> Vec<Vec<u8>> {

@@ -1,5 +1,8 @@
+use super::history::History;
 use super::samples::samples;
 use super::{checkpoint, damage, format, payloads, store};
+use crate::Kind;
+use crate::state::command::unknown_tag;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
 
@@ -25,6 +28,15 @@ fn the_samples_hold_and_their_logs_open() {
     assert!(damage(&[0]) && damage(&[1]) && damage(&[2]) && damage(&[9]));
 }
 
+#[test]
+fn the_samples_hold_each_command() {
+    let steps = History::of_all_commands().steps;
+    for tag in (0..=u8::MAX).filter(|tag| unknown_tag(&[*tag]).is_none()) {
+        let has_sample = steps.iter().any(|step| step.entry.kind == Kind::Command && step.entry.payload[0] == tag);
+        assert!(has_sample, "history.rs lacks the command {tag}");
+    }
+}
+
 const TARGETS: [&str; 5] = ["format", "payloads", "checkpoint", "store", "damage"];
 
 #[test]
@@ -43,7 +55,13 @@ fn the_kept_inputs_still_pass() {
 /// A sample with some bytes replaced, removed or inserted.
 fn mutated() -> impl Strategy<Value = (&'static str, Vec<u8>)> {
     let edits = prop::collection::vec((any::<prop::sample::Index>(), 0..3_u8, any::<u8>()), 0..6);
-    (prop::sample::select(samples()), edits).prop_map(|((target, mut bytes), edits)| {
+    // Each target is equally likely, however many samples it has.
+    let of_target = |target| {
+        let mut samples = samples();
+        samples.retain(|(name, _)| *name == target);
+        prop::sample::select(samples)
+    };
+    (prop::strategy::Union::new(TARGETS.map(of_target)), edits).prop_map(|((target, mut bytes), edits)| {
         for (index, edit, byte) in edits {
             let at = index.index(bytes.len().max(1)).min(bytes.len().saturating_sub(1));
             match edit {

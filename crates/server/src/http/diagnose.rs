@@ -1,7 +1,7 @@
 //! `/v1/doctor` and `/v1/log-level`: what is wrong with this node, and what it writes to its log.
 
 use super::body::json;
-use super::failure::Failure;
+use super::failure::{BadBody, Failure};
 use super::response;
 use crate::service::Service;
 use axum::response::Response;
@@ -47,8 +47,12 @@ pub fn log_levels(service: &Service) -> Result<Response, Failure> {
 }
 
 pub fn set_log_levels(service: &Service, body: &[u8]) -> Result<Response, Failure> {
+    set(service, parse_levels(body)?)
+}
+
+pub(super) fn parse_levels(body: &[u8]) -> Result<Vec<String>, BadBody> {
     let Levels { levels } = json(body, LEVELS)?;
-    set(service, levels)
+    Ok(levels)
 }
 
 fn set(service: &Service, levels: Vec<String>) -> Result<Response, Failure> {

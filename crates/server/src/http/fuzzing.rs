@@ -4,17 +4,20 @@
 use super::failure::{BadBody, Failure};
 use super::query::Query;
 use super::routes::ROUTES;
-use super::{admin, chapter_1, events, records, topics};
+use super::{admin, chapter_1, diagnose, events, groups, records, search, topics};
 use crate::limits::Limits;
+use crate::search::filter::{Filter, MatchLimits};
 use axum::http::{HeaderMap, HeaderValue};
-use seedlog_api::v1::{ProduceRequest, Record};
+use seedlog_api::v1::{Bookmark, ProduceRequest, Record, SearchRequest, StoredBatch};
+use seedlog_records::{Builder, Compression};
+use seedlog_trace::Context;
 use serde_json::Value;
 
 /// Gives a query, a header and a body to every endpoint. Each must be parsed, or refused with a status, a reason and
 /// the position of the error.
 ///
 /// ```text
-/// query, newline, Last-Event-ID, newline, body
+/// query, newline, header (Last-Event-ID, bookmark or traceparent), newline, body
 /// ```
 pub fn http(input: &[u8]) {
     let mut parts = input.splitn(3, |byte| *byte == b'\n');
@@ -25,6 +28,9 @@ pub fn http(input: &[u8]) {
 
     if let Ok(query) = std::str::from_utf8(query) {
         check_query(query);
+    }
+    if let Ok(header) = std::str::from_utf8(header) {
+        check_header(header);
     }
     if let Ok(value) = HeaderValue::from_bytes(header) {
         let headers = HeaderMap::from_iter([(axum::http::HeaderName::from_static("last-event-id"), value)]);
@@ -61,6 +67,18 @@ fn check_query(query: &str) {
     }
 }
 
+/// A header that is passed on keeps its meaning.
+fn check_header(header: &str) {
+    match header.parse::<Bookmark>() {
+        Ok(bookmark) => assert_eq!(bookmark.to_string().parse().ok(), Some(bookmark)),
+        Err(error) => check_error(error.into(), &[]),
+    }
+    if let Some(context) = Context::parse(header, header) {
+        assert!(HeaderValue::from_str(context.tracestate()).is_ok());
+        assert_eq!(Context::parse(&context.traceparent(), context.tracestate()), Some(context));
+    }
+}
+
 fn check_body(body: &[u8]) {
     match records::produce_request(body) {
         Ok(request) => check_round_trip(request),
@@ -74,12 +92,34 @@ fn check_body(body: &[u8]) {
     if let Err(error) = chapter_1::offset(body) {
         check_error(error.into(), body);
     }
-    let search = super::search::parse(body).map(drop);
-    for error in
-        admin::parse_all(body).into_iter().chain(topics::parse_all(body)).chain([search]).filter_map(Result::err)
-    {
+    match search::parse(body) {
+        Ok(request) => check_search(&request),
+        Err(error) => check_error(error.into(), body),
+    }
+
+    let mut results = vec![groups::parse_offsets(body).map(drop), diagnose::parse_levels(body).map(drop)];
+    results.extend(admin::parse_all(body));
+    results.extend(topics::parse_all(body));
+    for error in results.into_iter().filter_map(Result::err) {
         check_error(error.into(), body);
     }
+}
+
+/// A search finds a record with its key, text and start time, whatever characters the text has.
+fn check_search(request: &SearchRequest) {
+    let filter = match Filter::new(request) {
+        Ok(filter) => filter,
+        Err(error) => return check_error(error.into(), &[]),
+    };
+    let time_ms = request.since_ms.unwrap_or(0);
+    let value = request.text.to_ascii_uppercase();
+    let mut builder = Builder::with_capacity(0);
+    builder.push(time_ms, request.key.as_deref(), Some(value.as_bytes()), std::iter::empty());
+    let stored = StoredBatch { batch: builder.finish(Compression::None).bytes().clone(), ..StoredBatch::default() };
+
+    let examined = filter.examine(vec![stored], 0..1, MatchLimits { records_max: 1, bytes_max: 1 }).unwrap();
+    let is_in_time = request.until_ms.is_none_or(|until_ms| time_ms < until_ms);
+    assert_eq!(examined.matches.len(), usize::from(is_in_time));
 }
 
 /// A client can send a consumed record back as it received it, with the value as base64 or as text.

@@ -139,7 +139,7 @@ pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Respon
     Ok(response::json(&json!({})))
 }
 
-fn parse_offsets(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
+pub(super) fn parse_offsets(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
     let CommitIn { offsets } = json(body, COMMIT)?;
     let mut topics = Vec::with_capacity(offsets.len());
     for Object(given) in offsets {

@@ -4,7 +4,7 @@
 //! reads only those that it needs. `cursor.rs` reads one partition, and `filter.rs` finds the matches in its batches.
 
 mod cursor;
-mod filter;
+pub(crate) mod filter;
 
 use crate::error::malformed;
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
