@@ -64,12 +64,13 @@ impl<T: Field> Field for Option<T> {
 /// Declares `ApiError`. An error is `Name { fields } = "REASON", gRPC code, HTTP status;`.
 macro_rules! errors {
     ($(
-        $(#[$meta:meta])*
+        $(#[doc = $doc:literal])+
+        #[error $message:tt]
         $name:ident $({ $($field:ident: $type:ty),+ })? = $reason:literal, $code:ident, $http:literal;
     )+) => {
         #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
         pub enum ApiError {
-            $($(#[$meta])* $name $({ $($field: $type),+ })?,)+
+            $($(#[doc = $doc])+ #[error $message] $name $({ $($field: $type),+ })?,)+
         }
 
         impl ApiError {
@@ -84,6 +85,16 @@ macro_rules! errors {
 
             pub fn http_status(&self) -> u16 {
                 match self { $(ApiError::$name { .. } => $http,)+ }
+            }
+
+            /// What this kind of error means: its doc comment.
+            pub fn meaning(&self) -> &'static str {
+                match self { $(ApiError::$name { .. } => concat!($($doc),+).trim_start(),)+ }
+            }
+
+            /// The names of all fields, including the optional ones.
+            pub fn field_names(&self) -> &'static [&'static str] {
+                match self { $(ApiError::$name { .. } => &[$($(stringify!($field)),+)?],)+ }
             }
 
             /// The fields by name, as they are sent.

@@ -1,5 +1,5 @@
-//! [`ApiError`]: all errors of the API, each with its reason, its gRPC code and its HTTP status. A test compares them
-//! with the tables in docs/reference/errors.md.
+//! [`ApiError`]: all errors of the API, each with its reason, its gRPC code and its HTTP status. Their doc comments
+//! are the descriptions in docs/reference/errors.md.
 
 use crate::declare::{Fact, Field, errors};
 use crate::details::{Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
@@ -14,167 +14,203 @@ use tonic::{Code, Status};
 const RETRY_AFTER: Duration = Duration { seconds: 0, nanos: 500_000_000 };
 
 errors! {
+    /// The partition has no such offset. Valid offsets run from `first` up to, but not including, `next`.
     #[error("offset {asked} is out of range: {}", valid_offsets(*first, *next))]
     OffsetOutOfRange { asked: u64, first: u64, next: u64, bookmark: Option<Bookmark> }
         = "OFFSET_OUT_OF_RANGE", OutOfRange, 404;
-    /// A read of one record. `next` is where to continue: the offset of the next record, unless the gap is very long.
+    /// The single record that was requested was removed by compaction, or its transaction was aborted. Continue at
+    /// `next`, which is the offset of the next record unless the gap is very long. Lists and streams skip such records.
     #[error("the record at offset {asked} was aborted, or removed by compaction; continue at offset {next}")]
     RecordRemoved { asked: u64, next: u64 } = "RECORD_REMOVED", NotFound, 404;
+    /// The topic is compacted, and the record at position `index` of the batch has no key.
     #[error("record {index} has no key, but the topic is compacted (cleanup.policy=compact), so each record needs one")]
     KeyRequired { index: usize } = "KEY_REQUIRED", InvalidArgument, 400;
+    /// A record is larger than the node's `record-bytes-max`. The topic setting `max.message.bytes` overrides this
+    /// limit.
     #[error("record {index} has {bytes} bytes, the limit is {max}")]
     RecordTooLarge { index: usize, bytes: usize, max: usize } = "RECORD_TOO_LARGE", InvalidArgument, 413;
+    /// The batch is larger than the node's `batch-bytes-max` or the topic's `max.message.bytes`.
     #[error("the batch has {bytes} bytes, the limit is {max}")]
     BatchTooLarge { bytes: usize, max: usize } = "BATCH_TOO_LARGE", InvalidArgument, 413;
+    /// A compressed batch exceeds the size limit once it is decompressed.
     #[error("the batch has {bytes} compressed bytes, which decompress to more than the limit of {max} bytes")]
     DecompressedTooLarge { bytes: usize, max: usize } = "DECOMPRESSED_TOO_LARGE", InvalidArgument, 413;
-    /// The topic limits how far a timestamp may be from the node's clock.
+    /// A record's timestamp is further from the node's clock than the topic's settings allow.
     #[error("{what}")]
     InvalidTimestamp { what: String } = "INVALID_TIMESTAMP", InvalidArgument, 400;
-    /// An unknown topic setting, or a value that is invalid or that seedlog cannot honour.
+    /// A topic setting is unknown, or its value is invalid or not supported.
     #[error("{what}")]
     InvalidConfig { what: String } = "INVALID_CONFIG", InvalidArgument, 400;
+    /// The produce request contains no records.
     #[error("nothing to produce: neither record nor records is set")]
     EmptyRequest = "EMPTY_REQUEST", InvalidArgument, 400;
+    /// The produce request sets both `record` and `records`.
     #[error("both record and records are set: set one of them")]
     RecordAndRecords = "RECORD_AND_RECORDS", InvalidArgument, 400;
-    /// A request that cannot be decoded or makes no sense.
+    /// The request cannot be decoded, or contains an invalid value.
     #[error("{what}")]
     Malformed { what: String } = "MALFORMED", InvalidArgument, 400;
-    /// `similar` is the name of a topic that the caller may use.
+    /// The topic does not exist. `similar` may suggest a topic that the client is allowed to use.
     #[error("there is no topic {name:?}{}", similar.as_ref().map_or(String::new(), |it| format!("; did you mean {it:?}?")))]
     UnknownTopic { name: String, similar: Option<String> } = "UNKNOWN_TOPIC", NotFound, 404;
-    /// The topic that the caller used before is gone. Another topic may have its name.
+    /// The topic that the stream or the request's `topic_id` refers to was deleted. A new topic may have the same name.
     #[error("the topic {name:?} was deleted")]
     TopicDeleted { name: String } = "TOPIC_DELETED", NotFound, 404;
+    /// A topic with this name already exists.
     #[error("the topic {name:?} already exists")]
     TopicExists { name: String } = "TOPIC_EXISTS", AlreadyExists, 409;
+    /// The topic has no partition with this number.
     #[error("the topic {name:?} has no partition {partition}: its last partition is {}", partitions.saturating_sub(1))]
     UnknownPartition { name: String, partition: u32, partitions: u32 } = "UNKNOWN_PARTITION", NotFound, 404;
+    /// The topic has several partitions, so the request must specify one.
     #[error("the topic {name:?} has {partitions} partitions: name one of them")]
     PartitionRequired { name: String, partitions: u32 } = "PARTITION_REQUIRED", InvalidArgument, 400;
-    /// The log refused to create, change or delete a topic. `what` names the value and the limit.
+    /// The topic cannot be created, changed or deleted. `what` gives the value and the limit.
     #[error("{what}")]
     TopicRefused { what: String } = "TOPIC_REFUSED", FailedPrecondition, 412;
+    /// The topic is a read-only copy that only its mirror may write to.
     #[error("only a mirror writes the topic {name:?}; `seedlog topic set {name} --writable` ends this")]
     Mirrored { name: String } = "MIRRORED", FailedPrecondition, 412;
+    /// A mirror tried to write to a topic that is not a mirrored copy.
     #[error("the topic {name:?} is writable, so no mirror may write it")]
     NotMirrored { name: String } = "NOT_MIRRORED", FailedPrecondition, 412;
-    /// The topic has another owner or more records than the mirror has seen. `what` names both values.
+    /// The topic has a different owner or more records than the mirror last saw. The mirror checks the topic again.
     #[error("the mirror's claim to the topic {name:?} is stale: {what}")]
     StaleClaim { name: String, what: String } = "STALE_CLAIM", Aborted, 409;
+    /// The consumer group does not exist.
     #[error("there is no group {name:?}")]
     UnknownGroup { name: String } = "UNKNOWN_GROUP", NotFound, 404;
-    /// The group has members, or would exceed a limit. `what` names the value and the limit.
+    /// The consumer group still has members, or the request would exceed a limit.
     #[error("the group {name:?} refused the request: {what}")]
     GroupRefused { name: String, what: String } = "GROUP_REFUSED", FailedPrecondition, 412;
-    /// The group has continued without the member that sent the commit.
+    /// The consumer group has rebalanced without the member that sent the commit.
     #[error("the group {name:?} refused the commit: {what}")]
     StaleMember { name: String, what: String } = "STALE_MEMBER", Aborted, 409;
-    /// The transactional id is unknown, or the transaction has ended.
+    /// The transactional id is unknown, or the transaction is no longer open. It may have been committed.
     #[error("{what}")]
     UnknownTransaction { what: String } = "UNKNOWN_TRANSACTION", NotFound, 404;
-    /// A batch or a request does not fit the state of its transaction. Only Kafka clients can write transactions.
+    /// The batch or request is not valid in the current state of its transaction. Only Kafka clients can write
+    /// transactions.
     #[error("{what}")]
     TransactionRefused { what: String } = "TRANSACTION_REFUSED", FailedPrecondition, 412;
+    /// A conditional append failed because the partition's next offset is not the expected one.
     #[error("expected offset {expected}, the next offset is {next}")]
     ExpectedOffset { expected: u64, next: u64 } = "EXPECTED_OFFSET", Aborted, 409;
+    /// The fencing token is missing, or older than the topic's current token.
     #[error("{}", fenced(*given, *current))]
     Fenced { given: Option<u64>, current: u64 } = "FENCED", FailedPrecondition, 412;
+    /// The sequence number is too old to be recognised as a retry. `expected` is the producer's next one.
     #[error("sequence {sequence} is too old: sequence {expected} is next")]
     SequenceTooOld { sequence: u64, expected: u64 } = "SEQUENCE_TOO_OLD", FailedPrecondition, 412;
+    /// The producer skipped a sequence number. `expected` is its next one.
     #[error("sequence {sequence} leaves a gap: sequence {expected} is next")]
     SequenceGap { sequence: u64, expected: u64 } = "SEQUENCE_GAP", FailedPrecondition, 412;
+    /// The same producer id has already written to this partition with a higher epoch.
     #[error("epoch {epoch} is too old: the producer has epoch {current} in this partition")]
     EpochTooOld { epoch: u64, current: u64 } = "EPOCH_TOO_OLD", FailedPrecondition, 412;
-    /// Nothing was appended now. The log may have the records from an earlier attempt.
+    /// The cluster does not know this producer id. This attempt wrote nothing, but an earlier attempt may have written
+    /// the records.
     #[error(
         "the log does not know the producer {id}: this cluster did not register it, or newer producers have taken \
          its place. The log remembers about 20,000 pairs of producer and partition"
     )]
     ProducerForgotten { id: u64 } = "PRODUCER_FORGOTTEN", FailedPrecondition, 412;
-    /// Nothing was written.
+    /// The cluster currently has no leader, for example during an election.
     #[error("no leader at the moment, try again")]
     NoLeader = "NO_LEADER", Unavailable, 503;
-    /// The node reaches no majority of the voters, was removed from the cluster, or has a stalled disk or no memory for
-    /// the request. Nothing was written.
+    /// The node cannot reach a majority of the voters, was removed from the cluster, has a stalled disk, or has no
+    /// memory for the request.
     #[error("this node is not ready: {what}")]
     NotReady { what: String } = "NOT_READY", Unavailable, 503;
-    /// The call names a different cluster than the node's. Offsets and producers of one cluster mean nothing in another
-    /// one, even if that one was restored from a backup. Nothing was read or written.
+    /// The `seedlog-cluster` header or metadata has the id of a different cluster. Offsets and producer ids are valid
+    /// in only one cluster, even after a restore from a backup. A client that stores offsets should send the id from
+    /// `GetServers`, as the Rust library does.
     #[error(
         "connected to another cluster: this node belongs to {cluster}, and the expected cluster is {expected_cluster}"
     )]
     OtherCluster { expected_cluster: String, cluster: String } = "OTHER_CLUSTER", FailedPrecondition, 412;
-    /// The history of the cluster lacks a bookmark of the request. Nothing was read or written.
+    /// The cluster was rolled back to an earlier copy of its data, and has lost changes that this client has seen.
     #[error(
         "the cluster has lost changes that this client has seen (bookmark {bookmark}): its data was rolled back to an \
          earlier copy, so the same offsets may now hold other records"
     )]
     OtherHistory { bookmark: String } = "OTHER_HISTORY", FailedPrecondition, 412;
-    /// The node is still starting. Nothing was written.
+    /// The node is still starting. `what` describes what it is waiting for.
     #[error("this node is still starting: {what}")]
     Starting { what: String } = "STARTING", Unavailable, 503;
-    /// The requested records are damaged on this node, which is repairing them. Other nodes have them.
+    /// The requested records are damaged on this node and are being repaired. Read them from another node.
     #[error("this node is repairing its log; try another one: {what}")]
     BeingRepaired { what: String } = "BEING_REPAIRED", Unavailable, 503;
-    /// The node is stopping. Nothing was written.
+    /// The node is shutting down. Use another node.
     #[error("this node is shutting down; try another one")]
     ShuttingDown = "SHUTTING_DOWN", Unavailable, 503;
-    /// The node lost track of the request while it was in progress: it may have been written, may be written later, or
-    /// never.
+    /// The node lost track of the request, for example in a leader change. It may have been written, may still be
+    /// written, or may never be.
     #[error("the outcome is unknown: the request may or may not have been written")]
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, 503;
-    /// Nothing was written.
+    /// The write would leave less free disk space than `reserve-bytes`.
     #[error(
         "the disk is full: the request needs {wanted_bytes} bytes, {free_bytes} are free, and {reserve_bytes} must stay free"
     )]
     DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 } = "DISK_FULL", ResourceExhausted, 507;
-    /// Nothing was written. There is room again when other producers have been idle for 16 minutes.
+    /// The state of active idempotent producers has reached its memory limit. Space is freed once other producers have
+    /// been idle for 16 minutes.
     #[error("the state of all idempotent producers would take {bytes} bytes, the limit for the leader's `memory` is {max}")]
     ProducerLimit { bytes: usize, max: usize } = "PRODUCER_LIMIT", ResourceExhausted, 507;
-    /// Nothing was written. There is room again when transactions have ended, and the leader has cleaned up after them.
+    /// A Kafka producer has reached a transaction limit. Space is freed once transactions have ended and the leader has
+    /// cleaned up after them.
     #[error("{what}")]
     TransactionLimit { what: String } = "TRANSACTION_LIMIT", ResourceExhausted, 507;
-    /// The text does not have the form of a node's id.
+    /// The node id does not consist of 16 hexadecimal digits.
     #[error("{id:?} is not a node id: expected 16 hex digits, such as 00c0ffee00c0ffee")]
     BadServerId { id: String } = "BAD_SERVER_ID", InvalidArgument, 400;
+    /// The cluster has no node with this id.
     #[error("there is no node {id} in this cluster")]
     UnknownServer { id: String } = "UNKNOWN_SERVER", NotFound, 404;
+    /// The node is not a voter, so it cannot become the leader.
     #[error("node {id} is not a voter, so it cannot lead")]
     NotAVoter { id: String } = "NOT_A_VOTER", FailedPrecondition, 412;
+    /// The operation needs another voter, and this node is the only one.
     #[error("node {id} is the only voter; add another voter first")]
     LastVoter { id: String } = "LAST_VOTER", FailedPrecondition, 412;
+    /// The leader is busy with another membership change.
     #[error("another membership change is in progress; try again later")]
     ChangeInProgress = "CHANGE_IN_PROGRESS", FailedPrecondition, 412;
-    /// `what` is the leader's reason. The voters have not changed. After a refused replacement, the new node may be a
-    /// learner.
+    /// The leader rejected the membership change, and the voters are unchanged. After a rejected replacement, the new
+    /// node may remain a learner.
     #[error("the membership change was refused: {what}")]
     ChangeRefused { what: String } = "CHANGE_REFUSED", FailedPrecondition, 412;
-    /// The call needs a client certificate. The HTTP status 401 would ask for a password.
+    /// The request needs a client certificate signed by the client CA. The HTTP status is not 401, which would prompt
+    /// for a password.
     #[error("the call needs TLS and a certificate signed by the client CA")]
     Unauthenticated = "UNAUTHENTICATED", Unauthenticated, 403;
-    /// The node accepts passwords, and the caller has presented neither a password nor a certificate.
+    /// The node accepts passwords, but the client presented neither a password nor a certificate.
     #[error("the call needs a user name and a password, or a client certificate")]
     LoginRequired = "LOGIN_REQUIRED", Unauthenticated, 401;
-    /// Also ends a stream whose user was deleted, or has a new password.
+    /// The user name or password is wrong. A stream also ends with this error when its user is deleted or gets a new
+    /// password.
     #[error("authentication failed: invalid user name or password")]
     LoginFailed = "LOGIN_FAILED", Unauthenticated, 401;
-    /// The node does not fall back to the caller's certificate, which may have more permissions than the user.
+    /// The client sent a password, but `passwords` is not enabled. The node does not fall back to the client's
+    /// certificate, which may have more permissions than the user.
     #[error("the call has a password, but the node runs without the setting `passwords`")]
     PasswordsDisabled = "PASSWORDS_DISABLED", Unauthenticated, 403;
+    /// The user does not exist.
     #[error("there is no user {name:?}")]
     UnknownUser { name: String } = "UNKNOWN_USER", NotFound, 404;
+    /// The user already exists with a different password.
     #[error("the user {name:?} already exists")]
     UserExists { name: String } = "USER_EXISTS", AlreadyExists, 409;
-    /// A change of users or ACLs exceeds a limit, or could override a rule of the policy file that denies.
+    /// The change would exceed a limit on users or ACLs, or could override a deny rule in the policy file.
     #[error("{what}")]
     AccessRefused { what: String } = "ACCESS_REFUSED", FailedPrecondition, 412;
+    /// Users and ACLs require TLS and access control, which are not enabled on this node.
     #[error("the node runs without TLS and access control, which users and ACLs need")]
     SecurityDisabled = "SECURITY_DISABLED", FailedPrecondition, 412;
-    /// `what` names the caller and the action.
+    /// Neither an ACL nor the policy file allows the request. `what` identifies the client and the action.
     #[error("{what}")]
     PermissionDenied { what: String } = "PERMISSION_DENIED", PermissionDenied, 403;
+    /// An unexpected error occurred in the node. Please report it.
     #[error("internal error: {what}")]
     Internal { what: String } = "INTERNAL", Internal, 500;
 }

@@ -40,6 +40,8 @@ mod produce;
 mod progress;
 mod question;
 mod recover;
+#[cfg(test)]
+mod reference;
 mod runtime;
 mod scrub;
 mod shell;

@@ -48,6 +48,8 @@ mod program;
 mod read;
 #[cfg(any(feature = "http", not(madsim)))]
 mod readiness;
+#[cfg(test)]
+mod reference;
 #[cfg(not(madsim))]
 mod reflection;
 mod scan;

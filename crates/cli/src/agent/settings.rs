@@ -1,5 +1,5 @@
-//! Every setting of `seedlog agent`. To add one, declare it here and use it in `config.rs`. A test then prints its row
-//! for docs/reference/configuration.md.
+//! Every setting of `seedlog agent`. To add one, declare it here and use it in `config.rs`. `ci/docs --generate` then
+//! adds it to docs/reference/configuration.md.
 
 use super::declare::{Declared, settings};
 use super::error::BadSetting;
@@ -55,7 +55,8 @@ settings! {
     "Network" {
         /// Address to listen on for gossip (UDP); gRPC uses the same host
         bind_addr: Set<HostPort> = loopback(8401);
-        /// Host name or address advertised to other nodes and clients [default: the host of bind-addr]
+        /// Host name or address advertised to other nodes and clients (Kafka's advertised.listeners) [default: the
+        /// host of bind-addr]
         advertise_host: Option<Set<String>>;
         /// IP address advertised to other nodes for gossip [default: advertise-host, resolved at startup]
         advertise_ip: Option<Set<IpAddr>>;
@@ -163,23 +164,4 @@ fn defaults() -> Config {
 
 fn loopback(port: u16) -> HostPort {
     HostPort { host: "127.0.0.1".to_owned(), port }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_documentation_has_one_table_for_each_heading() {
-        let row = |setting: &Declared| {
-            let default = setting.default.as_ref().map_or("none".to_owned(), |value| format!("`{value}`"));
-            let (help, default) = setting.described_default().unwrap_or((&setting.help, &default));
-            format!("| `{}` | {default} | {help}. |\n", setting.name)
-        };
-        let table = |of: &[Declared]| format!("|---|---|---|\n{}\n", of.iter().map(row).collect::<String>());
-        let tables = ALL.chunk_by(|one, next| one.heading == next.heading).map(table);
-        let missing: String =
-            tables.filter(|it| !include_str!("../../../../docs/reference/configuration.md").contains(it)).collect();
-        assert!(missing.is_empty(), "docs/reference/configuration.md lacks these rows:\n{missing}");
-    }
 }

@@ -218,20 +218,6 @@ mod tests {
     use super::*;
     use crate::http::response::tests::text;
 
-    #[test]
-    fn the_documentation_has_each_error_with_its_code_and_its_status() {
-        for error in ApiError::examples() {
-            let reason = format!("`{}`", error.reason());
-            let code = code_name(error.code());
-            let columns = format!("| `{code}` | {} |", Failure::Api(error).status().as_u16());
-            let is_row = |line: &str| line.split_once(&columns).is_some_and(|(first, _)| first.contains(&reason));
-            assert!(
-                include_str!("../../../../docs/guides/clients.md").lines().any(is_row),
-                "no row has {reason} {columns}"
-            );
-        }
-    }
-
     #[tokio::test]
     async fn a_failure_carries_its_facts() {
         let cases = [

@@ -12,7 +12,7 @@ mod delete_offsets;
 mod describe_configs;
 mod describe_transactions;
 mod duplicates;
-mod error;
+pub(crate) mod error;
 mod fetch;
 mod frame;
 mod groups;

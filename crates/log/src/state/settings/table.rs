@@ -39,10 +39,15 @@ pub struct ConfigDefinition {
     pub value_type: ValueType,
     /// Empty for a number without a fixed default, such as one that depends on the node.
     pub default: &'static str,
+    /// The row's doc comment, for docs/reference/topic-settings.md. Empty if the reason in `support` explains enough.
+    pub description: &'static str,
 }
 
 macro_rules! table {
-    ($($key:ident = $name:literal $(/ $broker_name:literal)?: $support:expr, $value_type:expr, $default:expr;)*) => {
+    ($(
+        $(#[doc = $doc:literal])*
+        $key:ident = $name:literal $(/ $broker_name:literal)?: $support:expr, $value_type:expr, $default:expr;
+    )*) => {
         /// One of Kafka's topic settings. The log stores the number of the variant.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub enum ConfigKey {
@@ -67,6 +72,7 @@ macro_rules! table {
                         support: $support,
                         value_type: $value_type,
                         default: $default,
+                        description: concat!($($doc),*),
                     }),*
                 }
             }
@@ -89,18 +95,31 @@ const TIERS: &str = "seedlog has no tiered storage";
 
 // Each row is `key = topic setting / broker setting: support, type, default`. A new row goes to the end.
 table! {
+    /// `delete` applies the retention limits. `compact` keeps the latest record of each key, and is not allowed for the
+    /// topic `default`. CLI flag: `--cleanup-policy`.
     CleanupPolicy = "cleanup.policy" / "log.cleanup.policy":
         Enforced, ListOf(&["compact", "delete"]), "delete";
+    /// How long records are kept, measured from when they were appended and not from their timestamps. -1 means
+    /// forever; Kafka's default is 7 days. CLI flag: `--max-age`.
     RetentionMs = "retention.ms" / "log.retention.ms":
         Enforced, Long(-1), "-1";
+    /// The size of a partition above which its oldest records are deleted. -1 means no limit. CLI flag: `--max-bytes`.
     RetentionBytes = "retention.bytes" / "log.retention.bytes":
         Enforced, Long(i64::MIN), "-1";
+    /// The maximum size of a batch after compression. If it is not set, the node's `record-bytes-max` limits each
+    /// record instead. The node's `batch-bytes-max` always applies, and `seedlog topic describe` shows when that is the
+    /// lower limit.
     MaxMessageBytes = "max.message.bytes" / "message.max.bytes":
         Enforced, Int(0, i32::MAX), "";
+    /// Whether Kafka consumers see the producer's timestamp or the append time. A change also applies to existing
+    /// records. gRPC and HTTP always return both times.
     TimestampType = "message.timestamp.type" / "log.message.timestamp.type":
         Enforced, OneOf(&["CreateTime", APPEND_TIME]), "CreateTime";
+    /// How far a record's timestamp may be behind the clock of the node that receives it. Ignored with `LogAppendTime`.
     TimestampBeforeMaxMs = "message.timestamp.before.max.ms" / "log.message.timestamp.before.max.ms":
         Enforced, Long(0), UNLIMITED;
+    /// How far a record's timestamp may be ahead of the clock of the node that receives it. Ignored with
+    /// `LogAppendTime`. Kafka's default is one hour.
     TimestampAfterMaxMs = "message.timestamp.after.max.ms" / "log.message.timestamp.after.max.ms":
         Enforced, Long(0), UNLIMITED;
 
@@ -125,12 +144,17 @@ table! {
         Stored(COMPRESSION), Int(1, 17), "9";
     ZstdLevel = "compression.zstd.level" / "compression.zstd.level":
         Stored(COMPRESSION), Int(-131_072, 22), "3";
+    /// How long a tombstone is kept after compaction has removed the older values of its key.
     DeleteRetentionMs = "delete.retention.ms" / "log.cleaner.delete.retention.ms":
         Enforced, Long(0), "86400000";
+    /// The minimum time from the append of a record until it can be compacted. Compaction does not wait for a new
+    /// segment.
     MinCompactionLagMs = "min.compaction.lag.ms" / "log.cleaner.min.compaction.lag.ms":
         Enforced, Long(0), "0";
+    /// The time from the append of a record after which compaction starts, regardless of the dirty ratio.
     MaxCompactionLagMs = "max.compaction.lag.ms" / "log.cleaner.max.compaction.lag.ms":
         Enforced, Long(1), UNLIMITED;
+    /// The fraction of a partition's bytes that must be uncompacted before compaction starts.
     MinCleanableDirtyRatio = "min.cleanable.dirty.ratio" / "log.cleaner.min.cleanable.ratio":
         Enforced, Ratio, "0.5";
     SegmentBytes = "segment.bytes" / "log.segment.bytes":

@@ -13,11 +13,15 @@ pub fn add(page: &mut Page, service: &Service) {
             durations.push((method, took));
         }
     }
-    page.counters("requests", "Completed client requests", ["method", "code"], counts);
+    let help = "Completed client requests, by gRPC method and code. HTTP requests count as the equivalent method, and \
+                Kafka requests as `KafkaProduce`, `KafkaFetch` and so on. Each request in a `ProduceStream` counts. \
+                A tail closed by its client counts as `CANCELLED`";
+    page.counters("requests", help, ["method", "code"], counts);
     let refused = service.calls().refused().into_iter().map(|(reason, count)| ([reason.into_owned()], count));
-    let help = "Failed client requests, by error reason";
+    let help = "Failed client requests, by error reason, such as `DISK_FULL`. Errors that exist only in the Kafka \
+                protocol use the name of their Kafka error code";
     page.counters("refused_requests", help, ["reason"], refused);
-    let help = "Time from the arrival of a request to its response. Excludes tails, scrubs and reads with wait_ms";
+    let help = "Time from a request's arrival to its response. Excludes tails, scrubs, backups and reads with wait_ms";
     page.durations_by_method("request_duration", help, durations);
 
     let traffic = service.traffic();

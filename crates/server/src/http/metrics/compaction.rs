@@ -9,9 +9,9 @@ pub fn add(page: &mut Page, node: &Monitor) {
     page.counter("compaction_passes", "Compaction passes that this node has completed as leader", status.passes);
     page.byte_counter("compaction_removed", "Bytes that this node's compaction has removed", status.removed_bytes);
 
-    let help = "The longest time for which a partition has needed compaction without catching up";
+    let help = "On the leader: the longest time for which a partition has needed compaction without catching up";
     page.seconds("compaction_delay", help, status.delay().as_secs_f64());
     let blocked = status.problems.values().filter(|problem| is_blocking(**problem)).count();
-    let help = "Topics that cannot be compacted because of damage, a full disk or the limit of extents";
+    let help = "On the leader: topics that cannot be compacted because of damage, a full disk or the limit of extents";
     page.gauge("compaction_blocked_topics", help, blocked as u64);
 }

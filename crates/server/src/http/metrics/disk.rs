@@ -25,26 +25,24 @@ fn is_stalled(node: &Monitor) -> bool {
 pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
     let live_bytes = node.live_bytes();
     page.bytes("live", "Size of the records retained in all topics. An estimate after a trim", live_bytes);
-    let help = "On the leader: dead bytes that it cannot free by itself";
+    let help = "On the leader: dead bytes that relocation cannot free";
     page.bytes("held_back", help, node.held_back().map_or(0, |held| held.dead_bytes));
 
     let (relocated_bytes, extents) = node.relocated();
-    let help = "Live records that were stored again, so that old segments could be deleted";
+    let help = "Bytes of live records that were rewritten so that old segments could be deleted";
     page.counter("relocated_bytes", help, relocated_bytes);
     page.gauge("extents", "Ranges of relocated records. Relocation stops at 25,000", extents as u64);
 
-    let help = "Memory of open requests, and of their records that are not on the node's disk yet";
+    let help = "Memory used by requests in progress and their unwritten records. At the limit, new requests wait";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
-    page.flag("disk_stalled", "Whether the disk has not finished a write for several seconds", is_stalled(node));
-    if let Some(disk) = disk {
-        let help = "The rest of the store files: deleted records, commands, refused batches and pre-written space";
-        page.bytes("dead", help, disk.bytes.saturating_sub(live_bytes));
-        add_disk_use(page, disk);
-    }
+    page.flag("disk_stalled", "Whether the disk has been unresponsive for several seconds", is_stalled(node));
+    let help = "Log space that holds no live records: deleted records, commands, refused batches and pre-written space";
+    page.bytes("dead", help, disk.as_ref().map(|it| it.bytes.saturating_sub(live_bytes)));
+    add_disk_use(page, disk.as_ref());
 
     let measures = node.measures();
     page.gauge("writer_queue_requests", "Requests waiting for the disk writer", measures.queued());
-    page.counts("write_batch_entries", "Entries in a write batch", measures.batch_entries.now());
+    page.counts("write_batch_entries", "Entries per write batch, which share one sync", measures.batch_entries.now());
     page.durations("write_duration", "Time to write a write batch, excluding its sync", measures.writes.now());
     page.durations("sync_duration", "Time to sync a write batch", measures.syncs.now());
     let help = "On the leader: time from appending entries to committing them";
@@ -52,12 +50,13 @@ pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
     page.durations("apply_duration", "Time to apply a group of committed entries", measures.applies.now());
 }
 
-fn add_disk_use(page: &mut Page, disk: DiskUse) {
-    let DiskUse { segments, bytes, free_bytes, reserved_bytes, reserve_bytes } = disk;
-    page.gauge("segments", "Segments of the log", segments as u64);
-    page.bytes("log", "The size of the log's store files", bytes);
-    page.bytes("disk_free", "Free space of the data directory's file system", free_bytes);
-    page.bytes("reserved_disk", "Disk space reserved for entries that are not written yet", reserved_bytes);
-    let help = "The node refuses records when less than this is free: the setting reserve-bytes";
-    page.bytes("disk_reserve", help, reserve_bytes);
+fn add_disk_use(page: &mut Page, disk: Option<&DiskUse>) {
+    page.gauge("segments", "Segments of the log", disk.map(|it| it.segments as u64));
+    page.bytes("log", "The size of the log's store files", disk.map(|it| it.bytes));
+    let help = "Free space on the data directory's file system, plus the size of the file `seedlog.reserve`";
+    page.bytes("disk_free", help, disk.map(|it| it.free_bytes));
+    let help = "Disk space reserved for entries that are not written yet";
+    page.bytes("reserved_disk", help, disk.map(|it| it.reserved_bytes));
+    let help = "The value of the `reserve-bytes` setting. The node rejects writes when less than this is free";
+    page.bytes("disk_reserve", help, disk.map(|it| it.reserve_bytes));
 }

@@ -71,15 +71,8 @@ impl Format {
 
     fn write(self, page: &Page, out: &mut String) -> fmt::Result {
         match self {
-            Format::OpenMetrics => {
-                text::encode_registry(out, &page.own)?;
-                text::encode_registry(out, &page.process)?;
-                text::encode_eof(out)
-            }
-            Format::Text => {
-                prometheus_text::encode(out, &page.own)?;
-                prometheus_text::encode(out, &page.process)
-            }
+            Format::OpenMetrics => text::encode(out, &page.registry),
+            Format::Text => prometheus_text::encode(out, &page.registry),
         }
     }
 }

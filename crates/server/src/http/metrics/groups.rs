@@ -7,7 +7,7 @@ use seedlog_log::{Group, Topics};
 use std::collections::BTreeMap;
 
 /// The maximum number of series per metric. Groups with members come first, so abandoned groups cannot displace them.
-const SERIES_MAX: usize = 500;
+pub const SERIES_MAX: usize = 500;
 
 pub fn add(page: &mut Page, service: &Service) {
     let (groups, topics) = service.monitor().groups();
@@ -33,7 +33,8 @@ pub fn add(page: &mut Page, service: &Service) {
     let series: Vec<_> = series.take(SERIES_MAX).collect();
 
     let known = series.iter().filter_map(|(labels, lag)| Some((labels.clone(), lag.records?)));
-    let help = "Consumer lag: the records between a group's committed offsets and the end of a topic";
+    let help = "Consumer lag: the records between a group's committed offsets and the end of a topic. Absent if the \
+                group has no committed offset in the topic";
     page.gauges("group_lag_records", help, ["group", "topic"], known);
 
     let unknown = series.into_iter().map(|(labels, lag)| (labels, lag.uncommitted_partitions));

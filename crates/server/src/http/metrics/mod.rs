@@ -4,7 +4,8 @@
 //! out. Counters begin at 0 when the node opens its ports.
 //!
 //! To add a metric, add a line to the file of its subject, and its name to the lists in the tests. `page.rs` has the
-//! kinds of metrics, and `format.rs` the two text formats.
+//! kinds of metrics, and `format.rs` the two text formats. Add each metric unconditionally, with `None` or without
+//! rows if it has no value, so that `reference.rs` finds it.
 
 mod calls;
 mod compaction;
@@ -15,6 +16,8 @@ mod groups;
 mod limits;
 mod page;
 mod raft;
+#[cfg(test)]
+mod reference;
 mod repair;
 #[cfg(test)]
 mod tests;
@@ -28,20 +31,24 @@ use axum::response::Response;
 #[cfg(test)]
 pub use format::Format;
 use page::Page;
-use seedlog_raft::RepairCounters;
+use seedlog_raft::{DiskUse, RepairCounters};
 pub use topics::of_partitions;
 
 static BUILDING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// The metrics of a node that is serving requests.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
-    let node = service.monitor();
     // A page's memory is not accounted for, so a scrape does all its waiting before it builds the page.
-    let disk = disk::measure(node).await;
+    let disk = disk::measure(service.monitor()).await;
     // Anyone may ask for hundreds of pages. One thread builds them, and runs other tasks before each.
     let _turn = BUILDING.lock().await;
     tokio::task::yield_now().await;
-    let mut page = Page::new();
+    build(service, disk).response(headers)
+}
+
+fn build(service: &Service, disk: Option<DiskUse>) -> Page {
+    let node = service.monitor();
+    let mut page = Page::default();
     connections::add(&mut page);
     page.flag("ready", READY, service.unready_reasons().is_empty());
     raft::add(&mut page, service);
@@ -55,10 +62,9 @@ pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     limits::add(&mut page, node);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
-    if let Some(acl) = service.acl() {
-        connections::add_access_control(&mut page, acl, service.node().failed_logins());
-    }
-    page.response(headers)
+    let counters = service.acl().map(|acl| acl.counters());
+    connections::add_access_control(&mut page, counters, service.node().failed_logins());
+    page
 }
 
 /// The response to `GET /metrics` in the OpenMetrics format, as text.
@@ -74,7 +80,7 @@ pub async fn metrics_page(stage: &Stage) -> String {
 
 /// The metrics of a node whose log is not open yet.
 pub fn while_starting(counters: &RepairCounters, headers: &HeaderMap) -> Response {
-    let mut page = Page::new();
+    let mut page = Page::default();
     connections::add(&mut page);
     page.flag("ready", READY, false);
     repair::add(&mut page, &counters.now());

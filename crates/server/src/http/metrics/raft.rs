@@ -11,21 +11,17 @@ pub fn add(page: &mut Page, service: &Service) {
     let status = node.status();
     let node_id = shown_id(status.node_id);
     let cluster_id = shown_cluster_id(service.cluster_id());
-    page.info("node", "The ids of this node and its cluster", &[("node_id", &node_id), ("cluster_id", &cluster_id)]);
+    page.info("node", "The ids of this node and its cluster", ["node_id", "cluster_id"], [node_id, cluster_id]);
     add_position(page, &status);
 
     let changes = node.measures().leader_changes();
     page.counter("leader_changes", "Leader changes seen by this node", changes);
     let help = "Whether a majority of the voters is reachable, as far as this node or its leader knows";
     page.flag("quorum_reachable", help, node.reaches_majority());
-    if let Some(offset_ms) = node.clock_offset_ms() {
-        let help = "This node's clock minus the time that the clocks of a majority of the voters have reached";
-        page.seconds("clock_offset", help, offset_ms as f64 / 1000.0);
-    }
+    let help = "This node's clock minus the time that the clocks of a majority of the voters have reached";
+    page.seconds("clock_offset", help, node.clock_offset_ms().map(|ms| ms as f64 / 1000.0));
 
-    if status.role == Role::Leader {
-        add_peers(page, &status, |node_id| node.is_reachable(node_id));
-    }
+    add_peers(page, &status, |node_id| node.is_reachable(node_id));
 }
 
 fn add_position(page: &mut Page, status: &Status) {
@@ -41,9 +37,7 @@ fn add_position(page: &mut Page, status: &Status) {
     ];
     for (name, help, index) in indexes {
         // Left out if there is no such entry, since 0 is the index of the first one.
-        if let Some(index) = index {
-            page.gauge(name, help, index);
-        }
+        page.gauge(name, help, index);
     }
 
     page.gauge("kept_records", "Records retained in all topics", status.kept_records);
@@ -52,11 +46,12 @@ fn add_position(page: &mut Page, status: &Status) {
 }
 
 fn add_peers(page: &mut Page, status: &Status, is_reachable: impl Fn(u64) -> bool) {
-    let peers = || status.members.iter().filter(|member| member.node_id != status.node_id);
+    let is_leader = status.role == Role::Leader;
+    let peers = || status.members.iter().filter(|member| is_leader && member.node_id != status.node_id);
     let end = status.last_index.map_or(0, |last| last + 1);
     let lag = |peer: &Member| end.saturating_sub(peer.matched_index.map_or(0, |matched| matched + 1));
     let lags = peers().map(|peer| ([shown_name(peer, status)], lag(peer)));
-    page.gauges("peer_lag_entries", "On the leader: entries that another member lacks", ["peer"], lags);
+    page.gauges("peer_lag_entries", "On the leader: how many entries a follower is behind", ["peer"], lags);
 
     let reachable = peers().map(|peer| ([shown_name(peer, status)], is_reachable(peer.node_id).into()));
     page.gauges("peer_reachable", "On the leader: whether another member is reachable", ["peer"], reachable);
@@ -68,14 +63,12 @@ fn shown_name(member: &Member, status: &Status) -> String {
     if is_unique && !member.name.is_empty() { member.name.clone() } else { shown_id(member.node_id) }
 }
 
-/// Adds nothing if the node does not gossip.
+/// These metrics have values only if the node gossips.
 pub fn add_gossip(page: &mut Page, view: &GossipView) {
-    if view.servers.is_empty() {
-        return;
-    }
-
+    let gossips = !view.servers.is_empty();
     let dropped = view.dropped.iter().map(|(reason, count)| ([(*reason).to_owned()], *count));
-    page.counters("dropped_datagrams", "Gossip datagrams that the node dropped", ["reason"], dropped);
+    let help = "Dropped gossip datagrams. The reason is `foreign` (another key or protocol), `replayed` or `garbage`";
+    page.counters("dropped_datagrams", help, ["reason"], dropped);
 
     let count = |liveness: Liveness| {
         let servers = view.servers.iter().filter_map(|server| server.gossip.as_ref());
@@ -86,9 +79,10 @@ pub fn add_gossip(page: &mut Page, view: &GossipView) {
         ("suspect", view.suspects),
         ("down", count(Liveness::Dead)),
     ];
-    let members = members.map(|(state, count)| ([state.to_owned()], count));
-    let help = "Nodes known through gossip, including this one. Excludes nodes that left gracefully";
+    let members = members.into_iter().filter(|_| gossips).map(|(state, count)| ([state.to_owned()], count));
+    let help = "Nodes known through gossip, including this one. The state is `alive`, `suspect` (briefly silent) or \
+                `down`. Excludes nodes that left gracefully";
     page.gauges("gossip_members", help, ["state"], members);
     let help = "How often this node or another one suspected a node because it did not respond";
-    page.counter("gossip_suspicions", help, view.suspicions);
+    page.counter("gossip_suspicions", help, gossips.then_some(view.suspicions));
 }

@@ -11,7 +11,8 @@ pub fn add_live(page: &mut Page, node: &Monitor) {
     page.counter("live_repaired_segments", help, segments);
     let help = "Entries that peers sent to repair segments while the node was running";
     page.counter("live_repaired_entries", help, entries);
-    page.counter("live_repairs_abandoned", "Repairs abandoned because no peer has the entries", abandoned);
+    let help = "Repairs abandoned because no peer has the entries. On a single node, this is where damage shows up";
+    page.counter("live_repairs_abandoned", help, abandoned);
 
     let damaged = node.damaged_since();
     let help = "Whether the log has damage that the first repair did not fix, and that peers may still fix";
@@ -21,7 +22,7 @@ pub fn add_live(page: &mut Page, node: &Monitor) {
 
     let help = "Whether the end of the log is lost. The node does not vote until it has the entries again";
     page.flag("tail_lost", help, node.is_tail_lost());
-    let help = "Entries that the node had acknowledged and that its disk lost without an error. A lower bound";
+    let help = "Synced entries that the disk lost without an error, as a lower bound. If above 0, replace the disk";
     page.counter("silently_lost_entries", help, node.silently_lost_entries());
 }
 
@@ -37,8 +38,6 @@ pub fn add(page: &mut Page, counts: &RepairCounts) {
     page.counter("scrub_passes", "Scrubs that reached the end of the log", counts.scrub_passes);
     let help = "Damaged segments that scrubs found. A segment that stays damaged counts in each scrub";
     page.counter("scrub_damaged_segments", help, counts.scrub_damaged_segments);
-    if let Some(ms) = counts.scrub_ended_ms {
-        let help = "The Unix time at which a scrub last reached the end of the log";
-        page.seconds("scrub_ended_timestamp", help, ms as f64 / 1000.0);
-    }
+    let help = "The Unix time at which a scrub last reached the end of the log. Absent until then";
+    page.seconds("scrub_ended_timestamp", help, counts.scrub_ended_ms.map(|ms| ms as f64 / 1000.0));
 }

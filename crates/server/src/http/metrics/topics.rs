@@ -23,12 +23,16 @@ pub fn add(page: &mut Page, service: &Service) {
     topics.retain(|topic| is_shown(service, topic));
     topics.sort_by_key(|topic| topic.id);
     page.gauge("topics", "Topics of the cluster", topics.len() as u64);
-    page.gauge("partitions", "Partitions of all topics", topics.iter().map(|it| it.partitions.len() as u64).sum());
+    page.gauge(
+        "partitions",
+        "Partitions of all topics",
+        topics.iter().map(|it| it.partitions.len() as u64).sum::<u64>(),
+    );
     page.gauge("producers", "Registered producers that the cluster remembers", service.monitor().producers() as u64);
 
     let (tails, slowest) = service.traffic().tails();
     let lag = |it: &PartitionState| slowest.get(&it.id).map_or(0, |next| it.next_offset.saturating_sub(*next));
-    page.gauge("tails", "Open tails, over gRPC and HTTP", tails);
+    page.gauge("tails", "Open streaming reads (tails) over gRPC and HTTP. Excludes Kafka consumers", tails);
     let help = "How many records the slowest tail is behind the end of its partition. 0 without tails";
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     page.gauge("slowest_tail_lag_records", help, partitions.map(lag).max().unwrap_or(0));
@@ -82,14 +86,18 @@ pub fn of_partitions(service: &Service, name: &str, headers: &HeaderMap) -> Resu
     let topic = topics.find(name).and_then(|id| topics.info(id)).filter(|topic| is_shown(service, topic));
     let topic = topic.ok_or_else(|| ApiError::UnknownTopic { name: name.to_owned(), similar: None })?;
 
-    let mut page = Page::new();
+    let mut page = Page::default();
+    add_partitions(&mut page, name, &topic.partitions);
+    Ok(page.response(headers))
+}
+
+pub fn add_partitions(page: &mut Page, name: &str, partitions: &[PartitionState]) {
     let mut add = |metric, help, value: fn(&PartitionState) -> u64| {
-        let values = topic.partitions.iter().map(value).enumerate();
+        let values = partitions.iter().map(value).enumerate();
         let rows = values.map(|(number, value)| ([name.to_owned(), number.to_string()], value));
         page.gauges(metric, help, ["topic", "partition"], rows);
     };
     add("partition_first_offset", "The offset of the first record of a partition", |it| it.first_offset);
     add("partition_next_offset", "The offset of the next record of a partition", |it| it.next_offset);
     add("partition_kept_bytes", "The size of a partition's records. An estimate after a trim", |it| it.kept_bytes);
-    Ok(page.response(headers))
 }
