@@ -1,13 +1,30 @@
-"""The hook of deploy/metacontroller. The cluster lacks Metacontroller's image, so the test calls the hook itself."""
+"""deploy/metacontroller. The cluster lacks Metacontroller's image, so the tests send its requests themselves."""
 
 import json
-from urllib.request import urlopen
+import ssl
+from urllib.request import Request, urlopen
+
+import pytest
 
 from fixtures import ROOT, run
 from kube import create, eventually, get, kubectl
 from release import NAME, SERVICE_PER_POD, pod_services
 
 AS_METACONTROLLER = "--as=system:serviceaccount:prod:meta"
+WATCHED_RESOURCES = [
+    "api/v1/namespaces",
+    "api/v1/services",
+    "apis/apps/v1/statefulsets",
+    "apis/metacontroller.k8s.io/v1alpha1/compositecontrollers",
+    "apis/metacontroller.k8s.io/v1alpha1/controllerrevisions",
+    "apis/metacontroller.k8s.io/v1alpha1/decoratorcontrollers",
+]
+
+
+@pytest.fixture(scope="session")
+def metacontroller_chart(namespace):
+    image = "hook.image.repository=seedlog,hook.image.tag=test"
+    run("helm", "install", "meta", ROOT / "deploy/metacontroller", "--set", image)
 
 
 def parse(manifest: str) -> dict:
@@ -27,7 +44,21 @@ def call_hook() -> list[dict]:
         return json.load(response)["attachments"]
 
 
-def test_hook_returns_the_same_services_as_helm(tls_release):
+@pytest.mark.parametrize("resource", WATCHED_RESOURCES)
+def test_service_account_can_list_and_watch(metacontroller_chart, resource):
+    """Uses what a pod gets: the address of the API's service, the cluster's root CA, and a token."""
+    address = get("service", "kubernetes", "--namespace=default")["spec"]["clusterIP"]
+    root_ca = eventually("the namespace has the root CA", lambda: get("configmap", "kube-root-ca.crt"))
+    context = ssl.create_default_context(cadata=root_ca["data"]["ca.crt"])
+    token = kubectl("create", "token", "meta").strip()
+
+    for watch in ("false", "true"):
+        request = Request(f"https://{address}/{resource}?watch={watch}", headers={"Authorization": f"Bearer {token}"})
+        with urlopen(request, context=context, timeout=30) as response:
+            assert response.status == 200
+
+
+def test_hook_returns_the_same_services_as_helm(metacontroller_chart, tls_release):
     tls_release.upgrade(*SERVICE_PER_POD)
     manifests = run("helm", "get", "manifest", "log").split("\n---\n")
     expected = [parse(manifest) for manifest in manifests if "LoadBalancer" in manifest]
@@ -35,8 +66,6 @@ def test_hook_returns_the_same_services_as_helm(tls_release):
     tls_release.upgrade("service.lbMode=metacontroller")
     assert not pod_services()
 
-    image = "hook.image.repository=seedlog,hook.image.tag=test"
-    run("helm", "install", "meta", ROOT / "deploy/metacontroller", "--set", image)
     services = eventually("the hook responds", call_hook)
     assert [parse(json.dumps(service)) for service in services] == expected
 

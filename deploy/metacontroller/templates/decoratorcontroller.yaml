@@ -5,6 +5,9 @@ metadata:
   labels:
     {{- include "metacontroller.labels" . | nindent 4 }}
 spec:
+  # Metacontroller does not notice when a service that it does not own is deleted, as after a change of lbMode. Without
+  # this setting, it takes up to 30 minutes to create its own service of that name.
+  resyncPeriodSeconds: 30
   resources:
     - apiVersion: apps/v1
       resource: statefulsets
