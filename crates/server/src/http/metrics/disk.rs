@@ -31,7 +31,7 @@ pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
     let (relocated_bytes, extents) = node.relocated();
     let help = "Bytes of live records that were rewritten so that old segments could be deleted";
     page.counter("relocated_bytes", help, relocated_bytes);
-    page.gauge("extents", "Ranges of relocated records. Relocation stops at 25,000", extents as u64);
+    page.gauge("extents", "Ranges of relocated records. Relocation stops when they reach their limit", extents as u64);
 
     let help = "Memory used by requests in progress and their unwritten records. At the limit, new requests wait";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);
