@@ -141,6 +141,23 @@ mod tests {
         }
     }
 
+    /// Nodes of different versions gossip with each other, so not even an update of foca may change these bytes.
+    #[test]
+    fn a_ping_has_the_bytes_of_the_first_release() {
+        let header = Header { src: identity(1, 9), src_incarnation: 4, dst: identity(2, 8), message: Message::Ping(7) };
+        let mut payload = Vec::new();
+        PostcardCodec.encode_header(&header, &mut payload).unwrap();
+
+        let released: [&[u8]; 5] = [
+            b"\x02\x00",
+            b"\x09\x00\x01\x06node-1\x0d10.0.0.1:8400\x00\x0a\x00\x00\x01\xd1\x41\x00\x01\x00\x050.1.0\x01\x01",
+            b"\x04",
+            b"\x08\x00\x02\x06node-2\x0d10.0.0.2:8400\x00\x0a\x00\x00\x02\xd1\x41\x00\x01\x00\x050.1.0\x01\x01",
+            b"\x00\x07",
+        ];
+        assert_eq!(Packet::Foca(&payload).encode(), released.concat());
+    }
+
     #[test]
     fn foreign_and_cut_datagrams_are_told_apart_from_ours() {
         assert_eq!(Packet::decode(b""), Err(Undecodable::Foreign { version: None }));

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"SLIDENT1";
-/// The number of the data format. This version reads no other one. Any change of a file's bytes needs a new number.
+/// The number of the data format of 0.1.0; lower ones were never released. Each later version must read this format.
 const FORMAT: u32 = 12;
 
 /// A data directory that this process uses. The directory stays locked until this value is dropped.

@@ -47,8 +47,7 @@ pub enum OpenError {
     Locked { path: PathBuf },
     #[error(
         "{} has data format {found}, but this version of seedlog reads only format {supported}; \
-         to copy its records, run the version that wrote the directory, and pipe its `seedlog consume --output json` \
-         into `seedlog produce --json` of this version",
+         run the version that wrote the directory",
         path.display()
     )]
     UnsupportedFormat { path: PathBuf, found: u32, supported: u32 },

@@ -185,7 +185,7 @@ const PREFIX_BYTES: usize = 5;
 
 /// The section with the small fields of [`Checkpoint`] and [`State`].
 #[derive(Serialize, Deserialize)]
-struct Head {
+pub(super) struct Head {
     last: Option<EntryId>,
     membership_id: Option<EntryId>,
     membership: Vec<u8>,

@@ -55,7 +55,7 @@ pub struct Group {
 
 /// The members of a group by its rebalance protocol. The enum leaves room in the data format for that of KIP-848.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum Members {
+pub(super) enum Members {
     Classic(Arc<Generation>),
 }
 

@@ -9,6 +9,11 @@
 //! - a command: [`Command::level`](crate::Command::level)
 //! - a flag of a batch: [`Conditions::level`](crate::Conditions::level)
 //! - a section of the checkpoint: give it a new tag, and write it only if the state has the new level
+//! - a topic setting or another enum variant: append it, and return the new level for each command that contains or
+//!   causes it. This includes refusals, which the leader sends to followers
+//!
+//! Then add the new types to `schema.txt`. Keep the code that reads the released formats
+//! (docs/reference/compatibility.md).
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};

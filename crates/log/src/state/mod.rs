@@ -22,6 +22,8 @@ pub(crate) mod producers;
 pub(crate) mod ranges;
 pub(crate) mod refusal;
 pub(crate) mod relocation;
+#[cfg(test)]
+mod schema;
 pub(crate) mod sections;
 pub mod settings;
 pub(crate) mod state_machine;

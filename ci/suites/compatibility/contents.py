@@ -1,0 +1,75 @@
+"""What a Kafka client sees of a cluster, in a form that can be stored as JSON."""
+
+import hashlib
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, ConsumerGroupTopicPartitions, KafkaError, TopicPartition
+from confluent_kafka import admin as kafka
+
+from clients.libraries import confluent
+from fixtures import SeedlogCluster
+
+SECONDS_MAX = 60
+
+
+def as_root(cluster: SeedlogCluster) -> dict:
+    """The settings of a client with the certificate `root`."""
+    files = (str(cluster.certs / name) for name in ("ca.pem", "root-client.pem", "root-client-key.pem"))
+    return {"bootstrap.servers": cluster.brokers, "log_level": 0} | confluent.tls(*files)
+
+
+def contents(cluster: SeedlogCluster) -> dict:
+    admin = kafka.AdminClient(as_root(cluster))
+    topics = admin.list_topics(timeout=SECONDS_MAX).topics
+    groups = [group.group_id for group in admin.list_consumer_groups().result().valid]
+    partitions = [TopicPartition(name, number) for name in topics for number in topics[name].partitions]
+    return {
+        "records": {label(each): summary(committed_records(as_root(cluster), each)) for each in partitions},
+        "settings": {name: settings(admin, name) for name in topics},
+        "groups": {name: committed_offsets(admin, name) for name in groups},
+        "users": sorted(admin.describe_user_scram_credentials().result()),
+        "acls": acls(admin),
+    }
+
+
+def label(partition: TopicPartition) -> str:
+    return f"{partition.topic}/{partition.partition}"
+
+
+def committed_records(connection: dict, partition: TopicPartition) -> list:
+    options = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
+    records = []
+    with Consumer(connection | options | {"isolation.level": "read_committed"}) as consumer:
+        consumer.assign([TopicPartition(partition.topic, partition.partition, OFFSET_BEGINNING)])
+        while (message := consumer.poll(SECONDS_MAX)) is not None and not message.error():
+            records.append(message)
+
+    assert message is not None, f"no response for {label(partition)}"
+    assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
+    return records
+
+
+def summary(records: list) -> str:
+    if not records:
+        return "empty"
+    fields = [(each.offset(), each.timestamp(), each.key(), each.value(), each.headers()) for each in records]
+    digest = hashlib.sha256(repr(fields).encode()).hexdigest()[:16]
+    return f"{len(records)} records from offset {records[0].offset()} to {records[-1].offset()}, SHA-256 {digest}"
+
+
+def settings(admin: kafka.AdminClient, topic: str) -> dict[str, str]:
+    [response] = admin.describe_configs([kafka.ConfigResource("topic", topic)]).values()
+    own = kafka.ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+    return {name: entry.value for name, entry in response.result().items() if entry.source == own}
+
+
+def committed_offsets(admin: kafka.AdminClient, group: str) -> dict[str, int]:
+    response = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result()
+    return {label(each): each.offset for each in response.topic_partitions}
+
+
+def acls(admin: kafka.AdminClient) -> list[str]:
+    everything = kafka.AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")
+    return sorted(
+        f"{acl.principal} {acl.operation.name} {acl.restype.name} {acl.resource_pattern_type.name} {acl.name}"
+        for acl in admin.describe_acls(everything).result()
+    )

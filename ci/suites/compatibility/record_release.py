@@ -1,0 +1,109 @@
+"""Records the fixture of a new release: `ci/suite compatibility/record_release.py`.
+
+The fixture is an archive with a data directory and a backup, and a JSON file with what the release itself served.
+"""
+
+import json
+import tarfile
+from pathlib import Path
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from compatibility.contents import SECONDS_MAX, as_root, committed_records, contents
+from fixtures import SeedlogCluster, until
+
+RELEASES = Path(__file__).parent / "releases"
+PASSWORD = "only-for-this-fixture"
+# The state of the first period is read from a checkpoint, because its entries are purged. The second keeps its entries.
+PERIODS = ["early", "late"]
+SEGMENT_BYTES = 64 << 10
+
+
+def test_record_the_fixture_of_this_version():
+    with SeedlogCluster(1, ["--passwords", f"--segment-bytes-max={SEGMENT_BYTES}"], policy="") as cluster:
+        version = cluster.seedlog("--version").decode().split()[1]
+        archive = RELEASES / f"{version}.tar.gz"
+        assert not archive.exists(), "the fixture of a release never changes"
+
+        backup = cluster.directory / "backup"
+        write_period(cluster, "early")
+        cluster.seedlog("backup", "create", backup)
+        purge_current_segment(cluster, backup)
+        write_period(cluster, "late")
+        # A closed segment has an offset table, which the active one lacks.
+        fill_segments(cluster, "large", 2)
+        cluster.seedlog("backup", "create", backup)
+
+        served = json.dumps(contents(cluster), indent=2, sort_keys=True)
+        cluster.kill()
+
+        (RELEASES / f"{version}.json").write_text(served + "\n")
+        with tarfile.open(archive, "w:gz") as tar:
+            tar.add(cluster.nodes[0].data_directory, "data", filter=without_reserve)
+            tar.add(backup, "backup")
+
+
+def without_reserve(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    return None if file.name.endswith("seedlog.reserve") else file
+
+
+def write_period(cluster: SeedlogCluster, period: str) -> None:
+    cluster.seedlog("user", "add", period, "--password-stdin", input=PASSWORD.encode())
+    cluster.seedlog("acl", "allow", period, "--consume", "--topic", f"{period}.*", "--group", "*")
+    cluster.seedlog("produce", "-m", period)
+
+    write_orders(cluster, f"{period}.orders")
+    cluster.seedlog("consume", "-t", f"{period}.orders", "--group", f"{period}.billing", "-n", 7)
+    write_compacted(cluster, f"{period}.table")
+    write_transactions(cluster, period)
+
+
+def write_orders(cluster: SeedlogCluster, topic: str) -> None:
+    cluster.seedlog("topic", "create", topic, "--partitions=2", "--max-age=7d", "--config=max.message.bytes=50000")
+    for codec in ["none", "gzip", "snappy", "lz4", "zstd"]:
+        producer = Producer(as_root(cluster) | {"compression.type": codec, "enable.idempotence": True})
+        for number in range(8):
+            producer.produce(topic, codec * 40, f"order-{number}", partition=number % 2, headers={"codec": codec})
+        assert producer.flush(SECONDS_MAX) == 0
+    cluster.seedlog("topic", "trim", topic, 2, "--partition=1", "--yes")
+
+
+def write_compacted(cluster: SeedlogCluster, topic: str) -> None:
+    cluster.seedlog("topic", "create", topic, "--cleanup-policy=compact", "--config=max.compaction.lag.ms=1")
+    updates = b"kept:1\nchanged:1\ndeleted:1\nchanged:2\ndeleted:\nlast:1\n"
+    cluster.seedlog("produce", "-t", topic, "--key-delimiter=:", "-Z", input=updates)
+    partition = TopicPartition(topic, 0)
+    until(f"{topic} is compacted", lambda: len(committed_records(as_root(cluster), partition)) == 4, 120)
+
+
+def write_transactions(cluster: SeedlogCluster, period: str) -> None:
+    topic = f"{period}.payments"
+    cluster.seedlog("topic", "create", topic)
+    with Consumer(as_root(cluster) | {"group.id": f"{period}.payer"}) as consumer:
+        group = consumer.consumer_group_metadata()
+
+    producer = Producer(as_root(cluster) | {"transactional.id": period, "transaction.timeout.ms": 900_000})
+    producer.init_transactions(SECONDS_MAX)
+    for offset, fate in enumerate(["committed", "aborted", "committed", "open"], start=1):
+        producer.begin_transaction()
+        producer.produce(topic, fate)
+        assert producer.flush(SECONDS_MAX) == 0
+        producer.send_offsets_to_transaction([TopicPartition(f"{period}.orders", 0, offset)], group, SECONDS_MAX)
+        if fate == "committed":
+            producer.commit_transaction(SECONDS_MAX)
+        elif fate == "aborted":
+            producer.abort_transaction(SECONDS_MAX)
+
+
+def purge_current_segment(cluster: SeedlogCluster, backup: Path) -> None:
+    """Fills segments with a topic and deletes it, so that the node relocates all other records."""
+    segment = max(cluster.nodes[0].data_directory.rglob("*.store"))
+    fill_segments(cluster, "filler", 24)
+    cluster.seedlog("backup", "create", backup)
+    cluster.seedlog("topic", "delete", "filler", "--yes")
+    until(f"{segment.name} is purged", lambda: not segment.exists(), 120)
+
+
+def fill_segments(cluster: SeedlogCluster, topic: str, count: int) -> None:
+    for _ in range(count):
+        cluster.seedlog("produce", "-t", topic, input=b"x" * SEGMENT_BYTES)

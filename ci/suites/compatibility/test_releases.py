@@ -1,0 +1,59 @@
+"""This version reads the data directory and the backup of each release (docs/reference/compatibility.md)."""
+
+import json
+import tarfile
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+
+from compatibility.contents import SECONDS_MAX, as_root, committed_records, contents
+from compatibility.record_release import PASSWORD, PERIODS, RELEASES
+from fixtures import SeedlogCluster
+
+
+@pytest.mark.parametrize("source", ["data", "backup"])
+@pytest.mark.parametrize("version", sorted(file.stem for file in RELEASES.glob("*.json")))
+def test_a_node_serves_and_continues_what_a_release_wrote(version, source):
+    cluster = SeedlogCluster(1, ["--passwords"], policy="")
+    data = cluster.nodes[0].data_directory
+    with tarfile.open(RELEASES / f"{version}.tar.gz") as archive:
+        archive.extractall(cluster.directory)
+
+    if source == "backup":
+        cluster.seedlog("backup", "verify", cluster.directory / "backup")
+        cluster.seedlog("backup", "restore", cluster.directory / "backup", data)
+    else:
+        (cluster.directory / "data").rename(data)
+    cluster.seedlog("node", "verify", data)
+
+    with cluster:
+        assert contents(cluster) == json.loads((RELEASES / f"{version}.json").read_text())
+
+        for period in PERIODS:
+            # A restore aborts the open transactions.
+            assert (period.encode() in cluster.seedlog("transaction", "list")) == (source == "data")
+            commit_payment(cluster, period)
+
+            for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"]:
+                assert payments_for_user(cluster, period, mechanism) == {0: b"committed", 2: b"committed", 4: b"new"}
+
+
+def commit_payment(cluster: SeedlogCluster, period: str) -> None:
+    producer = Producer(as_root(cluster) | {"transactional.id": period})
+    producer.init_transactions(SECONDS_MAX)
+    producer.begin_transaction()
+    producer.produce(f"{period}.payments", "new")
+    producer.commit_transaction(SECONDS_MAX)
+
+
+def payments_for_user(cluster: SeedlogCluster, user: str, mechanism: str) -> dict[int, bytes]:
+    login = {
+        "bootstrap.servers": cluster.brokers,
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(cluster.certs / "ca.pem"),
+        "sasl.mechanism": mechanism,
+        "sasl.username": user,
+        "sasl.password": PASSWORD,
+    }
+    records = committed_records(login, TopicPartition(f"{user}.payments", 0))
+    return {record.offset(): record.value() for record in records}
