@@ -21,8 +21,8 @@ persistence:
   # The default is the cluster's default storage class.
   storageClass: ""
 
-# Settings of the nodes by their names in docs/reference/configuration.md: limits, traces, auto-create-topics, dead-server-grace
-# and the log's filter, such as:
+# Settings of the nodes by their names in docs/reference/configuration.md: limits, traces, auto-create-topics,
+# dead-server-grace and the log's filter, such as:
 #   auto-create-max-age: 7d
 #   segment-bytes-max: 16MiB
 #   otlp-endpoint: http://collector.monitoring:4317

@@ -112,7 +112,7 @@ errors! {
     /// the records.
     #[error(
         "the log does not know the producer {id}: this cluster did not register it, or newer producers have taken \
-         its place. The log remembers about 20,000 pairs of producer and partition"
+         its place"
     )]
     ProducerForgotten { id: u64 } = "PRODUCER_FORGOTTEN", FailedPrecondition, 412;
     /// The cluster currently has no leader, for example during an election.

@@ -22,7 +22,7 @@ Examples:
   seedlog acl allow billing --consume --topic 'shop.*' --group billing
   seedlog acl allow shop --produce --topic shop.orders --transactional-id 'shop-*'
   seedlog acl allow CN=web --operation describe --topic '*'    for the certificate web
-  seedlog acl allow ann --admin --cluster --topic '*' --group '*'")]
+  seedlog acl allow operator --admin --cluster --topic '*' --group '*'")]
 pub struct Allow {
     #[command(flatten)]
     selection: Selection,

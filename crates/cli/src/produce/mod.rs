@@ -59,8 +59,8 @@ Examples:
   seedlog produce access.log
   seedlog produce -m hello -m 'a second record'
   seedlog produce -t orders -k customer-7 -m paid      the key chooses the partition
-  seedlog produce --key-delimiter : users              the line `ada:42` becomes key ada, value 42
-  seedlog produce -t users -Z -k ada -m ''             a tombstone for the key ada
+  seedlog produce --key-delimiter : users              the line `id7:42` becomes key id7, value 42
+  seedlog produce -t users -Z -k id7 -m ''             a tombstone for the key id7
   seedlog produce --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400 access.log
   seedlog produce --whole --key logo --header content-type=image/png logo.png
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400

@@ -1,4 +1,4 @@
-//! How a node divides its memory. docs/guides/sizing.md has the same table.
+//! How a node divides its memory.
 
 use std::sync::OnceLock;
 

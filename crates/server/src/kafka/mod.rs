@@ -1,5 +1,5 @@
-//! The Kafka protocol. Every node serves every request. docs/guides/kafka.md lists the differences from Kafka, and
-//! docs/internals/kafka.md has the reasons.
+//! The Kafka protocol. Every node serves every request. docs/reference/kafka-compatibility.md lists the differences
+//! from Kafka, and docs/internals/kafka.md has the reasons.
 
 mod acls;
 mod alter_configs;
