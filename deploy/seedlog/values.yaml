@@ -88,6 +88,8 @@ service:
   # The DNS domain of the load balancers: clients outside reach the first pod at seedlog-0.DOMAIN. external-dns creates
   # these names. Kafka clients need it.
   lbDomain: ""
+  # Allows external access without TLS. Anyone who reaches the service can then read, write and delete all topics.
+  insecure: false
 
 # Names by which HTTP clients reach the nodes, such as the host of an Ingress. The nodes refuse unknown names.
 httpHosts: []

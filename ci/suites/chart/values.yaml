@@ -17,17 +17,18 @@ seedlog:
       gossip: { existingSecret: my-gossip-key }
     passwords: { <<: *tls, passwords: true }
     encrypted gossip without TLS: { gossip: { existingSecret: my-gossip-key } }
-    a service per pod from Metacontroller: { service: { lb: true, lbMode: metacontroller } }
+    a service per pod from Metacontroller: { service: { lb: true, lbMode: metacontroller, insecure: true } }
     a service per pod from Helm: &outside
       service:
         lb: true
+        insecure: true
         lbDomain: log.example.org
         lbAnnotations: { example.org/kind: internal }
         lbSourceRanges: [192.0.2.0/24, "2001:db8::/32"]
     TLS for clients outside: { <<: [*cert-manager, *outside], replicaCount: 5 }
     one address: { <<: *cert-manager, service: { type: LoadBalancer, address: "log.example.org:8400" } }
     one IP address: { <<: *cert-manager, service: { type: NodePort, address: "192.0.2.1:30400" } }
-    a node port: { service: { type: NodePort, annotations: { example.org/a: b } } }
+    a node port: { service: { type: NodePort, insecure: true, annotations: { example.org/a: b } } }
     monitoring: { serviceMonitor: { enabled: true, labels: { release: prometheus } }, prometheusRule: { enabled: true } }
     placement:
       spread: { nodes: DoNotSchedule, zones: DoNotSchedule }
@@ -57,6 +58,8 @@ seedlog:
     - [{ persistence: { size: 10GB } }, "persistence.size: Does not match pattern"]
     - [{ service: { lbMode: helm } }, 'must be one of the following: "metacontroller", "static"']
     - [{ service: { address: log.example.org } }, "service.address: Does not match pattern"]
+    - [{ service: { lb: true } }, "enable TLS, or set service.insecure"]
+    - [{ service: { type: NodePort } }, "enable TLS, or set service.insecure"]
     - [{ service: { address: "a.org:1", lb: true, lbDomain: b.org } }, "Set service.address or service.lbDomain"]
     - [{ passwords: true }, "Passwords need TLS"]
     - [{ tls: { existingSecret: a } }, "set gossip.existingSecret to a Secret with gossip.key"]

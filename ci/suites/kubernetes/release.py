@@ -64,6 +64,8 @@ class Release:
         return record
 
     def upgrade(self, *values: str) -> None:
+        # Some tests use external access without TLS.
+        values += ("service.insecure=true",)
         run("helm", "upgrade", "--install", "log", ROOT / "deploy/seedlog", "--reuse-values", "--set", ",".join(values))
         self.wait_until_ready()
 

@@ -11,3 +11,7 @@
 {{- if and .Values.service.address .Values.service.lb .Values.service.lbDomain -}}
 {{- fail "Set service.address or service.lbDomain, not both" -}}
 {{- end -}}
+{{- $isExternal := or .Values.service.lb .Values.service.address (ne .Values.service.type "ClusterIP") -}}
+{{- if and $isExternal (not (include "seedlog.certificate" .)) (not .Values.service.insecure) -}}
+{{- fail "Without TLS, external access lets anyone read and delete all data: enable TLS, or set service.insecure" -}}
+{{- end -}}
