@@ -1,6 +1,7 @@
 """Records the fixture of a new release: `ci/suite compatibility/record_release.py`.
 
-The fixture is an archive with a data directory and a backup, and a JSON file with what the release itself served.
+The fixture is an archive with a data directory and a backup, a JSON file with what the release itself served, and a
+text file that lists its public API.
 """
 
 import json
@@ -10,6 +11,7 @@ from pathlib import Path
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from compatibility.contents import SECONDS_MAX, as_root, committed_records, contents
+from compatibility.public_api import public_api
 from fixtures import SeedlogCluster, until
 
 RELEASES = Path(__file__).parent / "releases"
@@ -38,6 +40,7 @@ def test_record_the_fixture_of_this_version():
         cluster.kill()
 
         (RELEASES / f"{version}.json").write_text(served + "\n")
+        (RELEASES / f"{version}.txt").write_text("\n".join(sorted(public_api())) + "\n")
         with tarfile.open(archive, "w:gz") as tar:
             tar.add(cluster.nodes[0].data_directory, "data", filter=without_reserve)
             tar.add(backup, "backup")

@@ -1,4 +1,4 @@
-"""This version reads the data directory and the backup of each release (docs/reference/compatibility.md)."""
+"""This version reads the data of each release, and still has its API (docs/reference/compatibility.md)."""
 
 import json
 import tarfile
@@ -7,12 +7,21 @@ import pytest
 from confluent_kafka import Producer, TopicPartition
 
 from compatibility.contents import SECONDS_MAX, as_root, committed_records, contents
+from compatibility.public_api import public_api
 from compatibility.record_release import PASSWORD, PERIODS, RELEASES
 from fixtures import SeedlogCluster
 
+VERSIONS = sorted(file.stem for file in RELEASES.glob("*.json"))
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_nothing_is_removed_from_the_public_api(version):
+    released = set((RELEASES / f"{version}.txt").read_text().splitlines())
+    assert released - public_api() == set()
+
 
 @pytest.mark.parametrize("source", ["data", "backup"])
-@pytest.mark.parametrize("version", sorted(file.stem for file in RELEASES.glob("*.json")))
+@pytest.mark.parametrize("version", VERSIONS)
 def test_a_node_serves_and_continues_what_a_release_wrote(version, source):
     cluster = SeedlogCluster(1, ["--passwords"], policy="")
     data = cluster.nodes[0].data_directory
