@@ -233,7 +233,14 @@ impl Node {
             Box::pin(self.wait_for_run()).await?;
         }
 
-        let Permits { memory, place } = self.admit(draft).await?;
+        // A former leader must not wait here. Its backlog may hold calls that it has forwarded to the new leader, while
+        // the backlog of that node holds this call.
+        let Permits { memory, place } = select! {
+            permits = self.admit(draft) => permits?,
+            () = self.leader_differs(&Leading::ThisNode) => {
+                return Err(ProduceError::NotLeader { leader: self.monitor().leader_elsewhere() });
+            }
+        };
         let pending = self.append(draft, memory, place).await?;
         Ok(pending.traced(call, None))
     }
