@@ -1,6 +1,7 @@
 """The applications that move between the clusters. The value of each order is its number."""
 
 import contextlib
+import time
 
 from confluent_kafka import Consumer, Producer
 
@@ -11,6 +12,7 @@ from fixtures.background import repeating
 
 TOPIC = "shop.orders"
 PARTITIONS = 3
+TIMESTAMP = int(time.time() * 1000)
 
 
 class Shop:
@@ -70,3 +72,15 @@ def abort_a_transaction(client: ReferenceClient) -> None:
         producer.produce(TOPIC, "aborted", partition=partition)
     producer.flush(PATIENCE)
     producer.abort_transaction(PATIENCE)
+
+
+def write(client: ReferenceClient, topic: str, *values: str | None) -> None:
+    """Equal values give equal records, in any cluster."""
+    for value in values:
+        client.send(topic, "key", value, partition=0, timestamp=TIMESTAMP)
+    client.flush()
+
+
+def recreate_topic(client: ReferenceClient, topic: str) -> None:
+    client.admin.delete_topics([topic])[topic].result()
+    client.create_topic(topic, 1)

@@ -5,28 +5,30 @@ import os
 import shlex
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 from applications.waiting import PATIENCE
-from fixtures import KafkaCluster, SeedlogCluster, need, run, running, until
+from fixtures import ROOT, KafkaCluster, SeedlogCluster, need, run, running, until
 from fixtures.java import class_path, java_command
 from fixtures.pages import Block
 
 
 class Terminal:
-    def __init__(self, kafka: KafkaCluster, seedlog: SeedlogCluster):
-        need("kcat", "jq")
+    def __init__(self, kafka: KafkaCluster, seedlog: SeedlogCluster, directory: Path):
+        need("jq")
         self.kafka = kafka
-        self.directory = seedlog.directory
+        self.directory = directory
+        (directory / "migration.py").symlink_to(ROOT / "docs/getting-started/migration.py")
         self.programs = self.directory / "bin"
         self.programs.mkdir()
         (self.programs / "seedlog").symlink_to(Path(seedlog.program).resolve())
 
         self._add_script("connect-mirror-maker.sh", "mirror", "connect.mirror.MirrorMaker")
-        self._add_script("kafka-topics.sh", "kafka", "tools.TopicCommand")
         self._add_script("kafka-consumer-groups.sh", "kafka", "tools.consumer.group.ConsumerGroupCommand")
 
-        environment = seedlog.client_environment() | {"PATH": f"{self.programs}:{os.environ['PATH']}"}
+        path = f"{self.programs}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+        environment = seedlog.client_environment() | {"PATH": path}
         self.options = {"cwd": self.directory, "env": environment}
 
     def _add_script(self, name: str, libraries: str, main_class: str) -> None:

@@ -10,19 +10,14 @@ from applications.reference_client import ReferenceClient
 from applications.waiting import eventually, eventually_equal
 from fixtures import ROOT, STABLE_LEADER, KafkaCluster, SeedlogCluster
 from fixtures.pages import Page
-from migration.shop import PARTITIONS, TOPIC, Group, Shop, abort_a_transaction
+from migration.shop import PARTITIONS, TOPIC, Group, Shop, abort_a_transaction, recreate_topic, write
 from migration.terminal import Terminal
 
 PAGE = "getting-started/migrating-from-kafka.md"
 TEXT = (ROOT / "docs" / PAGE).read_text()
 # This topic has no records at the cutover.
 QUIET_TOPIC = "shop.refunds"
-
-
-@pytest.fixture(scope="module")
-def kafka():
-    with KafkaCluster(1, {"log.retention.hours": 168}) as running:
-        yield running
+RECREATED_TOPIC = "shop.carts"
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +28,7 @@ def seedlog():
 
 @pytest.fixture(scope="module")
 def terminal(kafka, seedlog):
-    return Terminal(kafka, seedlog)
+    return Terminal(kafka, seedlog, seedlog.directory)
 
 
 class Migration:
@@ -52,6 +47,12 @@ class Migration:
         for block in self.page.take(heading):
             self.terminal.run(block.code)
 
+    def create_users(self) -> None:
+        [create] = self.page.take("1. Create users and ACLs")
+        self.terminal.run(create.code)
+        # Repeating the step must keep the passwords.
+        self.terminal.run(create.code)
+
     def log_in(self, user: str) -> ReferenceClient:
         return ReferenceClient(self.seedlog, self.terminal.login(user))
 
@@ -68,6 +69,9 @@ class Migration:
     def fill_kafka(self) -> None:
         self.create_trimmed_topic(TOPIC)
         self.create_trimmed_topic(QUIET_TOPIC)
+        self.kafka.create_topic("unrelated", 1)
+        self.kafka.create_topic(RECREATED_TOPIC, 1)
+        write(self.kafka, RECREATED_TOPIC, "old")
         self.shop.write(self.kafka, 1500)
         abort_a_transaction(self.kafka)
         self.shop.write(self.kafka, 1500)
@@ -95,6 +99,7 @@ class Migration:
         [describe] = self.page.take("4. Move the consumer groups")
         final_check, save_offsets = self.page.take("5. Move the producers")
 
+        topics = set(self.kafka.admin.list_topics().topics)
         self.terminal.run(configure.code)
         with self.terminal.running("to-seedlog", copy.code):
             with self.shop.writing(self.kafka):
@@ -108,13 +113,7 @@ class Migration:
             self.terminal.repeat(final_check)
         self.terminal.run(save_offsets.code)
         self.check_orders(self.log_in("billing"))
-        assert all(topic.startswith(("shop.", "__")) for topic in self.kafka.admin.list_topics().topics)
-
-        self.kafka.send(QUIET_TOPIC, "refund", "overlooked", partition=0)
-        self.kafka.flush()
-        result = self.terminal.try_run(final_check.code)
-        assert result.returncode == 1
-        assert result.stdout.startswith(f"{QUIET_TOPIC}, partition 0:")
+        assert set(self.kafka.admin.list_topics().topics) == topics
 
     def set_retention(self) -> None:
         admin = self.log_in("mirrormaker")
@@ -133,21 +132,29 @@ class Migration:
         with urllib.request.urlopen(f"http://{self.seedlog.leader().http_address}/metrics", timeout=30) as metrics:
             assert f'seedlog_group_lag_records{{group="billing",topic="{TOPIC}"}} 42\n' in metrics.read().decode()
 
+    def complicate_the_rollback(self) -> None:
+        admin = self.log_in("mirrormaker")
+        write(self.kafka, QUIET_TOPIC, "overlooked")
+        write(admin, QUIET_TOPIC, "new")
+        admin.commit("refunds", QUIET_TOPIC, {0: 1})
+        recreate_topic(admin, RECREATED_TOPIC)
+        write(admin, RECREATED_TOPIC, "first", "second")
+
     def move_back(self) -> None:
-        store_position, copy = self.page.take("Copy the new records back")
+        prepare, copy = self.page.take("Copy the new records back")
+        [accept_late_records] = self.page.take("Late records in Kafka")
         describe, final_check = self.page.take("Move the applications back")
 
         # Kafka has one broker, so one of the page's special cases applies.
         factors = re.findall(r"`([\w.-]*replication\.factor)`", section("Special cases"))
         self.terminal.run("cat >> common.properties", input="".join(f"{name}=1\n" for name in factors))
 
-        producer = self.log_in("shop")
-        producer.send(QUIET_TOPIC, "refund", "new", partition=0)
-        self.terminal.run(store_position.code)
-        assert "seconds behind" in self.terminal.try_run(final_check.code).stdout
+        assert self.terminal.try_run(prepare.code).returncode == 1
+        prepare.check_output(self.terminal.run(accept_late_records.code))
+        assert "is missing" in self.terminal.try_run(final_check.code).stdout
 
         with self.terminal.running("to-kafka", copy.code):
-            with self.shop.writing(producer):
+            with self.shop.writing(self.log_in("shop")):
                 self.move_billing(self.log_in("billing"), self.kafka, describe.code)
             self.terminal.repeat(final_check)
 
@@ -156,6 +163,8 @@ class Migration:
         self.audit.read(self.kafka, self.shop.count)
         self.check_orders(self.kafka)
         eventually_equal("the refunds", lambda: values(self.kafka, QUIET_TOPIC, 0), ["overlooked", "new"])
+        assert self.kafka.committed_offsets("refunds", QUIET_TOPIC)[0] == 0
+        eventually_equal("the carts", lambda: values(self.kafka, RECREATED_TOPIC, 0), ["old", "first", "second"])
 
     def check_orders(self, client: ReferenceClient) -> None:
         """Each order is in its partition, once and in order."""
@@ -192,9 +201,10 @@ def test_the_settings_of_the_table_exist(terminal):
 def test_no_group_misses_a_record_on_the_way_to_seedlog_or_back(kafka, seedlog, terminal):
     migration = Migration(kafka, seedlog, terminal)
     migration.fill_kafka()
-    migration.run_section("1. Create users and ACLs")
+    migration.create_users()
     migration.move_to_seedlog()
     migration.set_retention()
     migration.monitor_lag()
+    migration.complicate_the_rollback()
     migration.move_back()
     migration.page.assert_all_taken()
