@@ -78,11 +78,11 @@ fn without_a_majority_no_node_is_ready_and_each_response_names_the_missing_voter
         }
         let mut names = lost.map(|number| cluster.text(number, "name"));
         names.sort_unstable();
-        let said = readyz(http, 503);
-        assert!(said.contains("NO_MAJORITY") || said.contains("NO_LEADER"), "{said}");
+        // A leader with an uncommitted entry can report REPLICATION_STUCK first.
         let missing = within(SOON, || {
             let said = readyz(http, 503);
-            names.iter().all(|name| said.contains(name)).then_some(said)
+            let lacks_majority = said.contains("NO_MAJORITY") || said.contains("NO_LEADER");
+            (lacks_majority && names.iter().all(|name| said.contains(name))).then_some(said)
         });
         assert!(missing.contains("1 of 3 voters reachable: node-") && missing.contains(" are not"), "{missing}");
         assert_eq!(serving_status(rpc), ServingStatus::NotServing);
