@@ -179,12 +179,15 @@ impl Searched<'_> {
         let has_text = |field: &[u8]| field.windows(text.len()).any(|window| window.eq_ignore_ascii_case(text));
         let headers = record.headers.iter().flat_map(|header| [header.name.as_bytes(), &header.value[..]]);
         let mut fields = headers.chain(record.key.as_deref()).chain([&record.value[..]]);
+        // The field `type` is stored as a header, and Kafka clients see it as one.
+        let type_matches =
+            || record.r#type != 0 && (has_text(b"seedlog.type") || has_text(record.r#type.to_string().as_bytes()));
         let timestamp_ms = self.timestamp_ms(record);
 
         request.since_ms.is_none_or(|since_ms| timestamp_ms >= since_ms)
             && request.until_ms.is_none_or(|until_ms| timestamp_ms < until_ms)
             && (request.key.is_none() || request.key == record.key)
-            && (text.is_empty() || fields.any(has_text))
+            && (text.is_empty() || fields.any(has_text) || type_matches())
     }
 
     fn about(&self, offset: u64, what: &str) -> String {
