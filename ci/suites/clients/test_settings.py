@@ -169,14 +169,18 @@ def test_the_cli_skips_no_line_whose_batch_is_within_max_message_bytes(cluster, 
     assert cluster.seedlog("consume", "--topic", topic) == line
 
 
-def test_a_mirror_raises_the_limit_of_its_copy_for_a_large_record():
+@pytest.mark.parametrize("later_limit", ["3000000", "1000", "default"])
+def test_a_mirror_copies_a_large_record_and_the_current_limit_of_its_topic(later_limit):
     line = b"x" * 2_000_000 + b"\n"
     with SeedlogCluster(1) as source, SeedlogCluster(1) as destination:
         source.seedlog("topic", "create", "large", "--config", "max.message.bytes=3000000")
-        source.seedlog("produce", "--topic", "large", input=line)
+        source.seedlog("produce", "--topic", "large", "--compression", "none", input=line)
+        source.seedlog("topic", "set", "large", "--config", f"max.message.bytes={later_limit}")
 
         destination.seedlog("mirror", "--once", "--from", source.brokers)
         assert destination.seedlog("consume", "--topic", "large") == line
+        settings = {it["name"]: it["value"] for it in destination.nodes[0].http("/v1/topics/large")["configs"]}
+        assert settings.get("max.message.bytes", "default") == later_limit
 
 
 def test_an_empty_cleanup_policy_over_http_does_not_turn_retention_off(cluster, topic):

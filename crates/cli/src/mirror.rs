@@ -13,7 +13,7 @@ use indicatif::ProgressBar;
 use seedlog_client::mirror::{
     self, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus, PartitionStatus, Progress, Side,
 };
-use seedlog_client::{Cluster, ClusterOptions};
+use seedlog_client::{Cluster, ClusterOptions, Error};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -227,7 +227,9 @@ fn failed(error: MirrorError) -> Failure {
         MirrorError::Call { side: Side::Source, error } if error.is_login_refused() => "; see --from-user",
         MirrorError::Call { error, .. } if error.is_login_refused() => "; see --user",
         MirrorError::Fenced { .. } => "; see --fencing-token",
-        MirrorError::Refused { .. } => "; see `seedlog topic describe` for its limits",
+        MirrorError::Refused { error: Error::Server(refusal), .. } if refusal.is_caused_by_the_records() => {
+            "; check the setting batch-bytes-max of its nodes"
+        }
         _ => "",
     };
     Failure::new(format!("{error}{hint}"))

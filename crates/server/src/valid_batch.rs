@@ -74,6 +74,11 @@ impl ValidBatch {
     /// Checks the limits of the partition's topic as this node knows them, or those of a new topic. They may have just
     /// been raised, so a caller lets the leader confirm them before it refuses the batch.
     pub fn check_for(&self, partition: Option<&Partition>, limits: &Limits) -> Result<(), ApiError> {
+        // A topic's limits apply to new records. A mirror's source may have accepted these under other limits.
+        if self.is_from_mirror {
+            return self.check_batch_bytes(limits);
+        }
+
         let checked = self.check_limits(partition.map(Partition::write_limits).unwrap_or_default(), limits);
 
         // The retry of a batch that is in the log succeeds, even if a limit has been lowered since.
@@ -95,16 +100,13 @@ impl ValidBatch {
 
         // The state machine checks this limit too. Refusing the batch here keeps it off the disks.
         let bytes = self.batch.bytes().len();
-        let may_be_recompressed = self.is_from_mirror && topic.requires_key;
-        if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max && !may_be_recompressed) {
+        if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max) {
             return Err(ApiError::BatchTooLarge { bytes, max });
         }
         self.check_batch_bytes(limits)?;
 
-        // The source of a mirror can have records from before its topic was compacted.
         if let Some(index) = self.extremes.first_without_key
             && topic.requires_key
-            && !self.is_from_mirror
         {
             return Err(ApiError::KeyRequired { index });
         }

@@ -11,8 +11,8 @@ use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
-use seedlog_api::v1::{ConfigChange, MirrorConditions, ProduceRequest, TopicChange};
-use seedlog_api::{ApiError, MAX_MESSAGE_BYTES};
+use seedlog_api::ApiError;
+use seedlog_api::v1::{MirrorConditions, ProduceRequest};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl Mirror {
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = if reads < READS_MAX { batches.offsets.end..status.source.end } else { 0..0 };
-            let writing = self.write(&from, &to, self.conditions(pair.existing_copy()), status, batches);
+            let writing = self.write(&to, self.conditions(pair.existing_copy()), status, batches);
             let (written, read_ahead) = join(writing, read(rest)).await;
             written?;
             next = read_ahead?;
@@ -94,26 +94,16 @@ impl Mirror {
 
     async fn write(
         &self,
-        from: &Cluster,
         to: &Cluster,
         conditions: MirrorConditions,
         status: &PartitionStatus,
         mut rest: Batches,
     ) -> Result<(), MirrorError> {
-        let mut has_compared_limits = false;
         loop {
             let appended = to.write_once(|client| self.append(client, conditions, &mut rest)).await;
             let Err(error) = appended else { return Ok(()) };
 
-            let is_too_large =
-                matches!(error, Error::Server(ApiError::RecordTooLarge { .. } | ApiError::BatchTooLarge { .. }));
-            if is_too_large && !has_compared_limits {
-                has_compared_limits = true;
-                raise_size_limit(from, to, conditions).await?;
-                continue;
-            }
-
-            // The destination may have lower limits. Halve the batch, until it fits or one record is the cause.
+            // The destination may have a lower batch limit. Halve the batch until it fits or has one record.
             let mut offset = rest.offsets.start;
             if matches!(&error, Error::Server(refused) if refused.is_caused_by_the_records())
                 && let Some(piece) = rest.batches.pop_front()
@@ -184,19 +174,4 @@ impl Mirror {
 
         try_join(sending, receiving).await.map(|_| ())
     }
-}
-
-/// Gives the copy the `max.message.bytes` of its source, if that is higher or the copy has none.
-async fn raise_size_limit(from: &Cluster, to: &Cluster, conditions: MirrorConditions) -> Result<(), MirrorError> {
-    let source_limit = from.describe().await.map_err(MirrorError::at(Side::Source))?.message_bytes_max();
-    let copy_limit = to.describe().await.map_err(MirrorError::at(Side::Destination))?.message_bytes_max();
-    if source_limit <= copy_limit {
-        return Ok(());
-    }
-
-    let config =
-        ConfigChange { name: MAX_MESSAGE_BYTES.to_owned(), value: source_limit.map(|bytes| bytes.to_string()) };
-    let change = TopicChange { configs: vec![config], mirror_conditions: Some(conditions), ..TopicChange::default() };
-    let changed = to.write_once(|client| async move { client.set_topic(change).await }).await;
-    changed.map(drop).map_err(MirrorError::at(Side::Destination))
 }

@@ -6,6 +6,7 @@ use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
+use seedlog_api::MAX_MESSAGE_BYTES;
 use seedlog_api::v1::{ConfigChange, MirrorConditions, Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::collections::BTreeSet;
@@ -190,9 +191,9 @@ impl Mirror {
             mirror_of: Some(pair.mirror_of.clone()),
             ..TopicChange::default()
         };
-        if pair.is_new_copy() && pair.source.is_compacted() {
-            change.cleanup_policy = Some(pair.source.cleanup_policy.clone());
-            change.configs = self.compaction_settings(&pair.source).await?;
+        if pair.is_new_copy() {
+            change.cleanup_policy = pair.source.is_compacted().then(|| pair.source.cleanup_policy.clone());
+            change.configs = self.settings_to_copy(&pair.source).await?;
         }
 
         let claimed = match &pair.copy {
@@ -212,7 +213,7 @@ impl Mirror {
         Ok(())
     }
 
-    async fn compaction_settings(&self, source: &Topic) -> Result<Vec<ConfigChange>, MirrorError> {
+    async fn settings_to_copy(&self, source: &Topic) -> Result<Vec<ConfigChange>, MirrorError> {
         let topic = self.source.topic(&source.name).topic_id(source.id);
         let described = topic.describe().await.map_err(MirrorError::at(Side::Source))?;
 
@@ -220,7 +221,12 @@ impl Mirror {
             let config = described.configs.iter().find(|config| config.name == name);
             ConfigChange { name: name.to_owned(), value: config.map(|config| config.value.clone()) }
         };
-        Ok(COMPACTION_SETTINGS.map(setting).into())
+        // Producers need the size limit when they switch to the copy.
+        let mut settings = vec![setting(MAX_MESSAGE_BYTES)];
+        if source.is_compacted() {
+            settings.extend(COMPACTION_SETTINGS.map(setting));
+        }
+        Ok(settings)
     }
 
     /// Stores the source's clean end in a partition of the copy that has no records: see [`Pair::has_missed_deletions`].

@@ -161,9 +161,8 @@ impl State {
             return Err(BadTransaction::NotOpen.into());
         }
         settings.check_writer(conditions.mirror_claim, conditions.fencing_token)?;
-        // Compaction at a mirror's source can make a batch larger, because it compresses the records again.
-        let may_be_recompressed = conditions.mirror_claim.is_some() && settings.cleanup().compacts;
-        if !may_be_recompressed {
+        // A mirror copies batches that its source has accepted, perhaps under a higher limit.
+        if conditions.mirror_claim.is_none() {
             settings.check_batch(append.batch_bytes)?;
         }
         // A sequence error is reported only if the topic's settings accept the batch.

@@ -224,12 +224,13 @@ fn a_record_that_the_destination_does_not_take_ends_it_there_and_nothing_behind_
     let a = Node::start_with(&[]);
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let small = ["--data-dir", data.to_str().unwrap(), "--bootstrap", "--record-bytes-max", "1KiB"];
+    let small =
+        ["--data-dir", data.to_str().unwrap(), "--bootstrap", "--record-bytes-max=900", "--batch-bytes-max=1KiB"];
     let b = Node::agent(&small, &[]);
     produce(&a.rpc, &["a0", &"x".repeat(2000), "a2"]);
     let refused = refusal(&a, &b, &[]);
     assert!(refused.contains("the record at offset 1 of \"default\", partition 0: "), "{refused}");
-    assert!(refused.contains("2000 bytes, the limit is 1024"), "{refused}");
+    has(&refused, "the limit is 1024; check the setting batch-bytes-max");
     assert_eq!(values(&b), "a0\n");
 }
 
