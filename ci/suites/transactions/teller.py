@@ -24,6 +24,8 @@ CONSUMER = {
     "enable.auto.commit": False,
     "session.timeout.ms": 6000,
     "heartbeat.interval.ms": 1000,
+    # Also the timeout of a JoinGroup request to a leader that hangs. The default is as long as the test waits.
+    "max.poll.interval.ms": 30000,
 }
 
 
