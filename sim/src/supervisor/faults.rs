@@ -285,9 +285,11 @@ impl Supervisor {
         let Some(handle) = Handle::current().get_node(machine.id) else { return };
         self.world.fired(kind);
 
-        let lives = self.nodes[to as usize - 1].machine.lives();
+        let target = &self.nodes[to as usize - 1].machine;
+        let lives = target.lives();
         let life = lives.load(Ordering::Relaxed);
-        let was_down = self.world.agent(to).is_none();
+        // A process that is still starting has no agent yet, but may be ready when the leader gets the request.
+        let was_down = !target.is_up();
         let world = self.world.clone();
         let under_way = self.transfers.clone();
         // The transfer may fail or come too late; the checks must hold in both cases.
