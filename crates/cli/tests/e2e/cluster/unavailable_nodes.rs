@@ -92,9 +92,13 @@ fn a_founder_that_reaches_no_other_founder_takes_no_records() {
 async fn a_founder_takes_no_forwarded_records_before_a_majority_of_the_founders_votes() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = founders(dir.path(), 4, 2);
+    // The leader replicates before it serves. Until it does, a forwarded call fails before it reaches the check.
+    for (_, process) in &nodes[..2] {
+        within(SOON, || process.log.read().contains("serves gRPC").then_some(()));
+    }
+
     let (follower, process) = &nodes[1];
     within(SOON, || process.log.read().contains("is the leader in term").then_some(()));
-    within(SOON, || process.log.read().contains("serves gRPC").then_some(()));
     let refused = Client::connect(follower).unwrap().produce(vec![Record::default()]).await.unwrap_err();
     assert!(matches!(refused, Error::Server(ApiError::NoLeader | ApiError::NotReady { .. })), "{refused:?}");
 }
