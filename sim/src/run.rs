@@ -351,6 +351,8 @@ impl Site {
         let Site { plan, world, clients, supervisor, working, restored } = self;
         // From now on, no forgotten call changes the log.
         sim::set_late_calls(0.0);
+        // After damaged messages, the leader backs off for longer than the deadlines of `settle` allow.
+        sim::set_flipped_bits(0.0, messages::flip);
 
         let began = madsim::time::Instant::now();
         let stop = async {
