@@ -29,10 +29,14 @@ class HeldRequest:
         """Has the effect of the client's request timeout, without the wait."""
         shut_down(self.client)
 
-    def deliver(self) -> int:
-        """Sends the request to the node, and returns the error code of the node's response."""
+    def release(self) -> bytes:
+        """Sends the request to the node, and returns the node's response."""
         self.released.set()
-        response = self.response.result(PATIENCE)
+        return self.response.result(PATIENCE)
+
+    def deliver(self) -> int:
+        """Releases an InitProducerId or EndTxn request, and returns the error code of the response."""
+        response = self.release()
 
         header_length = 9 if self.version >= FIRST_FLEXIBLE_VERSION[self.api] else 8
         _throttle_time, error_code = struct.unpack_from(">ih", response, header_length)

@@ -10,7 +10,7 @@ pub fn kinds(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static 
 }
 
 /// Rare states in clusters of every size.
-const RARE: [&str; 112] = [
+const RARE: [&str; 113] = [
     "search_finished",
     "search_step_without_records",
     "search_overtaken_by_a_trim",
@@ -32,6 +32,7 @@ const RARE: [&str; 112] = [
     "transaction_aborted_by_an_operator",
     "unstable_offset_refused",
     "zombie_fenced",
+    "aborted_sequence_refused",
     "checkpoint_committed",
     "marker_read",
     "woken_by_the_end_of_a_transaction",

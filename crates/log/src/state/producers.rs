@@ -230,6 +230,12 @@ impl Producers {
         });
     }
 
+    /// Forgets the producer's last batches in a partition, so that no batch counts as a repeat of them. The next
+    /// sequence stays the same.
+    pub(crate) fn forget_batches(&mut self, id: u64, partition: PartitionId) {
+        self.change(id, |producer| producer.row_mut(partition).batches = Default::default());
+    }
+
     /// Removes the rows of the `deleted` partitions, which are sorted. `next_id` is the id of the next new partition.
     pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId], next_id: PartitionId) {
         let is_deleted = |row: &Row| deleted.binary_search(&row.partition).is_ok();

@@ -177,7 +177,7 @@ impl Writes {
         }
 
         let batch = check_batch(handler, &partition, bytes).await?;
-        let record_count = batch.count();
+        let summary = BatchSummary { record_count: batch.count(), is_transactional: batch.is_transactional() };
         let producer = batch.producer();
         if batch.is_transactional() {
             Box::pin(check_transactional_id(handler, transactional_id, producer)).await?;
@@ -199,7 +199,7 @@ impl Writes {
         let append = Append { partition: partition.id(), conditions, gap: 0, batch };
         let write = Write::new(service, topic, append).propose(&partition, service.trace()).await?;
 
-        let outcome = wait_for_commit(service.clone(), topic.to_owned(), partition.clone(), write, record_count);
+        let outcome = wait_for_commit(service.clone(), topic.to_owned(), partition.clone(), write, summary);
         Ok(Proposal { outcome: Task::spawn(outcome.boxed()), partition, producer })
     }
 
@@ -356,15 +356,22 @@ async fn check_transactional_id(
     Ok(())
 }
 
+/// What [`write_error`] needs to know of a batch.
+#[derive(Clone, Copy)]
+struct BatchSummary {
+    record_count: u32,
+    is_transactional: bool,
+}
+
 async fn wait_for_commit(
     service: Service,
     topic: String,
     partition: Partition,
     write: ProposedWrite,
-    record_count: u32,
+    batch: BatchSummary,
 ) -> Result<ProducedPartition, KafkaError> {
     let outcome = write.outcome(&service, &topic).await;
-    let produced = outcome.map_err(|error| write_error(error, record_count))?;
+    let produced = outcome.map_err(|error| write_error(error, batch))?;
 
     let mut log_append_time_ms = -1;
     // A tiny request can be the repeat of a large batch, so a repeat does not read the disk.
@@ -389,11 +396,14 @@ async fn wait_for_commit(
 }
 
 /// Clients treat DUPLICATE_SEQUENCE_NUMBER as a success, so they get it only if the log has all records of the batch.
-fn write_error(cause: ApiError, record_count: u32) -> KafkaError {
-    if let ApiError::SequenceTooOld { sequence, expected } = cause {
+/// In a transaction, an old sequence does not prove that: the records with this sequence may have been aborted.
+fn write_error(cause: ApiError, batch: BatchSummary) -> KafkaError {
+    if let ApiError::SequenceTooOld { sequence, expected } = cause
+        && !batch.is_transactional
+    {
         let batch_start = ProducerSequence { sequence: sequence as u32, ..ProducerSequence::default() };
         let records_in_log = batch_start.records_until(expected as u32);
-        if records_in_log >= record_count {
+        if records_in_log >= batch.record_count {
             return KafkaError { code: ErrorCode::DUPLICATE_SEQUENCE_NUMBER, cause };
         }
     }

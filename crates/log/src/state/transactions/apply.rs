@@ -121,8 +121,11 @@ impl State {
             TransactionStatus::Open(_) if turn != own.turns.end => {
                 return Err(BadTransaction::OutOfTurn { turns: own.turns }.into());
             }
-            TransactionStatus::Open(_) => {
+            TransactionStatus::Open(ref open) => {
                 self.close(&own, ending);
+                if ending == Ending::Abort {
+                    self.forget_aborted_batches(producer.id, open);
+                }
                 own.status = TransactionStatus::Ended(ending);
             }
             // The retry of a request whose response was lost, or the abort of a transaction that never began.
@@ -175,6 +178,14 @@ impl State {
         let now = self.now();
         for group in &open.groups {
             Arc::make_mut(&mut self.groups).end_transaction(group, producer_id, ending, now);
+        }
+    }
+
+    /// After an abort, librdkafka gives the sequences of unacknowledged records to new records. If those counted as a
+    /// repeat, the next transaction would commit without them.
+    fn forget_aborted_batches(&mut self, producer_id: u64, aborted: &OpenTransaction) {
+        for partition in &aborted.partitions {
+            Arc::make_mut(&mut self.transactions).sequences.forget_batches(producer_id, *partition);
         }
     }
 

@@ -162,6 +162,21 @@ fn an_abort_hides_only_the_batches_of_its_transaction() {
 }
 
 #[test]
+fn no_batch_counts_as_a_repeat_of_an_aborted_one() {
+    let mut log = Log::new();
+    let client = log.open("a", &[1, 3]);
+    let client = log.end(&client, Ending::Abort).unwrap();
+    log.begin(&client).unwrap();
+
+    for partition in [1, 3] {
+        assert_eq!(log.write(&client, partition, 0), Err(Refusal::SequenceTooOld { sequence: 0, expected: 1 }));
+        assert_eq!(log.write(&client, partition, 1), Ok(Outcome::Appended { first_offset: 1, count: 1 }));
+        assert_eq!(log.write(&client, partition, 1), Ok(Outcome::Repeated { first_offset: 1, count: 1 }));
+        assert_eq!(log.write(&client, partition, 0), Err(Refusal::SequenceTooOld { sequence: 0, expected: 2 }));
+    }
+}
+
+#[test]
 fn a_delayed_end_or_offset_does_not_act_on_the_next_transaction() {
     for ending in [Ending::Commit, Ending::Abort] {
         let mut log = Log::new();

@@ -87,7 +87,11 @@ impl Member {
         match mishap {
             0..15 => {
                 self.has_committed = false;
-                return self.producer.end(&transaction, Ending::Abort).await;
+                self.producer.end(&transaction, Ending::Abort).await?;
+                if mishap < 8 {
+                    self.producer.rewind(transaction);
+                }
+                return Ok(());
             }
             15..30 if self.producer.timeout_ms == SHORT_TIMEOUT_MS => self.stall().await,
             30..45 => {

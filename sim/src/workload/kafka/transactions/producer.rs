@@ -24,12 +24,16 @@ pub struct Producer {
     pub timeout_ms: u32,
     pub epoch: ProducerEpoch,
     sequences: BTreeMap<Place, u32>,
+    /// Whether [`Producer::rewind`] has changed a sequence in this epoch.
+    has_rewound: bool,
 }
 
 pub struct Transaction {
     /// Its number in the ledger.
     pub number: usize,
     steps: VecDeque<Step>,
+    /// The producer's sequences before the transaction.
+    first_sequences: BTreeMap<Place, u32>,
 }
 
 enum Step {
@@ -59,7 +63,7 @@ impl Producer {
     /// The producer needs [`Producer::init`] first.
     pub fn new(maker: Maker, name: String, timeout_ms: u32) -> Producer {
         let epoch = ProducerEpoch { id: 0, epoch: 0 };
-        Producer { link: Link::new(maker), name, timeout_ms, epoch, sequences: BTreeMap::new() }
+        Producer { link: Link::new(maker), name, timeout_ms, epoch, sequences: BTreeMap::new(), has_rewound: false }
     }
 
     pub fn maker(&mut self) -> &mut Maker {
@@ -79,11 +83,13 @@ impl Producer {
         self.epoch =
             ProducerEpoch { id: response.producer_id.cast_unsigned(), epoch: response.producer_epoch.cast_unsigned() };
         self.sequences.clear();
+        self.has_rewound = false;
         Ok(())
     }
 
     /// Plans a transaction that writes to both outputs. With `copied`, it also commits the offset after these inputs.
     pub fn prepare(&mut self, copied: Option<(Identity, Inputs)>) -> Transaction {
+        let first_sequences = self.sequences.clone();
         let Maker { world, rng, .. } = self.maker();
         let mut places = outputs(world).expect("the topics stay");
         places.rotate_left(rng.random_range(0..2));
@@ -111,7 +117,7 @@ impl Producer {
             };
             steps.extend([Step::AddGroup, Step::SendOffset(identity, offset)]);
         }
-        Transaction { number, steps }
+        Transaction { number, steps, first_sequences }
     }
 
     /// Makes up to `count` further steps of the transaction.
@@ -141,6 +147,15 @@ impl Producer {
         let checked = world.lock().ledger.commit_acknowledged(transaction.number);
         world.check(checked);
         Ok(())
+    }
+
+    /// Gives the sequences of an aborted transaction to the next one. librdkafka does this if it has not received the
+    /// responses to the batches.
+    pub fn rewind(&mut self, aborted: Transaction) {
+        let Maker { client, world, .. } = self.maker();
+        world.event(format!("client {client} will reuse the sequences of transaction {}", aborted.number));
+        self.sequences = aborted.first_sequences;
+        self.has_rewound = true;
     }
 
     /// Clients also abort a transaction of which no node knows, unless their last one has committed.
@@ -219,7 +234,7 @@ impl Producer {
         for _ in 0..tries {
             if let Some(response) = self.link.call(request.clone()).await {
                 let error = error_of(&response);
-                if error == ErrorCode::NONE {
+                if matches!(error, ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
                     return Ok(response);
                 }
                 self.handle(R::API, error)?;
@@ -235,6 +250,10 @@ impl Producer {
         let Maker { client, world, .. } = &*maker;
         let failure = match error {
             ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_ID_MAPPING => {
+                Failure::EpochLost
+            }
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if self.has_rewound => {
+                world.fired("aborted_sequence_refused");
                 Failure::EpochLost
             }
             ErrorCode::ILLEGAL_GENERATION | ErrorCode::UNKNOWN_MEMBER_ID if api == Api::TxnOffsetCommit => {
