@@ -41,7 +41,7 @@ LOGIN_REFUSED = {
     AIOKAFKA: "SaslAuthenticationFailed",
     FRANZ_GO: "SASL_AUTHENTICATION_FAILED",
     SARAMA: "SASL Authentication failed",
-    KAFKAJS: "KafkaJSSASLAuthenticationError",
+    KAFKAJS: "SASL [A-Z0-9 ]+ authentication failed: (?!Closed connection|Connection |Not connected)",
 }
 NOT_AUTHORIZED = "(?i:authorization.?(failed|exception)|not authorized)"
 LIBRARIES = list(LOGIN_REFUSED)
