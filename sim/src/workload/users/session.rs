@@ -101,12 +101,14 @@ impl Session<'_> {
         });
     }
 
-    /// Whether the node has had a key for this login, and has lost each such key.
+    /// Whether the node has had a key for this login, and has applied the removal of each such key.
     pub fn is_revoked(&self) -> bool {
         let Visitor { node, world, .. } = self.visitor;
         let now = self.visitor.state_of_the_node();
         let inner = world.lock();
-        let states = inner.model.access_on(*node, self.began_ns);
+        let mut states = inner.model.access_on(*node, self.began_ns);
+        // A restart may take the node back to a state before the key was set, which revokes nothing.
+        states.retain(|state| state.index <= now.index);
         let keys: Vec<_> = states.iter().filter_map(|state| state.key_of(&self.login)).collect();
         !keys.is_empty() && keys.iter().all(|key| !now.keys.contains(key))
     }
