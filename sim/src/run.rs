@@ -415,9 +415,9 @@ impl Site {
 
         for machine in supervisor.machines() {
             count_disk_faults(&world, machine);
-            Handle::current().kill(machine.id);
             // The checks continue until the other cluster of a mirror has ended, too.
-            world.lock().health.node(machine.number, false, now_ns());
+            world.ended(machine.number);
+            Handle::current().kill(machine.id);
         }
     }
 }
