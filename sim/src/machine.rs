@@ -264,7 +264,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
         if event.result.is_ok()
             && let Some(change) = segments.lock().expect("no holder panics").see(event.operation, &event.path)
         {
-            inner.trace.event(now_ns(), format!("node {number} {change}"));
+            inner.event(format!("node {number} {change}"));
         }
     }));
 }

@@ -21,7 +21,7 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
         if let Some(written) = value.downcast_ref::<WrittenEntry>() {
             world.lock().model.written(written, now_ns());
         } else if let Some(LogLine(line)) = value.downcast_ref() {
-            world.lock().trace.event(now_ns(), format!("node {number} logs: {line}"));
+            world.event(format!("node {number} logs: {line}"));
         } else if let Some(AppliedUpTo(last)) = value.downcast_ref() {
             world.check(apply(&world, number, *last));
         }
@@ -41,11 +41,11 @@ fn apply(world: &World, number: u32, last: Option<EntryId>) -> Result<(), Mismat
 fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
     let WrittenEntry { previous, entry, state, .. } = &proposed.written;
     if previous.is_some_and(|previous| previous.term < entry.id.term) {
-        inner.trace.event(now_ns(), format!("a new leader commits its first entry, in term {}", entry.id.term));
+        inner.event(format!("a new leader commits its first entry, in term {}", entry.id.term));
     }
     let applied = inner.model.apply(proposed);
     for event in inner.model.take_events() {
-        inner.trace.event(now_ns(), format!("entry {} {event}", entry.id.index));
+        inner.event(format!("entry {} {event}", entry.id.index));
     }
     for state in inner.model.take_rare() {
         inner.count(state);

@@ -14,7 +14,7 @@ use crate::health::Health;
 use crate::histories::{CallId, Histories, Place};
 use crate::history::{Produce, Restarted, Seen, Violation};
 use crate::model::{Mismatch, Model};
-use crate::plan::{Limits, Plan};
+use crate::plan::{Limits, Plan, is_counted};
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
@@ -139,6 +139,13 @@ pub fn now_ns() -> u64 {
 }
 
 impl Inner {
+    /// Adds a line to the trace, and compares it with the next event that a scenario expects.
+    pub fn event(&mut self, line: String) {
+        // A line that only mentions a word such as "trim" does not show that the state of that name occurred.
+        self.advance_scenario(|expected| line.contains(expected) && !is_counted(expected));
+        self.trace.event(now_ns(), line);
+    }
+
     pub fn count(&mut self, what: &str) {
         *self.fired.entry(what.to_owned()).or_default() += 1;
         self.advance_scenario(|expected| expected == what);
@@ -311,10 +318,7 @@ impl World {
     }
 
     pub fn event(&self, line: impl Into<String>) {
-        let line = line.into();
-        let mut inner = self.lock();
-        inner.advance_scenario(|expected| line.contains(expected));
-        inner.trace.event(now_ns(), line);
+        self.lock().event(line.into());
     }
 
     pub fn fired(&self, what: &str) {
@@ -526,13 +530,13 @@ impl World {
         let mut leaders = nodes.iter().filter_map(|(number, node)| Some((*number, node.leads?)));
         let only = leaders.next().filter(|(number, _)| self.serves(*number) && leaders.next().is_none());
 
-        let Inner { health, trace, .. } = &mut *self.lock();
-        let before = health.led();
-        health.leader(only.map(|(_, term)| term), now_ns());
+        let mut inner = self.lock();
+        let before = inner.health.led();
+        inner.health.leader(only.map(|(_, term)| term), now_ns());
         if let Some((number, term)) = only
-            && health.led() != before
+            && inner.health.led() != before
         {
-            trace.event(now_ns(), format!("node {number} leads term {term}"));
+            inner.event(format!("node {number} leads term {term}"));
         }
     }
 
@@ -540,7 +544,7 @@ impl World {
         let before = self.lock().purged.insert(number, end_index).unwrap_or(0);
         if end_index > before {
             let event = format!("node {number} purges entries {before}..{end_index}");
-            self.lock().trace.event(now_ns(), event.clone());
+            self.event(event.clone());
             self.verify("acked survives", format_args!("{event}"), |model| model.check_purge(end_index));
         }
     }

@@ -257,3 +257,9 @@ pub fn rare(nodes: Option<u32>, mirror: bool) -> impl Iterator<Item = &'static s
     let rare = RARE.iter().chain(in_a_cluster).chain(unmirrored).chain(alone).chain(by_mirror).copied();
     rare.chain(points(largest(nodes)))
 }
+
+/// Whether some run counts a fault or a rare state with this name.
+pub fn is_counted(name: &str) -> bool {
+    let states = |mirror| kinds(None, mirror).chain(rare(None, mirror)).chain(rarer(None, mirror));
+    states(false).chain(states(true)).chain(OPTIONAL).any(|state| state == name)
+}

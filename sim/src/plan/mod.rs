@@ -19,7 +19,7 @@ mod transactions;
 mod upgrade;
 
 pub use buggify::{Buggified, points};
-pub use cells::{OPTIONAL, kinds, rare, rarer};
+pub use cells::{OPTIONAL, is_counted, kinds, rare, rarer};
 pub use compaction::Compaction;
 pub use expand::{MESSAGE_OVERHEAD_BYTES, plan};
 pub use failure::Failure;

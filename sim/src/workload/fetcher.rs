@@ -91,7 +91,7 @@ pub(super) fn check_failed_read(world: &World, called_ns: u64, what: String, err
     if matches!(error, Error::Server(ApiError::Internal { .. })) && world.is_healthy_since(called_ns) {
         world.complain("acked survives", format!("in a healthy cluster, {what}"));
     } else if error.out_of_range().is_none() {
-        world.lock().trace.event(now_ns(), what);
+        world.event(what);
     }
 }
 
@@ -188,7 +188,7 @@ pub(super) fn note(world: &World, client: u32, place: Place, records: Vec<Record
     let at_ns = now_ns();
     if let Some((first, last)) = records.first().zip(records.last()) {
         let offsets = first.offset..last.offset + 1;
-        world.lock().trace.event(at_ns, format!("client {client} reads offsets {offsets:?} of {place}"));
+        world.event(format!("client {client} reads offsets {offsets:?} of {place}"));
     }
 
     for record in &records {

@@ -787,7 +787,7 @@ fn said(world: &World, client: u32, place: Place, called_ns: u64, said: Said) {
     });
     let mut world = world.lock();
     let returned_ns = now_ns();
-    world.trace.event(returned_ns, format!("client {client} is told {said:?} of {place}"));
+    world.event(format!("client {client} is told {said:?} of {place}"));
     world.history[place].calls.push(Call { client, called_ns, returned_ns, said });
 }
 

@@ -52,7 +52,7 @@ async fn read_partition(plan: &Plan, world: World, place: Place, (first, next): 
     let (first, last) = read(&mut caller, &world, &mut rng, place, (first, next)).await;
     let last = last.into_iter().map(|(record, at_ns)| Seen::new(READER, &record, at_ns));
     let mut world = world.lock();
-    world.trace.event(now_ns(), format!("reader: read all of {place}, offsets {first}..{next}"));
+    world.event(format!("reader: read all of {place}, offsets {first}..{next}"));
     world.history[place].complete = true;
     world.history[place].last_range = (first, next);
     world.history[place].last = last.collect();
