@@ -284,7 +284,7 @@ impl World {
             health: Health::default(),
             groups: Groups::default(),
             ledger: Ledger::default(),
-            availability: Availability::default(),
+            availability: Availability::new(plan.config.heartbeat_ms),
             served: Served::default(),
             same_state: SameState::default(),
             raft: Raft::default(),

@@ -14,10 +14,15 @@ use std::collections::BTreeMap;
 pub const SETTLED_NS: u64 = 3_000_000_000;
 /// A majority that is undisturbed for this long has a leader. The time covers three elections without a winner, and the
 /// start of a node.
-pub const LED_MAX_NS: u64 = 10_000_000_000;
+const LED_MAX_NS: u64 = 10_000_000_000;
+/// With slow heartbeats, those elections take longer: the lease of the old leader and four election timeouts, each of
+/// up to eight heartbeats.
+const LED_MAX_HEARTBEATS: u64 = 40;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Availability {
+    /// How long an undisturbed majority may be without a leader.
+    led_max_ns: u64,
     settled: Option<Settled>,
     /// The newest term that had a leader, and the time when it was first seen.
     led: Option<(u64, u64)>,
@@ -34,6 +39,12 @@ struct Settled {
 }
 
 impl Availability {
+    /// The check for a cluster with this heartbeat interval.
+    pub fn new(heartbeat_ms: u64) -> Availability {
+        let led_max_ns = LED_MAX_NS.max(LED_MAX_HEARTBEATS * heartbeat_ms * 1_000_000);
+        Availability { led_max_ns, settled: None, led: None, led_ns: BTreeMap::new() }
+    }
+
     /// `nodes` has all running nodes by number; `size` is the number of machines in the cluster.
     ///
     /// # Errors
@@ -119,25 +130,30 @@ impl Availability {
             }
         }
 
-        let calm = undisturbed_and_connected(now_ns, health, nodes);
+        let calm = undisturbed_and_connected(now_ns, self.led_max_ns, health, nodes);
         // All of them agree that all machines are voters.
         let voters = |number: &u32| {
             let node = &nodes[number];
             node.voters.len() == 1 && node.voters[0].len() == size && node.voters[0].contains(&node.node_id)
         };
         let is_leaderless =
-            calm.iter().all(|number| self.led_ns.get(number).is_none_or(|led_ns| led_ns + LED_MAX_NS <= now_ns));
+            calm.iter().all(|number| self.led_ns.get(number).is_none_or(|led_ns| led_ns + self.led_max_ns <= now_ns));
         if calm.len() * 2 <= size || !calm.iter().all(voters) || !is_leaderless {
             return Ok(());
         }
-        let seconds = LED_MAX_NS / 1_000_000_000;
+        let seconds = self.led_max_ns / 1_000_000_000;
         Err(format!("no node leads, although no fault has disturbed the nodes {calm:?} of {size} for {seconds} s"))
     }
 }
 
-/// The nodes that have been undisturbed, and connected to each other, for [`LED_MAX_NS`].
-fn undisturbed_and_connected(now_ns: u64, health: &Health, nodes: &BTreeMap<u32, Observation>) -> Vec<u32> {
-    let long_enough = |since: Option<u64>| since.is_some_and(|since| since + LED_MAX_NS <= now_ns);
+/// The nodes that have been undisturbed, and connected to each other, for `for_ns`.
+fn undisturbed_and_connected(
+    now_ns: u64,
+    for_ns: u64,
+    health: &Health,
+    nodes: &BTreeMap<u32, Observation>,
+) -> Vec<u32> {
+    let long_enough = |since: Option<u64>| since.is_some_and(|since| since + for_ns <= now_ns);
     let calm = nodes.keys().copied().filter(|number| long_enough(health.undisturbed(*number)));
     let mut calm: Vec<u32> = calm.collect();
     // Removes nodes that do not reach the others.
@@ -159,6 +175,7 @@ mod tests {
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
+    const HEARTBEAT_MS: u64 = 150;
 
     fn node(number: u32, vote: (u64, u64)) -> Observation {
         let node_id = u64::from(number);
@@ -216,7 +233,7 @@ mod tests {
 
     #[test]
     fn canary_one_that_was_cut_off_begins_a_term() {
-        let mut availability = Availability::default();
+        let mut availability = Availability::new(HEARTBEAT_MS);
         let health = cut_off(healthy());
         assert_eq!(availability.see(0, &health, &led(), 3), Ok(()));
         assert_eq!(availability.see(4 * SECOND, &health, &led(), 3), Ok(()));
@@ -227,7 +244,7 @@ mod tests {
     #[test]
     fn a_new_term_is_fine_when_the_leader_was_to_transfer_and_could_not() {
         // Seed 41000067: the node that was to take over leadership was cut off and came back much later.
-        let mut availability = Availability::default();
+        let mut availability = Availability::new(HEARTBEAT_MS);
         let health = cut_off(healthy());
         let handing = |mut nodes: BTreeMap<u32, Observation>| {
             nodes.entry(1).and_modify(|leader| leader.is_transferring = true);
@@ -242,13 +259,13 @@ mod tests {
     #[test]
     fn a_new_term_is_fine_when_the_leader_is_disturbed_or_has_just_begun() {
         let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
-        let mut availability = Availability::default();
+        let mut availability = Availability::new(HEARTBEAT_MS);
         let mut health = cut_off(healthy());
         availability.see(0, &health, &led(), 3).unwrap();
         availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         health.node(1, false, 4 * SECOND);
         assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
-        let mut availability = Availability::default();
+        let mut availability = Availability::new(HEARTBEAT_MS);
         let health = cut_off(healthy());
         availability.see(4 * SECOND, &health, &led(), 3).unwrap();
         assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
@@ -258,11 +275,19 @@ mod tests {
     fn canary_no_leader_although_two_nodes_hear_each_other() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
         let health = cut_off(healthy());
-        assert_eq!(Availability::default().see(9 * SECOND, &health, &no_leader, 3), Ok(()));
-        assert!(Availability::default().see(10 * SECOND, &health, &no_leader, 3).is_err());
-        assert_eq!(Availability::default().see(10 * SECOND, &health, &led(), 3), Ok(()));
+        assert_eq!(Availability::new(HEARTBEAT_MS).see(9 * SECOND, &health, &no_leader, 3), Ok(()));
+        assert!(Availability::new(HEARTBEAT_MS).see(10 * SECOND, &health, &no_leader, 3).is_err());
+        assert_eq!(Availability::new(HEARTBEAT_MS).see(10 * SECOND, &health, &led(), 3), Ok(()));
         let mut alone = health;
         alone.link(1, 2, false, 0);
-        assert_eq!(Availability::default().see(10 * SECOND, &alone, &no_leader, 3), Ok(()));
+        assert_eq!(Availability::new(HEARTBEAT_MS).see(10 * SECOND, &alone, &no_leader, 3), Ok(()));
+    }
+
+    #[test]
+    fn slow_heartbeats_allow_a_longer_election() {
+        let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
+        let health = cut_off(healthy());
+        assert_eq!(Availability::new(450).see(17 * SECOND, &health, &no_leader, 3), Ok(()));
+        assert!(Availability::new(450).see(18 * SECOND, &health, &no_leader, 3).is_err());
     }
 }
