@@ -60,6 +60,15 @@ def test_the_admin_client_lists_describes_moves_and_deletes_a_group(cluster, adm
         describe_group(cluster, group)
 
 
+def test_seedlog_consume_moves_a_group_back_from_an_offset_past_the_end(cluster, admin, topic, group):
+    confluent.write(cluster.brokers, topic, [Record()] * 3)
+    result(admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, 100)])]))
+    assert cluster.seedlog("consume", "-t", topic, "-g", group) == b""
+
+    confluent.write(cluster.brokers, topic, [Record()])
+    assert cluster.seedlog("consume", "-t", topic, "-g", group, "--format=%o") == b"3"
+
+
 def test_a_group_moves_to_a_mirror_and_continues_at_its_offset(cluster, topic, group):
     confluent.write(cluster.brokers, topic, [Record()] * 5)
     cluster.seedlog("consume", "-t", topic, "-g", group, "-n", "3")

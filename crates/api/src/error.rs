@@ -80,7 +80,7 @@ errors! {
     /// The consumer group does not exist.
     #[error("there is no group {name:?}")]
     UnknownGroup { name: String } = "UNKNOWN_GROUP", NotFound, 404;
-    /// The consumer group still has members, or the request would exceed a limit.
+    /// The consumer group still has members, or the request would exceed a limit or violate `forward_only`.
     #[error("the group {name:?} refused the request: {what}")]
     GroupRefused { name: String, what: String } = "GROUP_REFUSED", FailedPrecondition, 412;
     /// The consumer group has rebalanced without the member that sent the commit.

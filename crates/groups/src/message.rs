@@ -197,6 +197,7 @@ pub fn code_of(refusal: BadGroup) -> ErrorCode {
         BadGroup::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
         BadGroup::Rebalancing => ErrorCode::REBALANCE_IN_PROGRESS,
         BadGroup::HasMembers { .. } | BadGroup::PendingOffsets => ErrorCode::NON_EMPTY_GROUP,
+        BadGroup::Backward { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
         BadGroup::Metadata { .. } => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         BadGroup::TooManyGroups { .. }
         | BadGroup::TooManyMembers { .. }

@@ -44,7 +44,7 @@ impl Group {
     /// Whether a commit may count.
     fn accepts(&self, committer: &Committer) -> bool {
         match committer {
-            Committer::Member { generation, id, .. } => {
+            Committer::Member { generation, id, .. } | Committer::AdvancingMember { generation, id, .. } => {
                 *generation == self.generation && self.is_assigned && self.members.contains_key(id)
             }
             Committer::Admin { generation } => *generation == self.generation,
@@ -119,6 +119,7 @@ impl Model {
                 format!("removes {ids:?} from group {name}")
             }
             GroupChange::CommitOffsets { by, offsets } => {
+                let is_forward_only = matches!(by, Committer::AdvancingMember { .. });
                 if let Committer::Mirror { claims, .. } = by {
                     // The id of a topic is that of its first partition.
                     for (topic, claim) in claims {
@@ -127,6 +128,10 @@ impl Model {
                 }
                 for (id, committed) in offsets {
                     let partition = self.partitions[&id].name.clone();
+                    if is_forward_only && committed.as_ref().map(|it| &it.offset) < group.offsets.get(&partition) {
+                        let what = format!("a forward-only commit moves group {name} back in {partition}");
+                        return Err(Mismatch { check: "groups", what });
+                    }
                     group.pending.retain(|pending| pending.partition != partition);
                     match committed {
                         Some(committed) => group.offsets.insert(partition, committed.offset),

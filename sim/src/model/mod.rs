@@ -29,7 +29,7 @@ pub use transactions::{Cause, Ended, Fate};
 pub use versions::Versions;
 
 use crate::histories::Place;
-use seedlog_log::{Command, EntryId, Kind, Outcome, PartitionId, Refusal, TopicId, WrittenEntry};
+use seedlog_log::{BadGroup, Command, EntryId, Kind, Outcome, PartitionId, Refusal, TopicId, WrittenEntry};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -121,6 +121,9 @@ impl Model {
         self.counted_ms = state.ages.counted_ms();
         if *outcome == Outcome::Refused(Refusal::StaleRelocation) {
             self.rare.push("stale_relocation_refused");
+        }
+        if let Outcome::Refused(Refusal::Group(BadGroup::Backward { given, committed })) = outcome {
+            self.events.push(format!("is refused: it would move a committed offset back from {committed} to {given}"));
         }
 
         match (entry.kind, outcome) {

@@ -101,12 +101,7 @@ impl Shared {
             ..CommitOffsetsRequest::default()
         };
 
-        let result = self.cluster.commit_offsets(request).await;
-        let result = result.map_err(|error| match error {
-            Error::Unsettled { last } => *last,
-            error => error,
-        });
-
+        let result = self.send_in_order(request).await;
         self.progress.send_if_modified(|progress| {
             if result.is_ok() && progress.generation == generation {
                 for (number, offset) in offsets {
@@ -116,6 +111,23 @@ impl Shared {
             false
         });
         CommitAttempt { generation, result }
+    }
+
+    /// An attempt that timed out may still reach the leader after a later commit, so a commit only moves forward. If
+    /// the group refuses the newest commit, the member does have to go back, as from an offset past the end.
+    async fn send_in_order(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
+        let forward_only = !request.member_id.is_empty();
+        match self.send(CommitOffsetsRequest { forward_only, ..request.clone() }).await {
+            Err(Error::Server(ApiError::GroupRefused { .. })) => self.send(request).await,
+            result => result,
+        }
+    }
+
+    async fn send(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
+        self.cluster.commit_offsets(request).await.map_err(|error| match error {
+            Error::Unsettled { last } => *last,
+            error => error,
+        })
     }
 }
 

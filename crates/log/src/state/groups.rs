@@ -114,6 +114,8 @@ pub enum Committer {
     /// An administrator who has checked that no member of this generation reads the partitions. The generation must
     /// still be current.
     Admin { generation: u32 },
+    /// As `Member`, and no offset may be lower than the committed one.
+    AdvancingMember { generation: u32, id: String, instance_id: Option<String> },
 }
 
 /// When a change is applied.
@@ -242,6 +244,9 @@ impl Groups {
             GroupChange::CommitOffsets { by, offsets } => {
                 check_committer(&current, &by)?;
                 self.check_topics_are_assigned(name, &by, offsets.keys(), topics)?;
+                if matches!(by, Committer::AdvancingMember { .. }) {
+                    self.check_no_offset_moves_back(name, &offsets)?;
+                }
                 return self.commit(name, &by, offsets, topics, now);
             }
             GroupChange::Delete => {
@@ -267,8 +272,25 @@ impl Groups {
     ) -> Result<(), BadGroup> {
         let topics_end = self.get(name).map_or(0, |group| group.topics_end);
         let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
-        if matches!(by, Committer::Member { .. }) && partitions.any(is_new) {
+        if matches!(by, Committer::Member { .. } | Committer::AdvancingMember { .. }) && partitions.any(is_new) {
             return Err(BadGroup::NewTopic);
+        }
+        Ok(())
+    }
+
+    fn check_no_offset_moves_back(
+        &self,
+        name: &str,
+        offsets: &BTreeMap<PartitionId, Option<Committed>>,
+    ) -> Result<(), BadGroup> {
+        let Some(group) = self.get(name) else { return Ok(()) };
+        for (partition, given) in offsets {
+            if let Some(given) = given
+                && let Some(committed) = group.offsets.get(partition)
+                && given.offset < committed.offset
+            {
+                return Err(BadGroup::Backward { given: given.offset, committed: committed.offset });
+            }
         }
         Ok(())
     }
@@ -427,7 +449,9 @@ fn check_committer(current: &Generation, committer: &Committer) -> Result<(), Ba
         let stale = BadGroup::Generation { given: generation, current: current.number };
         return if generation == current.number { Ok(()) } else { Err(stale) };
     }
-    let Committer::Member { generation, id, instance_id } = committer else {
+    let (Committer::Member { generation, id, instance_id }
+    | Committer::AdvancingMember { generation, id, instance_id }) = committer
+    else {
         let members = current.members.len();
         return if members == 0 { Ok(()) } else { Err(BadGroup::HasMembers { members }) };
     };

@@ -118,6 +118,8 @@ pub enum BadGroup {
     TooLarge { bytes: usize, max: usize },
     #[error("all groups together would take {bytes} bytes, the limit for the leader's `memory` is {max}")]
     AllTooLarge { bytes: usize, max: usize },
+    #[error("offset {given} is lower than the committed offset {committed}, and the commit may only move forward")]
+    Backward { given: i64, committed: i64 },
 }
 
 /// Why a topic cannot be created, changed or deleted.

@@ -192,7 +192,11 @@ const MEMBER_ID_BYTES_MAX: usize = 256;
 
 /// Who commits. The caller adds the claims of a mirror, when it has the ids of the topics.
 fn committer(request: &CommitOffsetsRequest) -> Result<Committer, ApiError> {
-    let CommitOffsetsRequest { topics, member_id, generation, fencing_token, .. } = request;
+    let CommitOffsetsRequest { topics, member_id, generation, fencing_token, forward_only, .. } = request;
+    if *forward_only && member_id.is_empty() {
+        return Err(malformed("forward_only is set without member_id"));
+    }
+
     let has_claim = |topic: &TopicOffsets| topic.mirror_claim.is_some();
     if topics.iter().any(has_claim) {
         if !member_id.is_empty() || !topics.iter().all(has_claim) {
@@ -206,6 +210,9 @@ fn committer(request: &CommitOffsetsRequest) -> Result<Committer, ApiError> {
 
     match member_id.len() {
         0 => Ok(Committer::NonMember),
+        1..=MEMBER_ID_BYTES_MAX if *forward_only => {
+            Ok(Committer::AdvancingMember { generation: *generation, id: member_id.clone(), instance_id: None })
+        }
         1..=MEMBER_ID_BYTES_MAX => {
             Ok(Committer::Member { generation: *generation, id: member_id.clone(), instance_id: None })
         }

@@ -186,14 +186,25 @@ impl Crowd {
             member_id: member.member_id.clone(),
             generation: member.generation.cast_unsigned(),
             fencing_token: None,
+            forward_only: false,
         };
-        match self.caller.client().commit_offsets(commit).await {
+        match self.caller.client().commit_offsets(commit.clone()).await {
             Ok(()) => world.fired("admitted_group_committed"),
             Err(Error::Server(ApiError::GroupRefused { what, .. })) => {
                 world.complain("limits", format!("group {group} was admitted, and cannot commit: {what}"));
             }
             Err(_) => return None,
         }
+        self.repeat_after_a_later_commit(commit).await;
         Some(())
+    }
+
+    /// Acts as if an attempt of `earlier` had been delayed. The model checks that the group does not move back.
+    async fn repeat_after_a_later_commit(&mut self, earlier: CommitOffsetsRequest) {
+        let mut later = earlier.clone();
+        later.topics[0].partitions[0].offset += 1;
+        if self.caller.client().commit_offsets(later).await.is_ok() {
+            let _ = self.caller.client().commit_offsets(CommitOffsetsRequest { forward_only: true, ..earlier }).await;
+        }
     }
 }

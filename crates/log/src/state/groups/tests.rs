@@ -70,6 +70,23 @@ fn only_a_current_member_of_an_assigned_generation_commits() {
 }
 
 #[test]
+fn a_delayed_commit_of_an_advancing_member_does_not_undo_a_later_one() {
+    let advancing = |generation| Committer::AdvancingMember { generation, id: "a1".into(), instance_id: None };
+    let mut log = Log::new();
+    log.begin("g", 1, &["a1"], 0).and_then(|()| log.assign(1)).unwrap();
+    for offset in [5, 9, 9] {
+        log.commit("g", advancing(1), 0, offset).unwrap();
+    }
+
+    assert_eq!(log.commit("g", advancing(1), 0, 5), Err(BadGroup::Backward { given: 5, committed: 9 }.into()));
+    assert_eq!(log.commit("g", advancing(0), 0, 10), Err(BadGroup::Generation { given: 0, current: 1 }.into()));
+    assert_eq!(log.offset(0), Some(9));
+
+    log.commit("g", by(1, "a1"), 0, 5).unwrap();
+    assert_eq!(log.offset(0), Some(5));
+}
+
+#[test]
 fn a_member_commits_nothing_for_a_topic_that_is_newer_than_its_assignment() {
     let mut log = Log::new();
     log.begin("g", 1, &["a1"], 0).and_then(|()| log.assign(1)).unwrap();
