@@ -113,8 +113,10 @@ impl Shared {
         CommitAttempt { generation, result }
     }
 
-    /// An attempt that timed out may still reach the leader after a later commit, so a commit only moves forward. If
-    /// the group refuses the newest commit, the member does have to go back, as from an offset past the end.
+    /// Commits with `forward_only`, so that an attempt that times out cannot undo a later commit.
+    ///
+    /// A refused commit is sent again without the flag, because the member may need to rewind, for example from an
+    /// offset past the end. A commit that exceeds a limit has the same error, and is refused again.
     async fn send_in_order(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
         let forward_only = !request.member_id.is_empty();
         match self.send(CommitOffsetsRequest { forward_only, ..request.clone() }).await {
