@@ -130,7 +130,7 @@ def test_the_keyboard_is_enough(ui, node, topic):
     keyboard = ui.page.keyboard
     ui.open("topics")
     ui.press_by_keyboard(ui.link(topic))
-    expect(ui.search_box).to_be_visible()
+    expect(ui.values).to_have_count(30)
     keyboard.type("/event 17\n")
     expect(ui.values).to_have_count(1)
     expect(ui.search_box).to_be_focused()
