@@ -8,7 +8,7 @@ use crate::fixtures::user::User;
 use crate::fixtures::wait::within;
 use seedlog_runtime::rpc::channel;
 use std::io::Write as _;
-use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 use tokio_stream::StreamExt as _;
 use tonic_health::pb::HealthCheckRequest;
@@ -26,10 +26,11 @@ struct Waiting {
 
 impl Waiting {
     fn start() -> Waiting {
-        let tcp = || TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let rpc = tcp();
-        let http = tcp();
-        let silent_addr = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let (rpc_port, http_port) = free_ports();
+        let on_loopback = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let rpc = on_loopback(rpc_port);
+        let http = on_loopback(http_port);
+        let silent_addr = on_loopback(rpc_port + 1);
         let data_dir = tempfile::tempdir().unwrap();
         let mut agent =
             seedlog(&["agent", "--bind-addr", "127.0.0.1:0", "--start-join-addrs", &silent_addr.to_string()]);
