@@ -79,7 +79,8 @@ def reading(cluster: SeedlogCluster) -> None:
     rounds = [
         (
             reading_seconds(own, list) / reading_seconds(own, lambda: ["-g", next(names)]),
-            reading_seconds(kcat, lambda: ["-C", "-t", "read"]) / reading_seconds(kcat, lambda: ["-G", next(names), "read"]),
+            reading_seconds(kcat, lambda: ["-C", "-t", "read"])
+            / reading_seconds(kcat, lambda: ["-G", next(names), "read"]),
             seconds(*own, 1, "-g", next(names)),
         )
         for _ in range(ROUNDS)

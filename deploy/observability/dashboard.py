@@ -1,6 +1,6 @@
 """Prints dashboard.json, the Grafana dashboard. To change the dashboard, change the panels below and run:
 
-    ci/steps/dashboard --write
+ci/steps/dashboard --write
 """
 
 import itertools

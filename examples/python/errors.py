@@ -4,7 +4,6 @@ people. The program writes two records to the topic `errors`.
     python errors.py 127.0.0.1:8400
 """
 
-
 from log.v1 import log_pb2 as pb
 from seedlog import Log, LogError, arguments
 

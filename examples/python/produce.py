@@ -1,6 +1,6 @@
 """Appends the values to a topic as one atomic batch, and prints their offsets. The first write creates the topic.
 
-    python produce.py 127.0.0.1:8400 orders one two three
+python produce.py 127.0.0.1:8400 orders one two three
 """
 
 from log.v1 import log_pb2 as pb

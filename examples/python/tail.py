@@ -1,6 +1,6 @@
 """Prints the records of a partition, and waits for new ones. The topic is followed by the partition and the offset:
 
-    python tail.py 127.0.0.1:8400,127.0.0.1:8410,127.0.0.1:8420 orders 0 0
+python tail.py 127.0.0.1:8400,127.0.0.1:8410,127.0.0.1:8420 orders 0 0
 """
 
 import sys
