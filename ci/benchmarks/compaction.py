@@ -143,7 +143,7 @@ def measure_latency(options: argparse.Namespace) -> None:
     rounds = [latency_round(records) for _ in range(options.rounds)]
     idle_ms = [each.idle["p99_us"] / 1000 for each in rounds]
     pass_ms = [each.during_pass["p99_us"] / 1000 for each in rounds]
-    ratios = [during / idle for during, idle in zip(pass_ms, idle_ms)]
+    ratios = [during / idle for during, idle in zip(pass_ms, idle_ms, strict=True)]
 
     table.row(f"latency: p99 at {PRODUCER_RATE:,} records a second without a pass, ms", idle_ms)
     table.row("latency: p99 during a pass, ms", pass_ms)

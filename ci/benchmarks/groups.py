@@ -25,7 +25,7 @@ def string(text: bytes) -> bytes:
 
 
 async def member(port: int, group: bytes, partition: int, commits) -> None:
-    """Sends a heartbeat every 3 s and a commit every 5 s. It speaks the protocol itself, to take little processor time."""
+    """Sends a heartbeat every 3 s and a commit every 5 s. It speaks the protocol itself, to save processor time."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
 
     async def call(api: int, version: int, body: bytes) -> bytes:
@@ -85,7 +85,7 @@ def reading(cluster: SeedlogCluster) -> None:
         )
         for _ in range(ROUNDS)
     ]
-    own_rates, kcat_rates, firsts = zip(*rounds)
+    own_rates, kcat_rates, firsts = zip(*rounds, strict=True)
     table.row("`seedlog consume`: rate in a group, against none", own_rates, least=0.9)
     table.row("kcat: rate in a group, against none", kcat_rates, least=0.9)
     table.row("the first record of a new group, with the start and the end of the command, s", firsts, most=1)

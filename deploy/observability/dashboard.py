@@ -99,7 +99,8 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Refused connections, calls and files",
             "cps",
-            "Too many connections; callers without permission; failed TLS handshakes; invalid policies or certificates.",
+            "Too many connections; callers without permission; failed TLS handshakes; invalid policies or "
+            "certificates.",
             {
                 f"{NODE} connections": rate("seedlog_refused_connections_total"),
                 f"{NODE} calls": rate("seedlog_refused_calls_total"),
@@ -119,8 +120,8 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Failed requests",
             "reqps",
-            "Failed calls by the reason that the client got; docs/reference/errors.md explains the reasons. OFFSET_OUT_OF_RANGE is also the "
-            "normal response at the end of the log.",
+            "Failed calls by the reason that the client got; docs/reference/errors.md explains the reasons. "
+            "OFFSET_OUT_OF_RANGE is also the normal response at the end of the log.",
             {"{{reason}}": rate("seedlog_refused_requests_total", "reason")},
         ),
         (

@@ -140,21 +140,18 @@ class OneNode(unittest.TestCase):
 
     def test_every_mistake_is_answered_with_its_facts(self):
         said = output("errors.py", self.dev.addresses).splitlines()
-        for line, wanted in zip(
-            said,
-            [
-                "reading past the end: OUT_OF_RANGE OFFSET_OUT_OF_RANGE (asked=1099511627776 first=0 next=2; not written)",
-                "producing nothing: INVALID_ARGUMENT EMPTY_REQUEST (; not written)",
-                "a record of 2 MiB: INVALID_ARGUMENT RECORD_TOO_LARGE (bytes=2097152 index=0 max=1048576; not written)",
-                "a misspelt topic: NOT_FOUND UNKNOWN_TOPIC (name=erors similar=errors; not written)",
-                "a missing partition: NOT_FOUND UNKNOWN_PARTITION (name=errors partition=7 partitions=1; not written)",
-                "an offset that is taken: ABORTED EXPECTED_OFFSET (expected=0 next=2; not written)",
-                "a sequence too far: FAILED_PRECONDITION SEQUENCE_GAP (expected=2 sequence=99; not written)",
-                "an old sequence: FAILED_PRECONDITION SEQUENCE_TOO_OLD (expected=2 sequence=1; not written)",
-                "an invented producer: FAILED_PRECONDITION PRODUCER_FORGOTTEN (id=7; not written)",
-            ],
-            strict=True,
-        ):
+        beginnings = [
+            "reading past the end: OUT_OF_RANGE OFFSET_OUT_OF_RANGE (asked=1099511627776 first=0 next=2; not written)",
+            "producing nothing: INVALID_ARGUMENT EMPTY_REQUEST (; not written)",
+            "a record of 2 MiB: INVALID_ARGUMENT RECORD_TOO_LARGE (bytes=2097152 index=0 max=1048576; not written)",
+            "a misspelt topic: NOT_FOUND UNKNOWN_TOPIC (name=erors similar=errors; not written)",
+            "a missing partition: NOT_FOUND UNKNOWN_PARTITION (name=errors partition=7 partitions=1; not written)",
+            "an offset that is taken: ABORTED EXPECTED_OFFSET (expected=0 next=2; not written)",
+            "a sequence too far: FAILED_PRECONDITION SEQUENCE_GAP (expected=2 sequence=99; not written)",
+            "an old sequence: FAILED_PRECONDITION SEQUENCE_TOO_OLD (expected=2 sequence=1; not written)",
+            "an invented producer: FAILED_PRECONDITION PRODUCER_FORGOTTEN (id=7; not written)",
+        ]
+        for line, wanted in zip(said, beginnings, strict=True):
             self.assertTrue(line.startswith(wanted), f"{line!r} should start with {wanted!r}")
 
     def test_each_line_is_there_once_though_the_node_is_killed_again_and_again(self):
@@ -198,7 +195,7 @@ class OneNode(unittest.TestCase):
     def grown(self, to: int) -> None:
         """Returns when the topic has more than `to` records."""
         self.log.describe(TOPIC, for_produce=True)
-        for record in self.log.tail(TOPIC, 0, to):
+        for _ in self.log.tail(TOPIC, 0, to):
             return
 
 

@@ -72,7 +72,7 @@ def chart(results: Results) -> str:
         parts += [bar(x, 74, 12, system), text(x + 18, 85, "label", LEGENDS.get(system, system))]
 
     bottom = ROWS_TOP
-    for x, (heading, column) in zip((MARGIN, WIDTH - MARGIN - COLUMN_WIDTH), COLUMNS.items()):
+    for x, (heading, column) in zip((MARGIN, WIDTH - MARGIN - COLUMN_WIDTH), COLUMNS.items(), strict=True):
         parts += [text(x, ROWS_TOP - 30, "heading", heading), line(x, x + COLUMN_WIDTH, ROWS_TOP - 21.5, "rule")]
         y = ROWS_TOP
         for row in column:

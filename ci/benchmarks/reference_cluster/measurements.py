@@ -32,7 +32,7 @@ def read_cost_ms(node: Node, positions: list[Position]) -> float:
     responses = list(call_all(node, requests, in_flight=1))
     seconds = cpu_seconds(node) - before
 
-    for position, response in zip(positions, responses):
+    for position, response in zip(positions, responses, strict=True):
         assert position.offset in [record.offset for record in fetched_records(response)], position
     return 1000 * seconds / len(positions)
 

@@ -63,7 +63,7 @@ class Figures:
 def print_aims(empty: Figures, reference: Figures) -> None:
     table.head()
     for what, bound in AIMS.items():
-        ratios = [value / baseline for value, baseline in zip(reference.values[what], empty.values[what])]
+        ratios = [value / baseline for value, baseline in zip(reference.values[what], empty.values[what], strict=True)]
         without_unit = what.rpartition(",")[0]
         table.row(f"{without_unit}, against the empty cluster", ratios, **bound)
 

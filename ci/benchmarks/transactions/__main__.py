@@ -78,7 +78,7 @@ def print_rows(load: Load, seedlog: list[Figures], kafka: list[Figures]) -> None
     def rows(what: str, value: Callable[[Figures], float], least: float | None = None) -> None:
         table.row(f"{load}: {what}, seedlog", list(map(value, seedlog)))
         table.row(f"{load}: {what}, Kafka", list(map(value, kafka)))
-        ratios = [value(ours) / value(theirs) for ours, theirs in zip(seedlog, kafka)]
+        ratios = [value(ours) / value(theirs) for ours, theirs in zip(seedlog, kafka, strict=True)]
         table.row(f"**{load}: {what}, against Kafka**", ratios, least=least)
 
     rows("transactions a second", lambda figures: figures.rate, AIMS.get(load.partitions))

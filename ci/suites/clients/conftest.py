@@ -1,6 +1,7 @@
 """Kafka's Python clients and kcat against real nodes."""
 
 import contextlib
+from collections.abc import Mapping
 
 import pytest
 
@@ -37,7 +38,7 @@ def start_producer(cluster):
     """Returns a function that starts a transactional producer of a library. The producer lives until the test ends."""
     with contextlib.ExitStack() as producers:
 
-        def start(library, transactional_id: str, settings: dict = {}):
+        def start(library, transactional_id: str, settings: Mapping = {}):
             producer = library.TransactionalProducer(cluster.brokers, transactional_id, settings)
             producers.callback(producer.close)
             producer.initialize()

@@ -51,7 +51,7 @@ def batch(*records: Record, codec: str = "none", **header_fields: int) -> bytes:
         builder.append(offset, record.timestamp, record.key, record.value, record.headers)
     data = builder.build()
 
-    header = dict(zip(HEADER_FIELDS, HEADER.unpack_from(data)))
+    header = dict(zip(HEADER_FIELDS, HEADER.unpack_from(data), strict=True))
     assert header["attributes"] == CODECS[codec], "the records are too small to be compressed"
     HEADER.pack_into(data, 0, *(header | header_fields).values())
 

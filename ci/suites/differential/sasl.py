@@ -71,7 +71,7 @@ class Scram:
         client_key = self._sign(salted, b"Client Key")
         server_key = self._sign(salted, b"Server Key")
         stored_key = hashlib.new(HASHES[self.mechanism], client_key).digest()
-        proof = bytes(a ^ b for a, b in zip(client_key, self._sign(stored_key, signed)))
+        proof = bytes(a ^ b for a, b in zip(client_key, self._sign(stored_key, signed), strict=True))
 
         self.expected_verifier = b"v=" + b64encode(self._sign(server_key, signed))
         return without_proof + b",p=" + b64encode(proof)

@@ -16,7 +16,10 @@ def transaction_rows(output: str, normalizer: Normalizer) -> dict:
     """The rows of this case, by their transactional id or else their producer id."""
     lines = [[cell.strip() for cell in line.split("\t")] for line in output.splitlines()]
     own_lines = [line for line in lines[1:] if not CASE_PREFIX.match(normalizer.normalize(line[0]))]
-    rows = [{name: normalize(name, cell, normalizer) for name, cell in zip(lines[0], line)} for line in own_lines]
+    rows = [
+        {name: normalize(name, cell, normalizer) for name, cell in zip(lines[0], line, strict=False)}
+        for line in own_lines
+    ]
     return keyed((row.get("TransactionalId", row["ProducerId"]), row) for row in rows)
 
 

@@ -86,7 +86,7 @@ def wait_for_progress(producers: list[Producer], fraction: float) -> None:
 def wait_for_writes(producers: list[Producer]) -> None:
     """Waits until each producer has a response for a record that it has not sent yet."""
     counts = [producer.sent.value for producer in producers]
-    for producer, count in zip(producers, counts):
+    for producer, count in zip(producers, counts, strict=True):
         until(f"{producer.name} writes", lambda: producer.answered.value > count)
 
 

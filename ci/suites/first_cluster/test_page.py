@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass
 
 import pytest
+
 from fixtures import ROOT, run, until
 from fixtures.pages import Block, Page
 from machines import Machine, Shell, allow_ssh, machine, network

@@ -63,7 +63,7 @@ def test_each_user_logs_in_and_has_only_its_own_rights(cluster):
 
     tls = cluster.tls_context()
     ways = itertools.cycle(itertools.product(cluster.nodes, MECHANISMS))
-    for index, (user, (node, mechanism)) in enumerate(zip(USERS, ways)):
+    for index, (user, (node, mechanism)) in enumerate(zip(USERS, ways, strict=False)):
         with log_in(connect(node, tls), mechanism, user, password_of(user)) as connection:
             assert may_describe(connection, f"{user}.orders")
             assert may_describe(connection, f"topic-0-of-{user}")

@@ -72,7 +72,10 @@ def add_producers(node: Node, targets: Sequence[Sequence[Partition]], in_flight:
     registration = Request("InitProducerId", 0, transactional_id=None, transaction_timeout_ms=0)
     producers = [checked(response).producer_id for response in call_all(node, [registration] * len(targets), in_flight)]
 
-    requests = [produce_request(target, batch(b"x", producer=producer)) for producer, target in zip(producers, targets)]
+    requests = [
+        produce_request(target, batch(b"x", producer=producer))
+        for producer, target in zip(producers, targets, strict=True)
+    ]
     return list(map(FirstWrite, producers, requests, produce_all(node, requests, in_flight)))
 
 

@@ -1,8 +1,10 @@
 """Each client library, with its default timeouts, copes with redirects to followers and with a leadership transfer."""
 
+# ruff: noqa: F811 (the tests request the imported fixture `start` by its name)
+
 import pytest
 
-from applications.conftest import start  # noqa: F401
+from applications.conftest import start  # noqa: F401 (a fixture)
 from applications.process import Process
 from fixtures import until
 from fixtures.topics import create_topic

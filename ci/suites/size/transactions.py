@@ -32,7 +32,7 @@ def init_producers(node: Node, transactional_ids: Sequence[str]) -> list[Produce
             Request("InitProducerId", 0, transactional_id=name, transaction_timeout_ms=TRANSACTION_TIMEOUT_MS)
             for name in missing
         )
-        for name, response in zip(missing, list(call_all(node, requests))):
+        for name, response in zip(missing, list(call_all(node, requests)), strict=True):
             if response.error_code != errors.CoordinatorNotAvailableError.errno:
                 producers[name] = Producer(name, checked(response).producer_id, response.producer_epoch)
         return len(producers) == len(transactional_ids)

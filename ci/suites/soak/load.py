@@ -6,10 +6,9 @@ import threading
 import time
 from dataclasses import dataclass
 
+from fixtures import Node, SeedlogCluster
 from log.v1 import log_pb2 as pb
 from seedlog import Log, LogError
-
-from fixtures import Node, SeedlogCluster
 from soak.supervisor import Supervisor
 
 

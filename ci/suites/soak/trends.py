@@ -44,7 +44,7 @@ def plot(cluster: SeedlogCluster, rows: list[dict]) -> None:
     faults = [bool(row["fault"]) for row in rows]
 
     figure, panels = pyplot.subplots(len(charts), sharex=True, figsize=(12, 14), layout="constrained")
-    for panel, columns in zip(panels, charts):
+    for panel, columns in zip(panels, charts, strict=True):
         for column in columns:
             panel.plot(minutes, [row.get(column, math.nan) for row in rows], label=column, linewidth=0.8)
         panel.fill_between(minutes, 0, 1, faults, step="post", color="0.92", transform=panel.get_xaxis_transform())

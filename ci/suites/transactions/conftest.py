@@ -4,8 +4,8 @@ import contextlib
 
 import pytest
 
-from applications.conftest import start  # noqa: F401
-from failover.conftest import private_network  # noqa: F401
+from applications.conftest import start  # noqa: F401 (a fixture)
+from failover.conftest import private_network  # noqa: F401 (a fixture)
 from fixtures import STABLE_LEADER, SeedlogCluster, free_port
 
 pytest.register_assert_rewrite("transactions.bank", "transactions.client")

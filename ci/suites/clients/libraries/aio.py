@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import functools
+from collections.abc import Mapping
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.helpers import create_ssl_context
@@ -38,14 +39,14 @@ def compressed(codec: str) -> dict:
 
 
 @blocking
-async def write(brokers: str, topic: str, records: list[Record], settings: dict = {}) -> list[int]:
+async def write(brokers: str, topic: str, records: list[Record], settings: Mapping = {}) -> list[int]:
     async with started(AIOKafkaProducer(bootstrap_servers=brokers, **settings)) as producer:
         sent = [await producer.send(topic, it.value, it.key, None, it.timestamp_ms, list(it.headers)) for it in records]
         return [report.offset for report in await asyncio.gather(*sent)]
 
 
 @blocking
-async def read(brokers: str, topic: str, count: int, settings: dict = {}) -> dict[int, Record]:
+async def read(brokers: str, topic: str, count: int, settings: Mapping = {}) -> dict[int, Record]:
     async with started(AIOKafkaConsumer(bootstrap_servers=brokers, **settings)) as reader:
         reader.assign([TopicPartition(topic, 0)])
         await reader.seek_to_beginning()
@@ -79,7 +80,7 @@ async def read_to_end(brokers: str, topic: str, isolation_level: str) -> list[by
 class TransactionalProducer:
     """The client's event loop runs only during a call."""
 
-    def __init__(self, brokers: str, transactional_id: str, settings: dict = {}):
+    def __init__(self, brokers: str, transactional_id: str, settings: Mapping = {}):
         async def create() -> AIOKafkaProducer:
             return AIOKafkaProducer(bootstrap_servers=brokers, transactional_id=transactional_id, **settings)
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import time
+from collections.abc import Mapping
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 
@@ -19,7 +20,7 @@ def compressed(codec: str) -> dict:
     return {"compression.type": codec}
 
 
-def write(brokers: str, topic: str, records: list[Record], settings: dict = {}) -> list[int]:
+def write(brokers: str, topic: str, records: list[Record], settings: Mapping = {}) -> list[int]:
     """Returns the offsets that the client reports."""
     return send(Producer({"bootstrap.servers": brokers, **settings}), topic, records)
 
@@ -38,7 +39,7 @@ def send(producer: Producer, topic: str, records: list[Record]) -> list[int]:
     return [message.offset() for _, message in reports]
 
 
-def consumer(brokers: str, settings: dict = {}):
+def consumer(brokers: str, settings: Mapping = {}):
     """The client demands a group.id, also from a reader that joins no group."""
     settings = {"bootstrap.servers": brokers, "group.id": "unused", "log_level": 3, **settings}
     return contextlib.closing(Consumer(settings))
@@ -53,7 +54,7 @@ def poll(reader: Consumer):
     return message
 
 
-def read(brokers: str, topic: str, count: int, settings: dict = {}) -> dict[int, Record]:
+def read(brokers: str, topic: str, count: int, settings: Mapping = {}) -> dict[int, Record]:
     """The first records of partition 0, by their offsets."""
     with consumer(brokers, settings) as reader:
         reader.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
@@ -88,7 +89,7 @@ def read_to_end(brokers: str, topic: str, isolation_level: str) -> list[bytes]:
 class TransactionalProducer:
     """Each method waits for the response. Records and offsets are those of partition 0."""
 
-    def __init__(self, brokers: str, transactional_id: str, settings: dict = {}):
+    def __init__(self, brokers: str, transactional_id: str, settings: Mapping = {}):
         self.brokers = brokers
         self.producer = Producer(
             {"bootstrap.servers": brokers, "transactional.id": transactional_id, "log_level": 0, **settings}

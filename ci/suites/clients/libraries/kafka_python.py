@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+from collections.abc import Mapping
 
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 
@@ -21,7 +22,7 @@ def compressed(codec: str) -> dict:
     return {"compression_type": codec}
 
 
-def write(brokers: str, topic: str, records: list[Record], settings: dict = {}) -> list[int]:
+def write(brokers: str, topic: str, records: list[Record], settings: Mapping = {}) -> list[int]:
     with contextlib.closing(KafkaProducer(bootstrap_servers=brokers.split(","), **settings)) as producer:
         sent = [
             producer.send(topic, it.value, it.key, list(it.headers), timestamp_ms=it.timestamp_ms) for it in records
@@ -29,12 +30,12 @@ def write(brokers: str, topic: str, records: list[Record], settings: dict = {}) 
         return [future.get(SECONDS_MAX).offset for future in sent]
 
 
-def consumer(brokers: str, settings: dict = {}):
+def consumer(brokers: str, settings: Mapping = {}):
     reader = KafkaConsumer(bootstrap_servers=brokers.split(","), consumer_timeout_ms=SECONDS_MAX * 1000, **settings)
     return contextlib.closing(reader)
 
 
-def read(brokers: str, topic: str, count: int, settings: dict = {}) -> dict[int, Record]:
+def read(brokers: str, topic: str, count: int, settings: Mapping = {}) -> dict[int, Record]:
     with consumer(brokers, settings) as reader:
         reader.assign([TopicPartition(topic, 0)])
         reader.seek_to_beginning()
@@ -65,7 +66,7 @@ def read_to_end(brokers: str, topic: str, isolation_level: str) -> list[bytes]:
 
 
 class TransactionalProducer:
-    def __init__(self, brokers: str, transactional_id: str, settings: dict = {}):
+    def __init__(self, brokers: str, transactional_id: str, settings: Mapping = {}):
         self.producer = KafkaProducer(
             bootstrap_servers=brokers.split(","), transactional_id=transactional_id, **settings
         )
