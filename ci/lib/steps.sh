@@ -13,7 +13,7 @@ declare -A step_minutes_max step_commands
 # The rows of the closing table.
 results=()
 # The process group and the directory of the running step, and the process groups of `in_background`.
-step_group= step_dir= background_groups=()
+step_group='' step_dir='' background_groups=()
 
 # step NAME MINUTES_MAX COMMAND..: declares a step. The command may be a function. The limit includes the builds that
 # the step needs when it runs alone.
@@ -157,7 +157,7 @@ run_steps() {
         [[ -n "$name" && -n "${step_commands[$name]:-}" ]] ||
             usage_error "there is no step ${name@Q}; the steps are: ${step_names[*]}"
     done
-    [[ "$test_seconds_max" =~ ^[1-9][0-9]*$ ]] && ((test_seconds_max >= 60)) ||
+    [[ "$test_seconds_max" =~ ^[1-9][0-9]*$ && "$test_seconds_max" -ge 60 ]] ||
         usage_error "TEST_SECONDS_MAX is ${test_seconds_max@Q}; it must be a number of at least 60"
     (($#)) || set -- "${step_names[@]}"
     # With one thread, Rust's harness does not report slow tests.
@@ -173,7 +173,7 @@ run_steps() {
     printf '%s\n' "${results[@]}"
     printf '%-16s %7d  %s of %s steps passed, SEED=%s\n' total "$SECONDS" $((${#results[@]} - ${#failed[@]})) $# "$SEED"
     if ((${#failed[@]})); then
-        printf '\nTo repeat the failure: SEED=%s %s %s\n' "$SEED" "$script" "${failed[*]}"
+        printf '\nTo repeat the failure: SEED=%s %s %s\n' "$SEED" "${script:?}" "${failed[*]}"
         return 1
     fi
 }
