@@ -3,6 +3,7 @@ const fs = require("node:fs");
 const readline = require("node:readline");
 const { once } = require("node:events");
 const { setTimeout: sleep } = require("node:timers/promises");
+// biome-ignore lint/correctness/noUnresolvedImports: the suite installs the package when it runs
 const { CompressionTypes, ConfigResourceTypes, Kafka } = require("kafkajs");
 
 const CODECS = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP };

@@ -1,4 +1,5 @@
 (() => {
+  // biome-ignore lint/suspicious/noRedundantUseStrict: the page includes this file as a classic script
   "use strict";
   const data = JSON.parse(document.getElementById("data").textContent);
   const at = (id) => document.getElementById(id);
@@ -43,7 +44,7 @@
   const told = (item) => {
     const who = item.type === "message" ? `${data.lanes[item.lane]} → ${data.lanes[item.to]}` : data.lanes[item.lane];
     const when = item.type === "band" ? `${seconds(item.time)} … ${seconds(item.until)} s` : `${seconds(item.time)} s`;
-    return [when, who, `${item.kind}${item.text ? ": " + item.text : ""}`];
+    return [when, who, `${item.kind}${item.text ? `: ${item.text}` : ""}`];
   };
 
   // The same rules as `touching` in story/mod.rs.
@@ -106,7 +107,7 @@
       if (item.type === "band") {
         const [from, to, y] = [edge(item.time), edge(item.until), place.top + (isNode(item.lane) ? (BANDS[item.kind]?.[1] ?? 1) * ROW : 2)];
         bands.push(`<rect class="band ${item.kind.replace(" ", "-")}" x="${from}" y="${y}" width="${Math.max(to - from, 1)}" height="${ROW - 2}" fill="${colour(item)}" fill-opacity=".8"/>`);
-        const label = `${item.kind === "leads" ? "leads " : item.kind === "follows" ? "" : item.kind + " "}${item.text}`.trim();
+        const label = `${item.kind === "leads" ? "leads " : item.kind === "follows" ? "" : `${item.kind} `}${item.text}`.trim();
         if (to - from > 6 * label.length) bands.push(`<text x="${from + 3}" y="${y + ROW - 4}">${escaped(label)}</text>`);
         drawn.push({ item, box: [from, y, to, y + ROW] });
         continue;
@@ -260,7 +261,7 @@
   const present = new Set(items.map((item) => item.kind));
   for (const [kind, [dot, isOn]] of Object.entries(KINDS)) if (present.has(kind)) filter(at("kinds"), hidden.kinds, kind, kind, dot, isOn);
   for (const [kind, [dot]] of Object.entries(BANDS)) if (present.has(kind)) filter(at("kinds"), hidden.kinds, kind, kind, dot, true);
-  data.lanes.forEach((name, lane) => filter(at("lanes"), hidden.lanes, lane, name, null, true));
+  for (const [lane, name] of data.lanes.entries()) filter(at("lanes"), hidden.lanes, lane, name, null, true);
   at("to-violation").hidden = !violation;
   at("violations").textContent = data.violations.map(({ check, what, at_ns, is_moment_known }) =>
     `${check}: ${what}${is_moment_known ? ` (at ${seconds(at_ns)} s)` : ""}`).join("\n");

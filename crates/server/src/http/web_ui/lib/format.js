@@ -8,8 +8,8 @@ export const number = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 
 /** Such as `1 record` or `1,200 records`. */
 export const count = (amount, one, many = `${one}s`) => `${number(amount)} ${amount === 1 ? one : many}`;
 
-/** The sum of `valueOf` over `items`. */
-export const sum = (items, valueOf) => items.reduce((total, item) => total + valueOf(item), 0);
+/** The sum of `amountOf` over `items`. */
+export const sum = (items, amountOf) => items.reduce((total, item) => total + amountOf(item), 0);
 
 function largestUnit(units, fits) {
   const entries = Object.entries(units);
@@ -57,6 +57,7 @@ export const sentence = (text) => text.replace(/^[a-z](?=[a-z]* )/, (it) => it.t
 
 /** Replaces the control characters that could hide or reorder text with their escapes. */
 export function visible(text) {
-  const escape = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return text.replace(/[\0-\x08\v\f\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, escape);
+  const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: finding them is the purpose
+  return text.replace(/[\0-\x08\v\f\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, escaped);
 }

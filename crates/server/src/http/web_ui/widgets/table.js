@@ -102,7 +102,7 @@ export function listTable({ noun, columns, rows, keyOf, textOf, defaultSort = ""
           keyOf,
           rows: sorted(matches, columns, sort),
           heading: (column) => sortingHeading(column, sort),
-          page: parseInt(page) || 1,
+          page: parseInt(page, 10) || 1,
           turnTo: (page) => setParameters({ page }),
         }),
   );
