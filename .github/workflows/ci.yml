@@ -14,23 +14,11 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    # .ci/run takes up to an hour on two cores.
-    timeout-minutes: 120
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-python@v5
-        with: { python-version: "3.11" }
-      # The runner's image includes Maven.
-      - uses: actions/setup-java@v4
-        with: { distribution: temurin, java-version: "17" }
-      - uses: actions/setup-go@v5
-        with: { go-version-file: ci/suites/applications/go/go.mod, cache: false }
-      - uses: actions/setup-node@v4
-        with: { node-version: "20" }
-      - uses: mamba-org/setup-micromamba@v2
-        with: { init-shell: none }
-      # As root, because the tests create networks and containers.
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - uses: ./.github/actions/run-checks
+        with: { command: .ci/run, cache: check }
 
   nightly:
     if: startsWith(github.ref, 'refs/tags/v')

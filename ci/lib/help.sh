@@ -2,6 +2,6 @@
 if [[ " $* " == *" --help "* || " $* " == *" -h "* ]]; then
     sed -n '2,/^[^#]/s/^# \?//p' "$0"
     # The list of a script that has steps.
-    grep -E '^(step |# +name +limit)' "$0" | sed -E 's/^(step|# {3}) //; 1s/^/\n/' || true
+    grep -E '^(step |job |# +name +limit)' "$0" | sed -E 's/^(step|# {3}) //; s/^job .*/\n&:/; 1s/^/\n/' || true
     exit
 fi

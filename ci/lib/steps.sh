@@ -9,7 +9,8 @@
 
 test_seconds_max=${TEST_SECONDS_MAX:-180}
 step_names=()
-declare -A step_minutes_max step_commands
+job_names=()
+declare -A step_minutes_max step_commands job_steps
 # The rows of the closing table.
 results=()
 # The process group and the directory of the running step, and the process groups of `in_background`.
@@ -22,7 +23,11 @@ step() {
     step_names+=("$1")
     step_minutes_max[$1]=$2
     step_commands[$1]=$(printf '%q ' "${@:3}")
+    ((${#job_names[@]} == 0)) || job_steps[${job_names[-1]}]+=" $1"
 }
+
+# job NAME: the steps that follow form a group, which NAME selects
+job() { job_names+=("$1"); }
 
 # in_background COMMAND..: prepares a later step with the lowest priority. That step repeats the command, and so reports
 # its errors.
@@ -149,14 +154,17 @@ trap end_run EXIT
 # Bash goes on after Ctrl-C if its current command has not got the signal.
 trap 'exit 130' INT
 
-# run_steps [NAME..]: runs these steps, or all, and prints a table. The first failure ends the run, unless `keep_going`
-# is set.
+# run_steps [NAME..]: runs these steps or jobs, or all, and prints a table. The first failure ends the run, unless
+# `keep_going` is set.
 run_steps() {
-    local name failure failed=()
+    local name failure failed=() selected=() of_job
     for name in "$@"; do
-        [[ -n "$name" && -n "${step_commands[$name]:-}" ]] ||
-            usage_error "there is no step ${name@Q}; the steps are: ${step_names[*]}"
+        [[ -n "$name" && -n "${step_commands[$name]:-}${job_steps[$name]:-}" ]] ||
+            usage_error "there is no step ${name@Q}; choose from:" "${job_names[@]}" "${step_names[@]}"
+        read -r -a of_job <<< "${job_steps[$name]:-$name}"
+        selected+=("${of_job[@]}")
     done
+    set -- "${selected[@]}"
     [[ "$test_seconds_max" =~ ^[1-9][0-9]*$ && "$test_seconds_max" -ge 60 ]] ||
         usage_error "TEST_SECONDS_MAX is ${test_seconds_max@Q}; it must be a number of at least 60"
     (($#)) || set -- "${step_names[@]}"

@@ -1,0 +1,52 @@
+name: Run checks
+description: Installs the toolchains, restores the cached dependencies, and runs .ci/run or a job of ci/nightly.
+inputs:
+  command:
+    description: The script and its arguments.
+    required: true
+  cache:
+    description: The name of the caches. Jobs that build different things need different names.
+    required: true
+
+runs:
+  using: composite
+  steps:
+    - id: python
+      uses: actions/setup-python@v5
+      with: { python-version: "3.11" }
+    # The runner's image includes Maven.
+    - uses: actions/setup-java@v4
+      with: { distribution: temurin, java-version: "17" }
+    - uses: actions/setup-go@v5
+      with: { go-version-file: ci/suites/applications/go/go.mod, cache: false }
+    - uses: actions/setup-node@v4
+      with: { node-version: "20" }
+    - uses: mamba-org/setup-micromamba@v2
+      with: { init-shell: none }
+
+    - name: Cache the compiled dependencies
+      uses: Swatinem/rust-cache@v2
+      with:
+        shared-key: ${{ inputs.cache }}-${{ hashFiles('ci/lib/cargo.sh') }}
+        cache-on-failure: true
+    # Caches are saved in reverse order. This one must be saved first, because rust-cache prunes `target`.
+    - name: Cache the tools and client libraries
+      uses: actions/cache@v4
+      with:
+        path: |
+          target/conda
+          target/maven
+          target/venv
+          ~/.npm
+          ~/go/pkg/mod
+        key: >-
+          tools-${{ inputs.cache }}-${{ steps.python.outputs.python-version }}-${{
+          hashFiles('ci/lib/need', 'ci/**/requirements.txt', 'ci/**/*.xml', 'ci/**/go.sum', 'ci/**/package*.json') }}
+
+    # As root, because the tests create networks, file systems and containers.
+    - run: sudo env "PATH=$PATH" "HOME=$HOME" ${{ inputs.command }}
+      shell: bash
+    - name: Return the files of root to the user who saves the caches
+      if: always()
+      run: sudo chown --recursive --from root "$USER" "$HOME"
+      shell: bash
