@@ -32,7 +32,7 @@ pub fn ddmin<T: Clone, E>(
     Ok(all)
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(madsim)))]
 mod tests {
     use super::ddmin;
     use proptest::prelude::*;

@@ -3,7 +3,7 @@
 
 mod floors;
 mod search;
-#[cfg(test)]
+#[cfg(all(test, not(madsim)))]
 mod second_opinion;
 
 use crate::history::{History, Violation};
