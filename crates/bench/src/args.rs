@@ -4,8 +4,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Measures one node next to the disk, gRPC and Redis, and a cluster of three nodes next to etcd, NATS and Redis, all
-/// on this machine.
+/// Measures one node next to the disk and a gRPC echo server.
 #[derive(Debug, Parser)]
 #[command(name = "seedlog-bench", version, max_term_width = 100)]
 pub struct Cli {
@@ -17,8 +16,6 @@ pub struct Cli {
 pub enum Command {
     /// Measures one node and prints the tables
     Run(Run),
-    /// Measures clusters of three nodes: seedlog, etcd and NATS, and a single Redis
-    Peers(Peers),
     /// Measures what many partitions, idle topics and waiting tails cost one node
     Topics(Topics),
     /// Counts the instructions that a node executes per record, with callgrind, and compares them with the stored
@@ -31,14 +28,6 @@ pub enum Command {
     EchoServer,
     #[command(hide = true)]
     EchoClient(Calls),
-    #[command(hide = true)]
-    #[cfg(feature = "peers")]
-    EtcdClient(Calls),
-    #[command(hide = true)]
-    #[cfg(feature = "peers")]
-    NatsClient(Calls),
-    #[command(hide = true)]
-    RedisClient(Calls),
     #[command(hide = true)]
     Disk(Disk),
 }
@@ -87,20 +76,6 @@ pub struct Run {
     /// The size of the large log
     #[arg(long, value_name = "BYTES", default_value_t = 10_000_000_000, value_parser = clap::value_parser!(u64).range(200_000_000..))]
     pub large_bytes: u64,
-
-    /// Writes the figures of all rounds to this file
-    #[arg(long, value_name = "FILE")]
-    pub json: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub struct Peers {
-    #[command(flatten)]
-    pub common: Common,
-
-    /// How long each measurement of a round takes
-    #[arg(long, value_name = "SECS", default_value = "0.7", value_parser = seconds)]
-    pub seconds: Duration,
 
     /// Writes the figures of all rounds to this file
     #[arg(long, value_name = "FILE")]
@@ -162,15 +137,11 @@ impl Shape {
     }
 }
 
-/// The arguments of the clients for the other servers.
+/// The arguments of the echo client.
 #[derive(Debug, Args)]
 pub struct Calls {
-    /// The address. For a cluster, all addresses with commas between them: the client finds the leader
     #[arg(long)]
     pub addr: String,
-    /// The number of replicas of a stream in NATS
-    #[arg(long, default_value_t = 3)]
-    pub replicas: u32,
     #[arg(long, value_enum, default_value = "stream")]
     pub shape: Shape,
     #[arg(long)]

@@ -22,8 +22,8 @@ pub enum BenchError {
     Status(#[from] Box<tonic::Status>),
     #[error("the connection: {0}")]
     Transport(#[from] tonic::transport::Error),
-    #[error("{0}")]
-    Client(Box<dyn std::error::Error + Send + Sync>),
+    #[error("kcat fetched {fetched} records instead of {records}")]
+    Fetched { fetched: usize, records: u32 },
 }
 
 pub fn io(what: impl std::fmt::Display) -> impl FnOnce(io::Error) -> BenchError {

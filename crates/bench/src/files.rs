@@ -2,19 +2,13 @@
 
 use crate::error::{BenchError, io};
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use tempfile::TempDir;
 
 /// A new directory in `parent`, which is deleted when the result is dropped.
 pub fn scratch(parent: &Path) -> Result<TempDir, BenchError> {
     let dir = std::fs::create_dir_all(parent).and_then(|()| TempDir::with_prefix_in("seedlog-bench-", parent));
     dir.map_err(io(format!("a directory in {}", parent.display())))
-}
-
-pub fn new_dir(parent: &Path, name: &str) -> Result<PathBuf, BenchError> {
-    let dir = parent.join(name);
-    std::fs::create_dir(&dir).map_err(io(dir.display()))?;
-    Ok(dir)
 }
 
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), BenchError> {

@@ -25,7 +25,7 @@ pub fn fetch(addr: &str, records: u32) -> Result<(), BenchError> {
     command.args(["-C", "-e", "-o", &format!("-{records}"), "-X", "fetch.wait.max.ms=1", "-f", "."]);
     let fetched = succeeded(&mut command)?.len();
     if fetched != records as usize {
-        return Err(BenchError::Client(format!("kcat fetched {fetched} records instead of {records}").into()));
+        return Err(BenchError::Fetched { fetched, records });
     }
     Ok(())
 }

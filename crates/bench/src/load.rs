@@ -23,11 +23,11 @@ pub struct Load {
 const WARM_UP: &str = "0.3";
 
 impl Load {
-    /// A client of this program.
-    pub fn of(&self, programs: &Programs, client: &str, addr: &str) -> Command {
+    pub fn echo(&self, programs: &Programs, addr: &str) -> Command {
         let mut command = Command::new(&programs.bench);
         let shape = self.shape.to_possible_value().expect("no shape is hidden");
-        command.args([client, "--warm-up", WARM_UP, "--shape", shape.get_name(), "--batch", &self.batch.to_string()]);
+        command.args(["echo-client", "--warm-up", WARM_UP]);
+        command.args(["--shape", shape.get_name(), "--batch", &self.batch.to_string()]);
         command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
         command.args(["--seconds", &self.seconds.as_secs_f64().to_string()]);
         command
@@ -35,18 +35,12 @@ impl Load {
 
     pub fn seedlog(&self, programs: &Programs, addr: &str) -> Command {
         let mode = self.shape.mode(self.batch);
-        let mut command = self.seedlog_in_mode(programs, addr, mode);
-        if let "batch" | "consume" = mode {
-            command.args(["--batch", &self.batch.to_string()]);
-        }
-        command
-    }
-
-    /// `mode` is one of `seedlog bench`.
-    pub fn seedlog_in_mode(&self, programs: &Programs, addr: &str, mode: &str) -> Command {
         let mut command = seedlog_bench(programs);
         command.args(["--mode", mode, "--duration", &self.seconds.as_secs_f64().to_string(), "--warm-up", WARM_UP]);
         command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
+        if let "batch" | "consume" = mode {
+            command.args(["--batch", &self.batch.to_string()]);
+        }
         command
     }
 }

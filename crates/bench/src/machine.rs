@@ -1,7 +1,6 @@
-//! Describes the machine and the programs that were measured.
+//! Describes the machine and the program that were measured.
 
 use crate::error::{BenchError, io};
-use crate::process::Programs;
 use serde::Serialize;
 use std::ffi::CString;
 use std::os::unix::ffi::OsStrExt;
@@ -15,7 +14,6 @@ pub struct Machine {
     pub kernel: String,
     pub file_system: String,
     pub seedlog: String,
-    pub redis: Option<String>,
     /// The load average of one minute, before and after the measurements.
     pub load: [String; 2],
 }
@@ -25,7 +23,7 @@ impl Machine {
     ///
     /// # Errors
     /// If `dir` is on a file system where a sync does nothing.
-    pub fn inspect(dir: &Path, programs: &Programs) -> Result<Machine, BenchError> {
+    pub fn inspect(dir: &Path) -> Result<Machine, BenchError> {
         std::fs::create_dir_all(dir).map_err(io(dir.display()))?;
         let file_system = stdout_of(Command::new("df").arg("--output=fstype").arg(dir));
         let file_system = file_system.lines().last().unwrap_or("unknown").to_owned();
@@ -41,10 +39,6 @@ impl Machine {
             kernel: read("/proc/sys/kernel/osrelease"),
             file_system,
             seedlog: commit(),
-            redis: programs.redis.as_ref().map(|redis| {
-                let version = stdout_of(Command::new(redis).arg("--version"));
-                version.split_whitespace().find_map(|word| word.strip_prefix("v=")).unwrap_or("unknown").to_owned()
-            }),
             load: [load(), String::new()],
         })
     }
@@ -76,7 +70,7 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(path).unwrap_or_default().trim_end().to_owned()
 }
 
-pub fn stdout_of(command: &mut Command) -> String {
+fn stdout_of(command: &mut Command) -> String {
     let output = command.output().map(|output| output.stdout).unwrap_or_default();
     String::from_utf8_lossy(&output).trim_end().to_owned()
 }

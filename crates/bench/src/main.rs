@@ -1,8 +1,7 @@
-//! Measures one node next to the disk's own syncs, an empty gRPC server and Redis, and a cluster of three nodes next to
-//! those of etcd and NATS.
+//! Measures one node next to the disk's own syncs and an empty gRPC server.
 //!
 //! All measurements alternate, round by round, on the same file system. Each server and each client is a process of its
-//! own: `run` and `peers` start this program again as the client of the other servers, and `seedlog` for the nodes.
+//! own: `run` starts this program again as the echo server and its client, and `seedlog` for the nodes.
 
 // The benchmark uses the real clock, files and threads. It never runs in the simulation.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "measures the machine itself")]
@@ -10,7 +9,6 @@
 mod acl;
 mod aims;
 mod args;
-mod clients;
 mod disk;
 mod echo_client;
 mod echo_server;
@@ -21,7 +19,6 @@ mod kcat;
 mod large;
 mod load;
 mod machine;
-mod peers;
 mod points;
 mod process;
 mod quick;
@@ -39,17 +36,11 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Run(args) => rounds::run(&args),
-        Command::Peers(args) => peers::run(&args),
         Command::Topics(args) => topics::run(&args),
         Command::Quick(args) => quick::run(&args),
         Command::Acl => acl::run(),
         Command::EchoServer => echo_server::run().map(|()| ExitCode::SUCCESS),
         Command::EchoClient(args) => echo_client::run(&args).and_then(print),
-        #[cfg(feature = "peers")]
-        Command::EtcdClient(args) => clients::run(clients::etcd::measure(&args)).and_then(print),
-        #[cfg(feature = "peers")]
-        Command::NatsClient(args) => clients::run(clients::nats::measure(&args)).and_then(print),
-        Command::RedisClient(args) => clients::run(clients::redis::measure(&args)).and_then(print),
         Command::Disk(args) => disk::run(&args).and_then(print),
     };
     done.unwrap_or_else(|error| {

@@ -31,8 +31,7 @@ impl Point {
             EchoUnary64 | SeedlogUnary64 => (Shape::Unary, MANY, 1),
             EchoBatch | SeedlogBatch | SeedlogTlsBatch => (Shape::Stream, MANY, BATCH),
             EchoConsume | SeedlogConsume => (Shape::Consume, 1, READ),
-            Redis1 => (Shape::Stream, 1, 1),
-            EchoStream64 | SeedlogStream64 | SeedlogTlsStream64 | Redis64 => (Shape::Stream, MANY, 1),
+            EchoStream64 | SeedlogStream64 | SeedlogTlsStream64 => (Shape::Stream, MANY, 1),
             SyncGrown | SyncPrewritten | SyncBatches => (Shape::Unary, 1, 1),
         };
         Load { shape, in_flight, size: args.size, batch, seconds: args.seconds }
@@ -49,7 +48,7 @@ struct Raw<'a> {
 
 pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
     let programs = Programs::find(&args.common.seedlog)?;
-    let mut machine = Machine::inspect(&args.common.dir, &programs)?;
+    let mut machine = Machine::inspect(&args.common.dir)?;
     let scratch = files::scratch(&args.common.dir)?;
 
     let mut rounds = Vec::new();
@@ -66,7 +65,7 @@ pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
     aims.extend(large.iter().flat_map(large::Large::aims));
     let mut page = table::machine(&machine, args);
     if !rounds.is_empty() {
-        page += &table::points(&rounds, |point| point.label().to_owned());
+        page += &table::points(&rounds);
     }
     if let Some(large) = &large {
         page += &table::large(large);
@@ -83,12 +82,10 @@ pub fn run(args: &Run) -> Result<ExitCode, BenchError> {
 fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, BenchError> {
     let fresh = files::scratch(scratch.path())?;
     let node_dir = fresh.path().join("node");
-    let redis_dir = files::new_dir(fresh.path(), "redis")?;
     let echo = Server::echo(programs)?;
     let node = Server::node(programs, &node_dir)?;
     let tls_dir = fresh.path().join("tls");
     let tls_node = Server::node_with_tls(programs, &tls_dir)?;
-    let redis = programs.redis.as_ref().map(|program| Server::redis(program, &redis_dir)).transpose()?;
 
     let mut round = Round::new();
     let mut measure = |point: Point| -> Result<(), BenchError> {
@@ -98,12 +95,8 @@ fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, Be
             SyncPrewritten => sync(args, programs, fresh.path(), args.size, true)?,
             SyncBatches => sync(args, programs, fresh.path(), SYNCED_BATCHES * BATCH * args.size, false)?,
             EchoUnary1 | EchoUnary64 | EchoStream64 | EchoBatch | EchoConsume => {
-                echo.measured(&mut load.of(programs, "echo-client", &echo.addr))?
+                echo.measured(&mut load.echo(programs, &echo.addr))?
             }
-            Redis1 | Redis64 => match &redis {
-                Some(redis) => redis.measured(&mut load.of(programs, "redis-client", &redis.addr))?,
-                None => return Ok(()),
-            },
             SeedlogUnary1 | SeedlogUnary64 | SeedlogStream64 | SeedlogBatch | SeedlogConsume => {
                 node.measured(&mut load.seedlog(programs, &node.addr))?
             }
@@ -114,13 +107,13 @@ fn round(args: &Run, programs: &Programs, scratch: &TempDir) -> Result<Round, Be
         round.insert(point, figures);
         Ok(())
     };
-    for point in [SyncGrown, SyncPrewritten, EchoUnary1, SeedlogUnary1, Redis1] {
+    for point in [SyncGrown, SyncPrewritten, EchoUnary1, SeedlogUnary1] {
         measure(point)?;
     }
     for point in [EchoUnary64, SeedlogUnary64] {
         measure(point)?;
     }
-    for point in [EchoStream64, SeedlogStream64, SeedlogTlsStream64, Redis64] {
+    for point in [EchoStream64, SeedlogStream64, SeedlogTlsStream64] {
         measure(point)?;
     }
     // Before the batches, so that the tail reads entries with one record each.

@@ -5,18 +5,14 @@ use crate::args::Run;
 use crate::figures::Figures;
 use crate::large::{Appends, Large};
 use crate::machine::Machine;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::points::Round;
 use std::fmt::Write as _;
 
 pub fn machine(machine: &Machine, args: &Run) -> String {
-    let Machine { cpu, cpus, kernel, file_system, seedlog, redis, load: [before, after] } = machine;
-    let redis = match redis {
-        Some(version) => format!("Redis {version}"),
-        None => "Redis left out: no redis-server in PATH (Debian: apt-get install redis-server)".to_owned(),
-    };
+    let Machine { cpu, cpus, kernel, file_system, seedlog, load: [before, after] } = machine;
     format!(
         "{cpu}, {cpus} processors; Linux {kernel}; {file_system}; load {before} before, {after} after\n\
-         seedlog {seedlog}; {redis}\n\
+         seedlog {seedlog}\n\
          {} rounds of {} s each, records of {} bytes; medians, in brackets least and most\n\n",
         args.common.rounds,
         args.seconds.as_secs_f64(),
@@ -24,15 +20,14 @@ pub fn machine(machine: &Machine, args: &Run) -> String {
     )
 }
 
-/// One row for each point that was measured.
-pub fn points<P: Ord>(rounds: &[BTreeMap<P, Figures>], label: impl Fn(&P) -> String) -> String {
+/// One row for each point. `rounds` must not be empty.
+pub fn points(rounds: &[Round]) -> String {
     let mut out = String::from(
         "| | records/s | MB/s | p50 us | p99 us | p99.9 us | server CPU us/record |\n|---|--:|--:|--:|--:|--:|--:|\n",
     );
-    let measured: BTreeSet<&P> = rounds.iter().flat_map(BTreeMap::keys).collect();
-    for point in measured {
-        let all: Vec<&Figures> = rounds.iter().filter_map(|round| round.get(point)).collect();
-        let _ = writeln!(out, "| {} | {} |", label(point), row(&all));
+    for point in rounds[0].keys() {
+        let all: Vec<&Figures> = rounds.iter().map(|round| &round[point]).collect();
+        let _ = writeln!(out, "| {} | {} |", point.label(), row(&all));
     }
     out + "\n"
 }
@@ -40,11 +35,11 @@ pub fn points<P: Ord>(rounds: &[BTreeMap<P, Figures>], label: impl Fn(&P) -> Str
 fn row(all: &[&Figures]) -> String {
     let column = |value: &dyn Fn(&Figures) -> Option<f64>, spread: bool| {
         let values: Vec<f64> = all.iter().filter_map(|figures| value(figures)).collect();
-        match Spread::of(&values) {
-            None => "-".to_owned(),
-            Some(found) if spread => with_spread(found),
-            Some(found) => number(found.median),
+        if values.is_empty() {
+            return "-".to_owned();
         }
+        let found = Spread::of(&values);
+        if spread { with_spread(found) } else { number(found.median) }
     };
     [
         column(&|figures| Some(figures.records_per_s), true),
@@ -70,7 +65,7 @@ pub fn large(large: &Large) -> String {
         ("stream at 64 in flight, records/s", &appends(|round| round.large_64.records_per_s)),
         ("the same at 0.1 GB, records/s", &appends(|round| round.small_64.records_per_s)),
     ] {
-        let _ = writeln!(out, "| {what} | {} |", Spread::of(values).map_or("-".to_owned(), with_spread));
+        let _ = writeln!(out, "| {what} | {} |", with_spread(Spread::of(values)));
     }
     out + "\n"
 }
@@ -83,10 +78,11 @@ pub fn aims(aims: &[Aim]) -> String {
             Wanted::AtLeast(least) => format!(">= {least}"),
             Wanted::Nothing => "-".to_owned(),
         };
-        let (measured, verdict) = match Spread::of(&aim.values) {
-            None => ("-".to_owned(), "not measured"),
-            Some(spread) if aim.wanted == Wanted::Nothing => (with_spread(spread), ""),
-            Some(spread) => (with_spread(spread), if aim.is_met() { "met" } else { "MISSED" }),
+        let measured = with_spread(Spread::of(&aim.values));
+        let verdict = match aim.wanted {
+            Wanted::Nothing => "",
+            _ if aim.is_met() => "met",
+            _ => "MISSED",
         };
         let _ = writeln!(out, "| {} | {wanted} | {measured} | {verdict} |", aim.what);
     }
@@ -116,7 +112,7 @@ mod tests {
         let shown = aims(&[
             aim(Wanted::AtLeast(0.5), &[0.7, 0.4, 0.6]),
             aim(Wanted::AtMost(1.0), &[12.3]),
-            aim(Wanted::AtLeast(1.0), &[]),
+            aim(Wanted::Nothing, &[2.0]),
         ]);
         let rows: Vec<&str> = shown.lines().skip(2).collect();
         assert_eq!(
@@ -124,7 +120,7 @@ mod tests {
             [
                 "| rate | >= 0.5 | 0.60 (0.40..0.70) | met |",
                 "| rate | <= 1 | 12.3 (12.3..12.3) | MISSED |",
-                "| rate | >= 1 | - | not measured |",
+                "| rate | - | 2.00 (2.00..2.00) |  |",
             ]
         );
     }

@@ -21,7 +21,7 @@ const TAILED_TOPICS: u32 = 100;
 
 pub fn run(args: &Topics) -> Result<ExitCode, BenchError> {
     let programs = Programs::find(&args.common.seedlog)?;
-    let mut machine = Machine::inspect(&args.common.dir, &programs)?;
+    let mut machine = Machine::inspect(&args.common.dir)?;
     let mut rounds = Rounds { args, programs, aims: Vec::new() };
     for number in 1..=args.common.rounds {
         eprintln!("round {number} of {}", args.common.rounds);
