@@ -162,7 +162,9 @@ pub fn decode_base64(text: &str, field: impl FnOnce() -> String) -> Result<Bytes
         let end = text.len();
         let (what, position) = match error {
             InvalidByte(position, byte) => (format!("{:?}", byte as char), position),
-            InvalidLastSymbol(position, byte) => (format!("{:?} has non-zero trailing bits", byte as char), position),
+            InvalidLastSymbol { offset, symbol, .. } => {
+                (format!("{:?} has non-zero trailing bits", symbol as char), offset)
+            }
             InvalidLength(_) => ("the string has an invalid length".to_owned(), end),
             InvalidPadding => ("padding is wrong or missing".to_owned(), end),
         };
