@@ -1,6 +1,7 @@
 """Runs the code blocks of docs/getting-started/first-cluster.md unchanged, and checks the cluster that they set up.
 
-ci/steps/package runs this suite. It provides Docker, and the directory of the release files in RELEASE.
+ci/steps/package runs this suite. It provides Docker, the directory of the release files in RELEASE, and the version
+that the page names in DOCUMENTED_VERSION.
 """
 
 import contextlib
@@ -8,6 +9,7 @@ import json
 import os
 import re
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -63,7 +65,10 @@ def site():
     with network("192.0.2.0/24"), contextlib.ExitStack() as stack:
         nodes = [stack.enter_context(machine(address)) for address in ADDRESSES]
         workstation = stack.enter_context(machine("192.0.2.10", f"--volume={os.environ['RELEASE']}:/release:ro"))
-        workstation.run("cp /release/* ~")
+        release = Path(os.environ["RELEASE"])
+        for package in release.glob("*.deb"):
+            documented_name = package.name.replace(release.name, os.environ["DOCUMENTED_VERSION"])
+            workstation.run(f"cp /release/{package.name} ~/{documented_name}")
         allow_ssh(workstation, nodes)
         shell = stack.enter_context(workstation.shell(seconds_max=15 * 60))
         admin_password = follow_page(shell)

@@ -26,6 +26,18 @@ fn level_stays(trial: &Trial) {
     assert!(text(&refused.stderr).contains("not all nodes support feature level"), "{refused:?}");
 }
 
+/// Passes the leadership around the cluster and back, so that each version elects the other, and leads it.
+fn each_node_leads(trial: &Trial) {
+    let cluster = &trial.cluster;
+    let first_leader = cluster.leader();
+    for turn in 1..=NODES {
+        let next = (first_leader + turn) % NODES;
+        must(&["cluster", "transfer-leader", cluster.name(next), "--addr", &cluster.address(next)], b"");
+        trial.some_more();
+        assert_eq!(cluster.leader(), next);
+    }
+}
+
 #[test]
 #[ignore = "needs the program of the previous release, and makes network namespaces: ci/steps/upgrade runs it, as root"]
 fn a_cluster_is_upgraded_and_goes_back_until_its_feature_level_is_raised() {
@@ -41,6 +53,7 @@ fn a_cluster_is_upgraded_and_goes_back_until_its_feature_level_is_raised() {
                 trial.some_more();
                 if restarted < NODES {
                     level_stays(trial);
+                    each_node_leads(trial);
                 }
             });
         }
