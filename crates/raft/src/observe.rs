@@ -113,7 +113,7 @@ impl Monitor {
             applied: self.node.progress().now().last,
             voters: membership.get_joint_config().iter().map(|voters| voters.iter().copied().collect()).collect(),
             voters_since: metrics.membership_config.log_id().as_ref().map(entry_id),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             members_at: metrics.last_applied.as_ref().map(entry_id),
             matched: metrics
                 .replication

@@ -133,15 +133,15 @@ impl NodeConfig {
             quorum_loss_probe_interval: Some(2 * ELECTION_HEARTBEATS.end * heartbeat_ms),
             // The log store limits each read by bytes.
             max_payload_entries: 4096,
-            backoff: format!("{heartbeat_ms}ms ...{}ms", 8 * heartbeat_ms),
+            backoff: Some(format!("{heartbeat_ms}ms ...{}ms", 8 * heartbeat_ms)),
             install_snapshot_timeout: 4 * ELECTION_HEARTBEATS.end * heartbeat_ms,
             // Only a committed trim removes entries, never the size of the log.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             purge_batch_size: 1,
             max_in_snapshot_log_to_keep: u64::MAX,
             enable_pre_vote: Some(true),
-            // A restarted leader must win a new election. It may have lost unsynced entries at the end of its log, and
-            // would reuse their term and indexes for other entries.
+            // Otherwise a restarted leader campaigns at once, even if elections are disabled because its log has lost
+            // its end.
             enable_leader_restore: Some(false),
             ..openraft::Config::default()
         };

@@ -21,7 +21,9 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, Peer>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, Peer>;
+    type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as openraft::vote::RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = Rt;
     type Responder<T: Send + 'static> = crate::responder::Responder<T>;
@@ -30,7 +32,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
 }
 
 pub type RaftEntry = openraft::type_config::alias::EntryOf<TypeConfig>;
-pub type Payload = openraft::EntryPayload<Proposal, u64, Peer>;
+pub type Payload = openraft::EntryPayload<Proposal, Membership>;
 pub type LogId = LogIdOf<TypeConfig>;
 pub type Membership = openraft::Membership<u64, Peer>;
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;

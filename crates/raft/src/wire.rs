@@ -2,7 +2,7 @@
 
 use crate::types::{self, LogId, RaftEntry, TypeConfig, Vote};
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::format::crc32c;
 use seedlog_log::{Bookmark, CheckedBytes, Entry, EntryId, Identity, Kind, RAFT_GROUP};
@@ -156,24 +156,25 @@ pub fn from_append(request: v1::AppendRequest) -> Result<AppendEntriesRequest<Ty
     })
 }
 
-pub fn appended(result: &StreamAppendResult<TypeConfig>) -> v1::AppendResponse {
+pub fn appended(result: &AppendResult<TypeConfig>) -> v1::AppendResponse {
     use v1::append_response::Result;
     let result = match result {
         Ok(last) => Result::Matched(v1::Matched { last: last.map(log_id) }),
-        Err(StreamAppendError::Conflict(at)) => Result::Conflict(log_id(*at)),
-        Err(StreamAppendError::HigherVote(vote)) => Result::Higher(ballot(vote)),
+        Err(AppendError::Conflict { log_id: at, hint: _ }) => Result::Conflict(log_id(*at)),
+        Err(AppendError::HigherVote(vote)) => Result::Higher(ballot(vote)),
     };
     v1::AppendResponse { result: Some(result), ..v1::AppendResponse::default() }
 }
 
 /// # Errors
 /// If the result is missing.
-pub fn from_appended(response: v1::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, Malformed> {
+pub fn from_appended(response: v1::AppendResponse) -> Result<AppendResult<TypeConfig>, Malformed> {
     use v1::append_response::Result;
     Ok(match need(response.result, "result")? {
         Result::Matched(matched) => Ok(matched.last.map(from_log_id)),
-        Result::Conflict(at) => Err(StreamAppendError::Conflict(from_log_id(at))),
-        Result::Higher(vote) => Err(StreamAppendError::HigherVote(from_ballot(Some(vote))?)),
+        // Without a hint, the leader finds the last matching entry by binary search.
+        Result::Conflict(at) => Err(AppendError::Conflict { log_id: from_log_id(at), hint: None }),
+        Result::Higher(vote) => Err(AppendError::HigherVote(from_ballot(Some(vote))?)),
     })
 }
 
@@ -182,16 +183,26 @@ pub fn vote(request: &VoteRequest<TypeConfig>) -> v1::VoteRequest {
         route: None,
         candidate: Some(ballot(&request.vote)),
         last: request.last_log_id.map(log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// `own_vote` is the receiver's current vote.
+///
+/// A request does not name the leader that asked for a transfer. Its target campaigns in the next term, and a term has
+/// only one leader, so the receiver's leader asked for it exactly if the candidate's term follows that leader's.
+///
 /// # Errors
 /// If the candidate is missing.
-pub fn from_vote(request: v1::VoteRequest) -> Result<VoteRequest<TypeConfig>, Malformed> {
-    let mut vote = VoteRequest::new(from_ballot(request.candidate)?, request.last.map(from_log_id));
-    vote.leadership_transfer = request.leadership_transfer;
-    Ok(vote)
+pub fn from_vote(request: v1::VoteRequest, own_vote: Option<Vote>) -> Result<VoteRequest<TypeConfig>, Malformed> {
+    let candidate = from_ballot(request.candidate)?;
+    let previous_term = candidate.leader_id.term.checked_sub(1);
+    let previous_leader = own_vote.filter(|vote| vote.committed && Some(vote.leader_id.term) == previous_term);
+    Ok(VoteRequest {
+        vote: candidate,
+        last_log_id: request.last.map(from_log_id),
+        leadership_transfer_from: previous_leader.filter(|_| request.leadership_transfer),
+    })
 }
 
 pub fn voted(response: &VoteResponse<TypeConfig>) -> v1::VoteResponse {
@@ -217,8 +228,7 @@ pub fn pre_vote(request: &VoteRequest<TypeConfig>) -> v1::PreVoteRequest {
 /// # Errors
 /// As [`from_vote`].
 pub fn from_pre_vote(request: v1::PreVoteRequest) -> Result<VoteRequest<TypeConfig>, Malformed> {
-    let v1::PreVoteRequest { candidate, last, .. } = request;
-    from_vote(v1::VoteRequest { candidate, last, ..v1::VoteRequest::default() })
+    Ok(VoteRequest::new(from_ballot(request.candidate)?, request.last.map(from_log_id)))
 }
 
 pub fn pre_voted(response: &VoteResponse<TypeConfig>) -> v1::PreVoteResponse {
@@ -289,11 +299,11 @@ mod tests {
 
     #[test]
     fn responses_arrive_as_they_were_given() {
-        let results: [StreamAppendResult<TypeConfig>; 4] = [
+        let results: [AppendResult<TypeConfig>; 4] = [
             Ok(None),
             Ok(Some(at(2, 0))),
-            Err(StreamAppendError::Conflict(at(1, 9))),
-            Err(StreamAppendError::HigherVote(Vote::new(4, 2))),
+            Err(AppendError::Conflict { log_id: at(1, 9), hint: None }),
+            Err(AppendError::HigherVote(Vote::new(4, 2))),
         ];
         for result in results {
             assert_eq!(from_appended(appended(&result)), Ok(result));
@@ -303,12 +313,21 @@ mod tests {
             assert_eq!(from_voted(voted(&response)).as_ref(), Ok(&response));
             assert_eq!(from_pre_voted(pre_voted(&response)), Ok(response));
         }
-        for leadership_transfer in [true, false] {
-            let request = VoteRequest { leadership_transfer, ..VoteRequest::new(Vote::new(4, 2), None) };
-            assert_eq!(from_vote(vote(&request)), Ok(request));
+        let leader = Some(Vote::new_committed(3, 1));
+        for leadership_transfer_from in [leader, None] {
+            let request = VoteRequest { leadership_transfer_from, ..VoteRequest::new(Vote::new(4, 2), None) };
+            assert_eq!(from_vote(vote(&request), leader), Ok(request));
         }
         let request = VoteRequest::new(Vote::new(4, 2), Some(at(3, 9)));
         assert_eq!(from_pre_vote(pre_vote(&request)), Ok(request));
+    }
+
+    #[test]
+    fn a_delayed_transfer_is_not_attributed_to_a_later_leader() {
+        let leadership_transfer_from = Some(Vote::new_committed(3, 1));
+        let sent = vote(&VoteRequest { leadership_transfer_from, ..VoteRequest::new(Vote::new(4, 2), None) });
+        let received = from_vote(sent, Some(Vote::new_committed(4, 3))).unwrap();
+        assert_eq!(received.leadership_transfer_from, None);
     }
 
     #[test]

@@ -82,6 +82,18 @@ impl Instant {
     pub fn elapsed(self) -> Duration {
         now() - self
     }
+
+    /// Returns `None` where `+` would saturate, about 292 years from the origin.
+    pub fn checked_add(self, duration: Duration) -> Option<Instant> {
+        let nanos = self.nanos.checked_add(duration.as_nanos().try_into().ok()?)?;
+        Some(Instant { nanos })
+    }
+
+    /// Returns `None` where `-` would saturate.
+    pub fn checked_sub(self, duration: Duration) -> Option<Instant> {
+        let nanos = self.nanos.checked_sub(duration.as_nanos().try_into().ok()?)?;
+        Some(Instant { nanos })
+    }
 }
 
 fn nanos(duration: Duration) -> i64 {

@@ -1,5 +1,5 @@
 //! Chooses the voter that takes over the leadership. A leader that begins a transfer accepts no more entries and sends
-//! no more heartbeats, even if the other voter never responds. So the leader first asks this voter.
+//! no more heartbeats, so a failed transfer costs an election. So the leader first asks this voter.
 
 use super::catch_up::LAG_MAX;
 use crate::error::ChangeError;

@@ -13,7 +13,7 @@ use crate::types::{Payload, RaftEntry, TypeConfig, entry_id};
 use crate::wire;
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::errors::Fatal;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::EntryId;
 use seedlog_runtime::{buggify, clock};
@@ -55,7 +55,7 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
 }
 
 /// openraft's result, and what this follower reports about itself.
-fn response(node: &Node, result: &StreamAppendResult<TypeConfig>) -> v1::AppendResponse {
+fn response(node: &Node, result: &AppendResult<TypeConfig>) -> v1::AppendResponse {
     let no_space = node.disk_space().shortage().map(|shortage| {
         let Full { wanted_bytes, free_bytes, reserve_bytes } = shortage.full;
         let reader = node.log_store().reader();
@@ -74,7 +74,7 @@ fn response(node: &Node, result: &StreamAppendResult<TypeConfig>) -> v1::AppendR
 fn results(
     node: &Node,
     accepted: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
-) -> stream::BoxStream<'static, Result<StreamAppendResult<TypeConfig>, Fatal<TypeConfig>>> {
+) -> stream::BoxStream<'static, Result<AppendResult<TypeConfig>, Fatal<TypeConfig>>> {
     node.raft().stream_append(accepted).boxed()
 }
 

@@ -3,7 +3,6 @@
 //! - `peers.rs`: [`Peers`] calls other nodes. `addresses.rs` knows where they are. `network.rs` has openraft's calls.
 //! - `connection.rs`: decides when a new connection replaces an old one.
 //! - `service.rs`: responds to the calls of other nodes.
-//! - `append_requests.rs`: ends an append stream that cannot continue.
 //! - `append.rs`: a follower's side of replication. `append_window.rs` limits the memory for it.
 //! - `forward.rs`: sends produce calls of a follower to the leader. `serve_forward.rs` is the leader's side.
 //! - `entries.rs`: decides which entries a damaged node gets from this one.
@@ -16,7 +15,6 @@ mod ack_timeout;
 mod acknowledged;
 pub mod addresses;
 mod append;
-mod append_requests;
 mod append_window;
 pub mod behind;
 pub mod budget;

@@ -1,7 +1,6 @@
 //! openraft's calls to other nodes: votes, appends, snapshots and leadership transfers.
 
 use super::ack_timeout::InFlight;
-use super::append_requests::AppendRequests;
 use super::budget;
 use super::connection::{Client, Connection};
 use super::contact::{Contact, LeaderHints};
@@ -17,8 +16,8 @@ use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
@@ -180,7 +179,7 @@ impl Link {
         in_flight: InFlight,
         session: Session,
         leader: Vote,
-    ) -> BoxStream<'_, Result<StreamAppendResult<TypeConfig>, Failure>> {
+    ) -> BoxStream<'_, Result<AppendResult<TypeConfig>, Failure>> {
         let patience = self.peers.patience;
         let open = Some((responses, in_flight, session));
         let results = stream::unfold(open, move |open| async move {
@@ -211,7 +210,7 @@ impl Link {
     fn receive_appended(
         &self,
         response: Result<v1::AppendResponse, Status>,
-    ) -> Result<StreamAppendResult<TypeConfig>, Failure> {
+    ) -> Result<AppendResult<TypeConfig>, Failure> {
         if let Ok(response) = &response {
             self.peers.contact().note_report(self.target, response);
             self.peers.call_limit.note_response(self.target);
@@ -255,10 +254,7 @@ impl Link {
 }
 
 /// Encodes the requests after the first one. Each waits for the outstanding responses, for at most [`GATHER_MAX`].
-fn paced_requests<S>(
-    requests: AppendRequests<S>,
-    in_flight: InFlight,
-) -> impl Stream<Item = v1::AppendRequest> + Send + 'static
+fn paced_requests<S>(requests: S, in_flight: InFlight) -> impl Stream<Item = v1::AppendRequest> + Send + 'static
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
 {
@@ -284,22 +280,19 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Failure> {
+    ) -> Result<AppendResult<TypeConfig>, Failure> {
         let response = self.stream_append(stream::iter([request]), option).await?.next().await;
-        let response =
-            response.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node sent no response"))));
-        response.map(AppendEntriesResponse::from)
+        response.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node sent no response"))))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
-        requests: S,
+        mut requests: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, Failure>>, Failure>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, Failure>>, Failure>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let mut requests = AppendRequests::new(requests, self.log.clone());
         Box::pin(async move {
             // openraft's pause after a failure happens before the first request. So the connection is opened only after
             // that request arrives, and a node that is down is not called without pause.

@@ -147,7 +147,8 @@ impl Raft for Service {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         node.tail_lost().may_vote()?;
-        let voted = node.raft().vote(wire::from_vote(request)?).await;
+        let request = wire::from_vote(request, node.log_store().vote())?;
+        let voted = node.raft().vote(request).await;
         let voted = wire::voted(&voted.map_err(|error| failed(node, &error))?);
         respond(v1::VoteResponse { clock_ms: clock::wall_ms(), ..voted })
     }

@@ -65,6 +65,14 @@ impl openraft_rt::Instant for RtInstant {
     fn now() -> RtInstant {
         RtInstant(clock::now())
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<RtInstant> {
+        self.0.checked_add(duration).map(RtInstant)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<RtInstant> {
+        self.0.checked_sub(duration).map(RtInstant)
+    }
 }
 
 type Sleep = BoxFuture<'static, ()>;

@@ -341,9 +341,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let bytes_max = if buggify!("few_entries") { 1 } else { entries_bytes_max() };
         let mut entries = self.read(start..end, bytes_max).await?;
         if entries.first().is_some_and(|first| first.index() != start) {
-            // The first entries were purged. openraft would take later entries for the requested ones, and stops at an
-            // error. After an empty response, it sends a request without entries, with which `AppendRequests` ends the
-            // stream.
+            // The first entries were purged, and openraft would take later entries for the requested ones. An error
+            // would stop the node.
             entries.clear();
         }
         Ok(entries)
