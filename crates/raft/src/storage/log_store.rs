@@ -4,6 +4,7 @@
 use crate::journal::Action;
 use crate::peer::budget::{self, entries_bytes_max};
 use crate::repair::queue::RepairQueue;
+use crate::storage::deferred_payloads::without_payload;
 use crate::storage::recent_entries::{RecentEntries, View};
 use crate::storage::reserved::Reserved;
 use crate::storage::shared::SharedLog;
@@ -348,7 +349,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(entries)
     }
 
-    /// Reads in parts, so that the entries need not fit into memory all at once.
+    /// Yields entries for the state machine, [`without_payload`]. openraft collects the whole stream.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<RaftEntry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -366,7 +367,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             };
             Some((read, (store, next..range.end)))
         });
-        Box::pin(parts.flat_map(flatten))
+        Box::pin(parts.flat_map(flatten).map(|entry| entry.map(without_payload)))
     }
 }
 

@@ -4,6 +4,7 @@
 //! - `writer.rs`: the only task that writes to the disk, with one sync for each batch.
 //! - `removal.rs`: removes the files of purged segments.
 //! - `state_machine.rs`: applies committed entries. `applied.rs` tells the readers.
+//! - `deferred_payloads.rs`: bounds the memory of the entries that wait to be applied.
 //! - `shared.rs`: what the files above share.
 //! - `vote.rs`: the file with the vote. `disk_space.rs`: refuses entries before the disk is full.
 //! - `reserve.rs`: how much of the disk's reserve each kind of entry leaves free.
@@ -12,6 +13,7 @@
 //! - `sync_latency.rs`: measures how long a sync takes.
 
 pub mod applied;
+mod deferred_payloads;
 pub mod disk_space;
 pub mod log_store;
 pub mod purge;

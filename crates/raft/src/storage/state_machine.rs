@@ -5,6 +5,7 @@
 
 use crate::journal::Action;
 use crate::storage::applied::{Applied, Progress};
+use crate::storage::deferred_payloads::PayloadReader;
 use crate::storage::log_store::LogStore;
 use crate::storage::shared::SharedState;
 use crate::types::{self, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
@@ -126,13 +127,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let began = clock::now();
+        let mut payloads = PayloadReader::default();
         let mut responses = Vec::new();
         let mut applied = 0;
         let mut last = None;
         let mut proposed_here = false;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            let entry = types::to_log(&entry);
+            let (following, _) = entries.size_hint();
+            let entry = payloads.restore(&self.store, &entry, following as u64).await?;
             let outcome = self.apply_entry(&entry);
             let outcome = outcome.map_err(|error| io::Error::other(format!("apply entry {}: {error}", entry.id)))?;
             last = Some(entry.id.index);

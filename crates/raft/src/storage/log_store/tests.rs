@@ -3,7 +3,7 @@
 use super::*;
 use crate::repair::queue::RepairQueue;
 use crate::stop::Stop;
-use crate::storage::applied::Progress;
+use crate::storage::applied::{Applied, Progress};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::state_machine::StateMachine;
 use crate::storage::vote::VoteFile;
@@ -267,4 +267,23 @@ async fn entries_from_the_disk_and_from_memory_share_one_limit() {
             assert!(read.len() == 1 || bytes <= BYTES_MAX, "{} entries of {bytes} bytes", read.len());
         }
     }
+}
+
+#[tokio::test]
+async fn a_backlog_of_committed_entries_waits_without_payloads_and_is_applied_with_them() {
+    let (mut store, mut state_machine) = open(&SimDisk::new(1));
+    let payload = Append::from(vec![Bytes::from(vec![7; entries_bytes_max() / 3])]).encode();
+    let large = Payload::Normal(Proposal::new(false, 0, payload.into()));
+    for index in 0..10 {
+        let payload = if index == 4 { Payload::Blank } else { large.clone() };
+        append(&mut store, [RaftEntry::new(types::log_id(EntryId { term: 1, index }), payload)]).await;
+    }
+
+    let backlog: Vec<RaftEntry> = store.entries_stream(0..10).await.map(Result::unwrap).collect().await;
+    let waiting_bytes: usize = backlog.iter().map(|entry| types::to_log(entry).payload.len()).sum();
+    assert_eq!(waiting_bytes, 0);
+
+    apply(&mut state_machine, backlog).await;
+    let applied = Applied::from(&*state_machine.shared_state().lock().unwrap());
+    assert_eq!(applied.kept_records, 9);
 }
