@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::error::StartError;
 use crate::listeners::{Listeners, drain};
 use crate::start::{self, RunningNode, Started};
+use futures_util::future::BoxFuture;
 use seedlog_gossip::Gossip;
 use seedlog_log::{DataDir, Identity};
 use seedlog_raft::{ChangeError, Node, Role, StopReason};
@@ -60,10 +61,10 @@ impl Agent {
     pub async fn start_unless(
         config: Config,
         disk: Arc<dyn Disk>,
-        stop: impl Future<Output = ()>,
+        stop: impl Future<Output = ()> + Send,
     ) -> Result<Option<Agent>, StartError> {
         let leave_on_stop = config.leave_on_stop;
-        let Some(started) = start::start(config, disk, stop).await? else { return Ok(None) };
+        let Some(started) = start::start(config, disk, Box::pin(stop)).await? else { return Ok(None) };
 
         let Started { listeners, stopping, running } = started;
         let RunningNode { identity, node, gossip, data_dir } = running;
@@ -170,23 +171,25 @@ impl Agent {
         self.stop(false).await;
     }
 
-    async fn stop(&self, leaves: bool) {
-        self.stopping.set();
-        let Some(serving) = self.serving.lock().expect("no holder panics").take() else { return };
+    fn stop(&self, leaves: bool) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.stopping.set();
+            let Some(serving) = self.serving.lock().expect("no holder panics").take() else { return };
 
-        self.hand_over_leadership().await;
+            self.hand_over_leadership().await;
 
-        serving.closing.set();
-        self.node.end_peer_streams();
-        drain(serving.tasks).await;
+            serving.closing.set();
+            self.node.end_peer_streams();
+            drain(serving.tasks).await;
 
-        self.node.shutdown().await;
-        match &self.gossip {
-            Some(gossip) if leaves => gossip.leave().await,
-            Some(gossip) => gossip.stop().await,
-            None => {}
-        }
-        tracing::info!("stopped");
+            self.node.shutdown().await;
+            match &self.gossip {
+                Some(gossip) if leaves => gossip.leave().await,
+                Some(gossip) => gossip.stop().await,
+                None => {}
+            }
+            tracing::info!("stopped");
+        })
     }
 
     /// If this node is the leader, lets another voter take over, so that clients need not wait for an election timeout.

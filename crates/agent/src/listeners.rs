@@ -68,7 +68,7 @@ impl Bound {
         let rpc = if self.has_tls { rpc.with_http(seedlog_server::http::on_tls_port(endpoints.stage())) } else { rpc };
 
         let rpc_task = seedlog_runtime::spawn(async move {
-            if let Err(error) = rpc.serve_current(services, async move { stop.wait().await }).await {
+            if let Err(error) = rpc.serve_current(services, Box::pin(async move { stop.wait().await })).await {
                 tracing::error!(%error, "the gRPC server has stopped");
             }
         });

@@ -13,6 +13,7 @@ use crate::membership::{
     note_member, publish_level, stop_if_name_taken, update_addresses, watch_cluster_level, watch_for_copies,
 };
 use crate::names;
+use futures_util::future::BoxFuture;
 use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, FeatureLevel, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
@@ -21,7 +22,6 @@ use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{blocking, clock, select, spawn, watch};
 use seedlog_server::{Endpoints, GossipView, Service, Stopping};
 use std::convert::Infallible;
-use std::future::Future;
 use std::sync::{Arc, Mutex};
 
 pub struct Started {
@@ -51,16 +51,23 @@ impl ChosenCluster {
 }
 
 /// Returns None if `stop` completes first.
-pub async fn start(
+pub fn start(
     config: Config,
     disk: Arc<dyn Disk>,
-    stop: impl Future<Output = ()>,
+    stop: BoxFuture<'_, ()>,
+) -> BoxFuture<'_, Result<Option<Started>, StartError>> {
+    Box::pin(bind_and_start(config, disk, stop))
+}
+
+async fn bind_and_start(
+    config: Config,
+    disk: Arc<dyn Disk>,
+    mut stop: BoxFuture<'_, ()>,
 ) -> Result<Option<Started>, StartError> {
     config.check()?;
 
     // Open the data directory before binding any port, so that a second process on the same directory gets an error
     // about the directory and not about a port. Create a new directory only after everything that may fail early.
-    let mut stop = std::pin::pin!(stop);
     let data_dir = select! {
         opened = open_if_exists(&config, disk.clone()) => opened?,
         () = &mut stop => return Ok(None),

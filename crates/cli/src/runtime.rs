@@ -1,6 +1,7 @@
 //! Starts the threads that run a command.
 
 use crate::failure::{Exit, Failure};
+use futures_util::future::LocalBoxFuture;
 use seedlog_runtime::memory::Budget;
 use std::time::Duration;
 use tokio::runtime::Builder;
@@ -9,12 +10,12 @@ use tokio::runtime::Builder;
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 pub fn run(command: impl Future<Output = Exit>) -> Exit {
-    run_on(Builder::new_multi_thread(), command)
+    run_on(Builder::new_multi_thread(), Box::pin(command))
 }
 
 /// Runs a service on one thread, because the allocator retains each thread's peak memory.
 pub fn run_on_one_thread(service: impl Future<Output = Exit>) -> Exit {
-    run_on(Builder::new_current_thread(), service)
+    run_on(Builder::new_current_thread(), Box::pin(service))
 }
 
 /// Runs a node within its memory budget.
@@ -27,7 +28,7 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     }
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     limit_allocator(budget);
-    run_on(threads, node)
+    run_on(threads, Box::pin(node))
 }
 
 /// The kernel reports a failed access to a mapped index with SIGBUS. The node cannot continue, but it says why it
@@ -70,7 +71,8 @@ fn limit_allocator(budget: Budget) {
     }
 }
 
-fn run_on(mut threads: Builder, command: impl Future<Output = Exit>) -> Exit {
+/// Takes a box, so that the runtime is compiled once, and not for each command.
+fn run_on(mut threads: Builder, command: LocalBoxFuture<'_, Exit>) -> Exit {
     // A thread that waits for work takes little memory. If idle threads ended, a limit on the number of threads could
     // keep a node from starting new ones, and its reads and votes would wait forever.
     let runtime = threads.thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();

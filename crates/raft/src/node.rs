@@ -42,6 +42,18 @@ pub struct Node {
     pub(crate) group: Arc<RaftGroup>,
 }
 
+// Both traits would be derived, but the compiler would walk all types of openraft again for each future that holds a
+// node. That was a large part of the build time of `server`.
+// SAFETY: `fields_are_send_and_sync` compiles only if the compiler could derive the trait.
+unsafe impl Send for Node {}
+// SAFETY: as above.
+unsafe impl Sync for Node {}
+
+#[expect(dead_code, reason = "a check at compile time")]
+fn fields_are_send_and_sync(Node { group }: Node) -> impl Send + Sync {
+    group
+}
+
 /// This node's part of the Raft group.
 pub(crate) struct RaftGroup {
     pub process: Process,

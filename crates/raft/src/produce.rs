@@ -18,6 +18,7 @@ use crate::storage::disk_space::{Full, Reservation};
 use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
 use crate::types::{Proposal, TypeConfig, entry_id};
+use futures_util::future::BoxFuture;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -166,13 +167,15 @@ impl Node {
     }
 
     /// As [`Node::submit_command`], with the term and the bookmark.
-    pub(crate) async fn commit_command(&self, command: Command) -> Applied {
-        let draft = Draft::from(command);
-        let applied = self.persist(None, &draft).await?;
-        match applied.outcome {
-            Outcome::Refused(refusal) => Err(refusal.into()),
-            _ => Ok(applied),
-        }
+    pub(crate) fn commit_command(&self, command: Command) -> BoxFuture<'_, Applied> {
+        Box::pin(async move {
+            let draft = Draft::from(command);
+            let applied = self.persist(None, &draft).await?;
+            match applied.outcome {
+                Outcome::Refused(refusal) => Err(refusal.into()),
+                _ => Ok(applied),
+            }
+        })
     }
 
     /// Proposes the entry to one leader after another, as long as it is certain that none has appended it.

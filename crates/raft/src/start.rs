@@ -35,6 +35,7 @@ use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
 use crate::storage::writer::{self, Queue};
 use crate::types::{self, Membership, Peer, TypeConfig, Vote};
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
 use seedlog_log::{Config, EntryId, Identity, Opened, SegmentRepairer};
@@ -67,7 +68,17 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::start`].
-    pub async fn start_in_context(
+    pub fn start_in_context(
+        disk: Arc<dyn Disk>,
+        raft_dir: PathBuf,
+        config: NodeConfig,
+        context: StartContext,
+    ) -> BoxFuture<'static, Result<Node, StartError>> {
+        // Without the box, each crate that starts a node would compile all of openraft again.
+        Box::pin(Node::open_and_start(disk, raft_dir, config, context))
+    }
+
+    async fn open_and_start(
         disk: Arc<dyn Disk>,
         raft_dir: PathBuf,
         config: NodeConfig,

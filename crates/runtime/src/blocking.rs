@@ -4,8 +4,17 @@
 ///
 /// `f` runs to its end even if the caller stops waiting. In the simulation, time passes before and after `f`. If the
 /// node crashes in between, the future stays pending until the node's tasks are dropped.
-#[cfg(not(madsim))]
 pub async fn blocking<R: Send + 'static>(f: impl FnOnce() -> R + Send + 'static) -> R {
+    let result = run_boxed(Box::new(move || Box::new(f()))).await;
+    *result.downcast().expect("the box contains the result of `f`")
+}
+
+/// All callers share these types, so that the runtime's code for a blocking task is compiled only once.
+type BoxedWork = Box<dyn FnOnce() -> BoxedResult + Send>;
+type BoxedResult = Box<dyn std::any::Any + Send>;
+
+#[cfg(not(madsim))]
+async fn run_boxed(f: BoxedWork) -> BoxedResult {
     match tokio::task::spawn_blocking(f).await {
         Ok(result) => result,
         Err(error) => match error.try_into_panic() {
@@ -17,7 +26,7 @@ pub async fn blocking<R: Send + 'static>(f: impl FnOnce() -> R + Send + 'static)
 }
 
 #[cfg(madsim)]
-pub async fn blocking<R: Send + 'static>(f: impl FnOnce() -> R + Send + 'static) -> R {
+async fn run_boxed(f: BoxedWork) -> BoxedResult {
     match tokio::spawn(crate::sim::blocking_step(f)).await {
         Ok(result) => result,
         // The node was killed, and its tasks are being dropped.

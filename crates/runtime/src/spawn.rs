@@ -1,3 +1,4 @@
+use futures_util::future::BoxFuture;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -11,9 +12,8 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    // madsim copies a future several times before it runs it.
-    #[cfg(madsim)]
-    let future = Box::pin(future);
+    // The runtime's code for a task is large, and is compiled again for each type of future.
+    let future: BoxFuture<'static, F::Output> = Box::pin(future);
     tokio::spawn(future)
 }
 

@@ -6,6 +6,7 @@ use crate::error::ChangeError;
 use crate::leader::Leading;
 use crate::membership::Membership;
 use crate::types::{Peer, TypeConfig};
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, RaftMetrics, RaftState};
@@ -95,22 +96,24 @@ impl Membership {
     }
 
     /// Asks the leader for a change. Tries again as long as it is certain that no node has made the change.
-    pub(crate) async fn ask_leader(&self, change: Change) -> Result<(), ChangeError> {
-        let deadline = clock::now() + TRANSFER_MAX;
-        let mut tried = None;
-        loop {
-            let leading = self.node.next_leader(tried.as_ref(), deadline).await;
-            let done = match &leading {
-                Leading::ThisNode => self.change_here(change.clone()).await,
-                Leading::OtherNode(leader) => self.node.peers().change(leader, change.clone()).await,
-                // There was no leader in time, or this node has stopped.
-                Leading::Unknown => return Err(ChangeError::NotLeader { leader: None }),
-            };
-            match done {
-                Err(ChangeError::NotLeader { .. }) if clock::now() < deadline => tried = Some(leading),
-                done => return done,
+    pub(crate) fn ask_leader(&self, change: Change) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            let deadline = clock::now() + TRANSFER_MAX;
+            let mut tried = None;
+            loop {
+                let leading = self.node.next_leader(tried.as_ref(), deadline).await;
+                let done = match &leading {
+                    Leading::ThisNode => self.change_here(change.clone()).await,
+                    Leading::OtherNode(leader) => self.node.peers().change(leader, change.clone()).await,
+                    // There was no leader in time, or this node has stopped.
+                    Leading::Unknown => return Err(ChangeError::NotLeader { leader: None }),
+                };
+                match done {
+                    Err(ChangeError::NotLeader { .. }) if clock::now() < deadline => tried = Some(leading),
+                    done => return done,
+                }
             }
-        }
+        })
     }
 
     /// Makes the change on this node, which must be the leader.

@@ -275,16 +275,20 @@ impl Listener {
 
     /// Serves until `shutdown`. Then accepts no more connections, finishes open calls within [`DRAIN_MAX`], and
     /// returns.
-    pub async fn serve(self, services: Services, shutdown: impl Future<Output = ()>) -> io::Result<()> {
-        self.serve_current(watch::channel(services).1, shutdown).await
+    pub async fn serve(self, services: Services, shutdown: impl Future<Output = ()> + Send) -> io::Result<()> {
+        self.serve_current(watch::channel(services).1, shutdown.boxed()).await
     }
 
     /// Like [`Listener::serve`], but the services may be replaced. A call gets those that are current when it arrives.
-    pub async fn serve_current(
+    pub fn serve_current(
         self,
         services: watch::Receiver<Services>,
-        shutdown: impl Future<Output = ()>,
-    ) -> io::Result<()> {
+        shutdown: BoxFuture<'_, ()>,
+    ) -> BoxFuture<'_, io::Result<()>> {
+        self.run_server(services, shutdown).boxed()
+    }
+
+    async fn run_server(self, services: watch::Receiver<Services>, shutdown: BoxFuture<'_, ()>) -> io::Result<()> {
         let stopping = Notify::new();
         let stop = async {
             shutdown.await;

@@ -10,6 +10,7 @@ use crate::endpoints::Stage;
 use crate::stopping::Stopping;
 use axum::body::Body;
 use axum::extract::Request;
+use futures_util::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -64,7 +65,11 @@ impl HttpListener {
 
     /// Serves until `stopping` is set and every open request has completed. Dropping the future closes the connections.
     /// Each request sees the current stage, also on a connection that began in an earlier one.
-    pub async fn serve(self, stage: watch::Receiver<Stage>, stopping: Stopping) {
+    pub fn serve(self, stage: watch::Receiver<Stage>, stopping: Stopping) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept_connections(stage, stopping))
+    }
+
+    async fn accept_connections(self, stage: watch::Receiver<Stage>, stopping: Stopping) {
         let mut connections = JoinSet::new();
         loop {
             let (socket, connection) = seedlog_runtime::select! {
@@ -114,7 +119,7 @@ async fn serve_connection(
         async move {
             let closing = "the node is closing this connection";
             let request = request.ok_or(closing)?.map(Body::new);
-            let handler = Box::pin(routes::handle(stage, &hosts, request));
+            let handler = routes::handle(stage, &hosts, request);
             let mut response = call.account().while_open(handler).await.ok_or(closing)?;
             drop(in_flight);
             memory::count_head(response.headers_mut(), call.account());

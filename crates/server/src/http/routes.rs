@@ -18,6 +18,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
 use axum::response::Response;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use seedlog_api::ApiError;
 use seedlog_raft::RepairCounters;
 use seedlog_runtime::clock;
@@ -177,21 +178,23 @@ impl Endpoint {
 }
 
 /// HEAD gets the response of GET without its body.
-pub async fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> Response {
-    let is_head = request.method() == Method::HEAD;
-    if is_head {
-        *request.method_mut() = Method::GET;
-    }
-
-    let mut response = route(stage, hosts, request).await.unwrap_or_else(Failure::into_response);
-
-    if is_head {
-        let body = std::mem::take(response.body_mut());
-        if let Some(bytes) = body.size_hint().exact() {
-            response.headers_mut().insert(header::CONTENT_LENGTH, bytes.into());
+pub fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> BoxFuture<'_, Response> {
+    Box::pin(async move {
+        let is_head = request.method() == Method::HEAD;
+        if is_head {
+            *request.method_mut() = Method::GET;
         }
-    }
-    response
+
+        let mut response = route(stage, hosts, request).await.unwrap_or_else(Failure::into_response);
+
+        if is_head {
+            let body = std::mem::take(response.body_mut());
+            if let Some(bytes) = body.size_hint().exact() {
+                response.headers_mut().insert(header::CONTENT_LENGTH, bytes.into());
+            }
+        }
+        response
+    })
 }
 
 async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {

@@ -30,6 +30,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 #[cfg(test)]
 pub use format::Format;
+use futures_util::future::BoxFuture;
 use page::Page;
 use seedlog_raft::{DiskUse, RepairCounters};
 pub use topics::of_partitions;
@@ -68,14 +69,16 @@ fn build(service: &Service, disk: Option<DiskUse>) -> Page {
 }
 
 /// The response to `GET /metrics` in the OpenMetrics format, as text.
-pub async fn metrics_page(stage: &Stage) -> String {
-    let headers = HeaderMap::new();
-    let response = match stage {
-        Stage::Serving(service) => metrics(service, &headers).await,
-        Stage::Starting { counters, .. } => while_starting(counters, &headers),
-    };
-    let page = axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("the body is in memory");
-    String::from_utf8_lossy(&page).into_owned()
+pub fn metrics_page(stage: &Stage) -> BoxFuture<'_, String> {
+    Box::pin(async move {
+        let headers = HeaderMap::new();
+        let response = match stage {
+            Stage::Serving(service) => metrics(service, &headers).await,
+            Stage::Starting { counters, .. } => while_starting(counters, &headers),
+        };
+        let page = axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("the body is in memory");
+        String::from_utf8_lossy(&page).into_owned()
+    })
 }
 
 /// The metrics of a node whose log is not open yet.
