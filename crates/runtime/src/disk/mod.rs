@@ -1,7 +1,7 @@
 //! The interface to the disk: the product reads and writes all files through [`Disk`], [`File`] and [`Map`].
 //!
 //! All calls block, so callers run them inside [`crate::blocking`]. There are two implementations, [`RealDisk`] and
-//! [`SimDisk`], which pass the same tests (`tests/disk_contract.rs`).
+//! [`SimDisk`], which pass the same tests (`tests/runtime/disk_contract.rs`).
 
 use bytes::{Bytes, BytesMut};
 use std::io::{self, IoSlice};

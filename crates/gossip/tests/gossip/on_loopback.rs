@@ -1,5 +1,4 @@
 //! Gossip over real sockets on the loopback interface, ten times as fast as in production.
-#![cfg(not(madsim))]
 
 use seedlog_gossip::{Config, Gossip, KEY_BYTES, Keys, Member, Members, StartError, State};
 use seedlog_runtime::udp::Socket;

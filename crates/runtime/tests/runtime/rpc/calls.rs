@@ -1,6 +1,6 @@
 //! Tests that pass in production and in the simulation.
 
-use crate::puppet::*;
+use super::puppet::*;
 use futures_util::{StreamExt, stream};
 use seedlog_api::ApiError;
 use seedlog_api::v1::{GetServersRequest, ProduceRequest};

@@ -1,6 +1,6 @@
 //! Faults that only a simulated network can cause, and call shapes that production's tonic is known to support.
 
-use crate::puppet::*;
+use super::puppet::*;
 use futures_util::stream;
 use madsim::net::{Endpoint, NetSim};
 use madsim::plugin::simulator;
@@ -286,7 +286,7 @@ async fn services_share_a_port_and_a_stream_of_requests_gets_one_answer() {
     let numbers = Request::new(stream::iter([1u64, 2, 3]));
     let answer: u64 = client.client_streaming(numbers, sum, ()).await.unwrap().into_inner();
     assert_eq!(answer, 6);
-    assert_eq!(crate::puppet::client(address).produce(produce("hello")).await.unwrap().into_inner().offset, 5);
+    assert_eq!(super::puppet::client(address).produce(produce("hello")).await.unwrap().into_inner().offset, 5);
 
     for unknown in ["/no.such.Service/Call", "/log.v1.Log/Call", "/"] {
         let path: PathAndQuery = unknown.parse().unwrap();

@@ -1,7 +1,6 @@
 //! Gossip on a simulated network that loses, duplicates, delays and cuts datagrams, with clocks that run wrong. Each
 //! test runs with some tens of seeds, and a failure names its seed. `SEEDS_TIMES=N` runs N times as many. With an odd
 //! seed, gossip is encrypted.
-#![cfg(madsim)]
 
 mod addresses;
 mod encryption;
