@@ -228,13 +228,19 @@ impl Monitor {
         if is_majority_without(seen, &silent) { Vec::new() } else { silent.into_iter().collect() }
     }
 
-    /// Whether the other voters that respond to this node are a majority without it.
-    pub(crate) fn are_others_a_majority(&self) -> bool {
-        let metrics = self.node.raft().metrics();
-        let seen = metrics.borrow_watched();
-        let mut missing = self.silent_voters(&seen);
-        missing.insert(seen.id);
-        is_majority_without(&seen, &missing)
+    /// Whether the other voters could elect a leader without this node. Asks them, because a voter with a stalled disk
+    /// responds to heartbeats, but cannot save a vote.
+    pub(crate) async fn can_others_elect(&self) -> bool {
+        let status = self.status();
+        let mut unable = BTreeSet::from([status.node_id]);
+        for voter in status.members.iter().filter(|member| member.voter && member.node_id != status.node_id) {
+            let can_vote = self.is_reachable(voter.node_id)
+                && self.node.peers().pre_vote(voter.node_id, &voter.rpc_addr, status.term).await.is_ok();
+            if !can_vote {
+                unable.insert(voter.node_id);
+            }
+        }
+        is_majority_without(&self.node.raft().metrics().borrow_watched(), &unable)
     }
 
     /// Whether a majority of the voters responds to this leader, and says that its own calls do not reach the leader.

@@ -115,7 +115,7 @@ pub async fn on_stall_or_firewall(node: Node) {
 /// The stalled leader accepts no more entries, so the other voters soon have all of them.
 async fn transfer_from_stalled_disk(node: &Node) {
     let status = node.monitor().status();
-    if status.role != Role::Leader || !node.monitor().are_others_a_majority() {
+    if status.role != Role::Leader || !node.monitor().can_others_elect().await {
         return;
     }
 
