@@ -47,11 +47,25 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
     let responses = results(&node, accepted).map(move |result| {
         window.release();
         let result = result.map_err(|fatal| Status::unavailable(node.stopped_by(&fatal).to_string()))?;
+        check_stores_entries(&node)?;
         Ok(response(&node, &result))
     });
 
     let final_error = stream::once(async move { ended.take().map(Err) }).filter_map(std::future::ready);
     responses.chain(final_error)
+}
+
+/// Fails while entries wait for a stalled disk. openraft would still acknowledge heartbeats, but the leader relies on
+/// every follower that does: it keeps old segments for it, and counts it for the majority of a new membership.
+fn check_stores_entries(node: &Node) -> Result<(), Status> {
+    if !node.group.readiness.is_disk_stalled.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    let log = node.log_store().recent();
+    if log.durable_end() < log.next_index() {
+        return Err(Status::unavailable("this node's disk is stalled"));
+    }
+    Ok(())
 }
 
 /// openraft's result, and what this follower reports about itself.

@@ -2,7 +2,7 @@
 
 use crate::fixtures::memory::sample;
 use crate::fixtures::metrics::Metrics;
-use crate::fixtures::node::{Node, SOON, members, must, run, seedlog};
+use crate::fixtures::node::{Node, SOON, members, must, run, seedlog, text};
 use crate::fixtures::preloaded::{Preloaded, STALLED_DISK, compile};
 use crate::fixtures::process::Process;
 use crate::fixtures::raw_codec::Raw;
@@ -133,6 +133,24 @@ fn an_idle_leader_is_not_ready_while_stalled_and_silent_followers_leave_it_no_ma
     within(SOON, || (readyz(&cluster.nodes[0]).0 == 200).then_some(()));
     drop(cluster.nodes.remove(1));
     within(SOON, || is_stuck(&cluster.nodes[0]));
+}
+
+#[test]
+fn a_voter_is_not_removed_if_the_majority_would_depend_on_a_stalled_follower() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);
+    let leader = cluster.leader(&cluster.nodes[0]).unwrap();
+    let followers: Vec<usize> = (0..3).filter(|number| cluster.nodes[*number].rpc != leader.rpc).collect();
+    let stalled = followers[0];
+    let healthy = followers[1];
+    cluster.choose(&cluster.nodes[stalled], true);
+    must(&["produce", "--addr", &leader.rpc], b"a\n");
+    let reachable = format!("peer_reachable{{peer=\"node-{stalled}\"}}");
+    within(SOON, || (Metrics::of(&leader.http)?.get(&reachable) == 0.0).then_some(()));
+
+    let refused = run(&["cluster", "remove", &format!("node-{healthy}"), "--addr", &leader.rpc], b"");
+    assert!(text(&refused.stderr).contains("the cluster would stop"), "{refused:?}");
+    must(&["produce", "--addr", &leader.rpc], b"b\n");
 }
 
 #[test]
