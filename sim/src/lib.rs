@@ -51,6 +51,8 @@ pub mod run;
 #[cfg(madsim)]
 mod segments;
 #[cfg(madsim)]
+mod spawn;
+#[cfg(madsim)]
 mod supervisor;
 #[cfg(madsim)]
 mod versions;

@@ -10,6 +10,7 @@ use crate::links::configure;
 use crate::machine::Machine;
 use crate::mirrored;
 use crate::plan::{Buggified, Fault, Plan};
+use crate::spawn::SpawnBoxed as _;
 use crate::story::{self, Section};
 use crate::supervisor::{Rotten, Supervisor};
 use crate::timeline::{self, Recording, Timeline};
@@ -310,9 +311,9 @@ impl Site {
         let working = clients.start(plan, world, policies);
 
         if plan.nodes > 1 {
-            drop(madsim::task::spawn(watch(world.clone())));
+            drop(seedlog_runtime::spawn(watch(world.clone())));
         } else {
-            drop(madsim::task::spawn(watch_the_log(world.clone())));
+            drop(seedlog_runtime::spawn(watch_the_log(world.clone())));
         }
         Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
     }
@@ -561,7 +562,7 @@ async fn copy_replicas(world: &World, supervisor: &Supervisor) {
 
         // Runs on the node's machine, whose disk takes the time.
         let there = world.clone();
-        let copied = node.spawn(async move {
+        let copied = node.spawn_boxed(async move {
             let copies = there.living().into_iter().map(|place| copy_replica(&there, number, &agent, place));
             try_join_all(copies).await?;
 

@@ -4,6 +4,7 @@
 use super::{PARTITIONS, Stage, TOPIC, client_machine};
 use crate::checks::rollback::{Experience, Fate};
 use crate::machine::address;
+use crate::spawn::SpawnBoxed as _;
 use madsim::task::NodeId;
 use madsim::time::sleep;
 use seedlog_client::{Cluster, ClusterOptions, ConsumerOptions, Error, ProducerOptions, Record, Start};
@@ -39,7 +40,7 @@ pub fn start(stage: &Stage, role: Role) -> NodeId {
 
     let machine = client_machine(client);
     let stage = stage.clone();
-    drop(machine.spawn(async move {
+    drop(machine.spawn_boxed(async move {
         let application = Application { client, cluster: connect(&stage), stage };
         match role {
             Role::Tail => application.tail().await,

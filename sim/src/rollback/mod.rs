@@ -12,6 +12,7 @@ use crate::links::{Links, configure};
 use crate::messages;
 use crate::plan::{Plan, Rollback};
 use crate::run::{CONVERGE, Options, Report, conclude};
+use crate::spawn::SpawnBoxed as _;
 use crate::timeline::{Recording, Timeline};
 use crate::trace::Trace;
 use crate::world::{World, now_ns};
@@ -114,10 +115,10 @@ async fn live(stage: &Stage, rollback: &Rollback, nodes: &mut [Node]) -> Result<
     nodes.iter().for_each(Node::start);
     wait_until_ready(stage).await?;
     let caller = client_machine(CALLER);
-    caller.spawn(create_topic(stage.clone())).await.expect("a client does not panic")?;
+    caller.spawn_boxed(create_topic(stage.clone())).await.expect("a client does not panic")?;
 
     for node in &*nodes {
-        drop(caller.spawn(callers::write(stage.clone(), node.number)));
+        drop(caller.spawn_boxed(callers::write(stage.clone(), node.number)));
     }
     let active = ACTIVE.map(|role| clients::start(stage, role));
     let paused = PAUSED.map(|role| clients::start(stage, role));
@@ -132,9 +133,9 @@ async fn live(stage: &Stage, rollback: &Rollback, nodes: &mut [Node]) -> Result<
     roll_back(stage, nodes, copies).await?;
 
     // Lost bookmarks are first beyond the end of the log, and then inside it.
-    caller.spawn(callers::audit(stage.clone())).await.expect("a client does not panic");
+    caller.spawn_boxed(callers::audit(stage.clone())).await.expect("a client does not panic");
     outgrow_old_history(stage).await?;
-    caller.spawn(callers::audit(stage.clone())).await.expect("a client does not panic");
+    caller.spawn_boxed(callers::audit(stage.clone())).await.expect("a client does not panic");
 
     stage.world.event("the paused clients continue");
     for machine in paused {
@@ -236,7 +237,7 @@ async fn let_a_follower_lag(stage: &Stage, nodes: &[Node], caller: &NodeHandle) 
     stage.world.event(format!("fault on node {}: it is cut off from its peers", follower.number));
     Links::default().cut(&follower.links_to_peers(nodes));
     let asking = callers::ask_lagging_node(stage.clone(), leader, follower.number);
-    caller.spawn(asking).await.expect("a client does not panic");
+    caller.spawn_boxed(asking).await.expect("a client does not panic");
 }
 
 fn client_machine(client: u32) -> NodeHandle {

@@ -3,6 +3,7 @@
 use super::{Notes, Stage, wait_until};
 use crate::links::{Link, between, both_ways};
 use crate::machine::{agent_config, name};
+use crate::spawn::SpawnBoxed as _;
 use futures_util::future::join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
@@ -34,7 +35,7 @@ impl Node {
     pub fn start(&self) {
         sim::unhalt(self.id);
         Handle::current().restart(self.id);
-        drop(self.machine().spawn(run_agent(self.stage.clone(), self.number, self.disk.clone())));
+        drop(self.machine().spawn_boxed(run_agent(self.stage.clone(), self.number, self.disk.clone())));
     }
 
     pub fn kill(&self) {
@@ -47,7 +48,7 @@ impl Node {
 
     async fn shut_down(&self) {
         if let Some(agent) = self.stage.world.agent(self.number) {
-            self.machine().spawn(async move { agent.shutdown().await }).await.expect("the machine is up");
+            self.machine().spawn_boxed(async move { agent.shutdown().await }).await.expect("the machine is up");
         }
         self.kill();
     }

@@ -6,6 +6,7 @@ use super::{Action, Armed, SHUTDOWN_MAX_MS, Supervisor};
 use crate::links::{Link, between, both_ways};
 use crate::machine::Machine;
 use crate::plan::{Fault, Target, Way};
+use crate::spawn::SpawnBoxed as _;
 use crate::workload;
 use crate::world::{World, now_ns};
 use madsim::net::NetSim;
@@ -274,7 +275,7 @@ impl Supervisor {
         let asked = self.nodes[leader].machine.id;
         for place in self.world.living() {
             let end = self.world.lock().history[place].acked_next_offset();
-            drop(tokio::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
+            drop(seedlog_runtime::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
         }
     }
 
@@ -293,7 +294,7 @@ impl Supervisor {
         let world = self.world.clone();
         let under_way = self.transfers.clone();
         // The transfer may fail or come too late; the checks must hold in both cases.
-        drop(handle.spawn(async move {
+        drop(handle.spawn_boxed(async move {
             let transferred = agent.node().membership().transfer_leader(Some(node_id)).await;
             if was_down && lives.load(Ordering::Relaxed) == life {
                 world.fired("transfer_to_a_dead_node");
@@ -314,7 +315,7 @@ impl Supervisor {
 
         node.stopping = Some(down_ms);
         let life = node.machine.life();
-        drop(handle.spawn(async move { agent.shutdown().await }));
+        drop(handle.spawn_boxed(async move { agent.shutdown().await }));
         self.after_ms(SHUTDOWN_MAX_MS, Action::ShutdownMustBeOver { at, life });
         true
     }

@@ -46,7 +46,7 @@ impl Supervisor {
         self.links.cut(&links);
 
         let machine = self.nodes[leader as usize - 1].machine.id;
-        drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, machine, LAST_RECORDS_BYTES)));
+        drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), leader, machine, LAST_RECORDS_BYTES)));
         let at = number as usize - 1;
         self.after_ms(hidden_ms, Action::LoseEnd(Ending { leader, at, links, away_ms, down_ms, again_ms, seed }));
     }

@@ -1,6 +1,7 @@
 //! Replaced disks and nodes that leave, one at a time.
 
 use super::{Action, Supervisor};
+use crate::spawn::SpawnBoxed as _;
 use crate::world::now_ns;
 use madsim::runtime::Handle;
 use seedlog_log::EntryId;
@@ -70,7 +71,7 @@ impl Supervisor {
         node.departed = Some(Departed { node_id: agent.identity().node_id, since, out_ns: None });
         let life = node.machine.life();
         // The agent reports that it stopped. Whether the node was removed is checked separately.
-        drop(handle.spawn(async move { agent.leave().await }));
+        drop(handle.spawn_boxed(async move { agent.leave().await }));
         self.at(now_ns() + LEAVE_MAX_MS * 1_000_000, Action::ShutdownMustBeOver { at, life });
         self.after_ms(SEE_DEPARTED_MS, Action::SeeDeparted { at });
     }

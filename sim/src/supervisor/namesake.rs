@@ -2,6 +2,7 @@
 
 use super::{Supervisor, gossip_keys};
 use crate::machine::agent_config;
+use crate::spawn::SpawnBoxed as _;
 use madsim::runtime::Handle;
 use seedlog_agent::Agent;
 use seedlog_log::FeatureLevel;
@@ -26,7 +27,7 @@ impl Supervisor {
         self.namesakes.push(machine.id());
         let world = self.world.clone();
         let disk = Arc::new(SimDisk::new(self.plan.seed));
-        drop(machine.spawn(async move {
+        drop(machine.spawn_boxed(async move {
             match Agent::start(config, disk).await {
                 Ok(agent) if agent.node().membership().committed_member().await.is_ok() => {
                     world.complain("gossip", format!("a second machine with the name of node {number} is a member"));

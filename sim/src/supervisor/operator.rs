@@ -1,6 +1,7 @@
 //! `Fault::Replace`: an operator replaces a member by hand while the autopilot may do the same.
 
 use super::{Action, Supervisor};
+use crate::spawn::SpawnBoxed as _;
 use crate::world::now_ns;
 use madsim::runtime::Handle;
 use seedlog_raft::{ChangeError, Peer};
@@ -51,7 +52,7 @@ impl Supervisor {
 
         let world = self.world.clone();
         // The request may be refused, or come after the autopilot's; the checks must hold in all cases.
-        drop(handle.spawn(async move {
+        drop(handle.spawn_boxed(async move {
             let called_ns = now_ns();
             let replaced = agent.node().membership().replace_member(old, new, Some(peer)).await;
             let was_connected = world.lock().health.connected().is_some_and(|since_ns| since_ns < called_ns);

@@ -47,7 +47,7 @@ impl Supervisor {
         self.links.cut(&links);
 
         let bytes = if restarts { self.plan.config.segment_bytes_max as usize } else { LAST_RECORDS_BYTES };
-        drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here[0], bytes)));
+        drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), number, here[0], bytes)));
 
         let until_ns = now_ns() + for_ms * 1_000_000;
         let restart_ns = restarts.then(|| now_ns() + WRITE_MS * 1_000_000);

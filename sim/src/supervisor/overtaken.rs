@@ -33,7 +33,7 @@ impl Supervisor {
         let out = between(&here, &others);
         self.links.cut(&directed(out.clone(), Way::In));
         let here = self.nodes[number as usize - 1].machine.id;
-        drop(tokio::spawn(workload::produce_there(self.world.clone(), number, here, 0)));
+        drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), number, here, 0)));
         let now_ns = now_ns();
         self.overtaking(Overtaking {
             number,
@@ -81,7 +81,7 @@ impl Supervisor {
         let last_index = *overtaking.last_index.get_or_insert_with(|| {
             // A trim removes whole segments, so new records must fill the segment with these entries, and the next one.
             let bytes = self.plan.config.segment_bytes_max as usize;
-            drop(tokio::spawn(workload::produce_there(self.world.clone(), leader, asked, bytes)));
+            drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), leader, asked, bytes)));
             node.monitor().status().last_index.unwrap_or(0)
         });
         let seen = node.monitor().observe();
@@ -96,7 +96,13 @@ impl Supervisor {
             if next > *trimmed {
                 let records = *trimmed..next;
                 *trimmed = next;
-                drop(tokio::spawn(workload::read_and_trim(self.world.clone(), leader, asked, place, records)));
+                drop(seedlog_runtime::spawn(workload::read_and_trim(
+                    self.world.clone(),
+                    leader,
+                    asked,
+                    place,
+                    records,
+                )));
             }
         }
         false

@@ -108,7 +108,7 @@ impl BackupMachine {
     }
 
     pub fn spawn<F: Future<Output: Send> + Send + 'static>(&self, future: F) -> JoinHandle<F::Output> {
-        Handle::current().get_node(self.id).expect("the machine is up").spawn(future)
+        Handle::current().get_node(self.id).expect("the machine is up").spawn_boxed(future)
     }
 }
 

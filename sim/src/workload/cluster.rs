@@ -156,7 +156,7 @@ pub async fn pipeline(mut maker: Maker) {
         });
         let (sent, deliveries) = mpsc::unbounded_channel();
         let deadline = continue_on_error.then_some(delivery_timeout);
-        let settling = tokio::spawn(settle(maker.world.clone(), maker.client, deliveries, deadline));
+        let settling = seedlog_runtime::spawn(settle(maker.world.clone(), maker.client, deliveries, deadline));
         let mut ended = false;
         let until_ns = now_ns() + pause(8_000, &mut maker.rng).as_nanos() as u64;
         while !maker.is_over() && !ended && now_ns() < until_ns {

@@ -18,10 +18,10 @@ pub async fn produce_there(world: World, number: u32, machine: NodeId, bytes: us
         let (call, record) = producer::single(&world, place, bytes / 2, noted);
         // Waits long enough for the node to reconnect and learn the outcome.
         let options = Options { response_timeout: 4 * PATIENCE, ..Options::default() };
-        let producing =
-            node.spawn(async move { bound(client_with(site, number, options), place).produce(vec![record]).await });
+        let producing = node
+            .spawn_boxed(async move { bound(client_with(site, number, options), place).produce(vec![record]).await });
         let world = world.clone();
-        drop(tokio::spawn(async move {
+        drop(seedlog_runtime::spawn(async move {
             // If the machine goes down, the task ends, and the outcome stays unknown.
             if let Ok(answer) = producing.await {
                 answered(&world, ON_THE_SPOT, call, &answer);
@@ -37,7 +37,7 @@ pub async fn trim(world: World, number: u32, machine: NodeId, place: Place, firs
     let Some(node) = Handle::current().get_node(machine) else { return };
     let Some(partition) = partition(&agent, place) else { return };
     // Runs on the node's machine and ends if the machine goes down.
-    let trim = node.spawn(async move { partition.trim(first_offset).await.map_err(|error| error.to_string()) });
+    let trim = node.spawn_boxed(async move { partition.trim(first_offset).await.map_err(|error| error.to_string()) });
     let trim = async {
         match clock::timeout(PATIENCE, trim).await {
             Ok(Ok(trimmed)) => trimmed,
@@ -54,8 +54,9 @@ pub async fn read_and_trim(world: World, number: u32, machine: NodeId, place: Pl
     let Some(node) = Handle::current().get_node(machine) else { return };
     let client = client_with(world.site(), number, Options { response_timeout: PATIENCE, ..Options::default() });
     // Ends without a result if the machine goes down.
-    let _ =
-        node.spawn(reader::read_some(bound(client, place), world.clone(), ON_THE_SPOT, place, records.clone())).await;
+    let _ = node
+        .spawn_boxed(reader::read_some(bound(client, place), world.clone(), ON_THE_SPOT, place, records.clone()))
+        .await;
     trim(world, number, machine, place, records.end).await;
 }
 
@@ -70,7 +71,7 @@ pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
 
     for partition in world.living().into_iter().filter_map(|place| partition(&agent, place)) {
         let world = world.clone();
-        drop(node.spawn(async move {
+        drop(node.spawn_boxed(async move {
             let (mut offset, end) = partition.range();
             while offset < end {
                 match partition.read(offset, 256, 1 << 20).await {

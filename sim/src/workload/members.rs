@@ -61,7 +61,7 @@ impl Member {
                 }
                 _ => {
                     world.event(format!("consumer {client} is paused"));
-                    let pausing = pauser.spawn(async move {
+                    let pausing = pauser.spawn_boxed(async move {
                         Handle::current().pause(machine);
                         madsim::time::sleep(2 * timeout).await;
                         Handle::current().resume(machine);

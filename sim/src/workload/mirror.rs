@@ -43,7 +43,7 @@ impl MirrorMachine {
         let node = Handle::current().create_node().name("mirror").ip(ip).init(move || living.clone().live()).build();
         let competitor = mirroring.has_competitor.then(|| {
             let machine = Handle::current().create_node().name("competing mirror").ip([10, 50, 0, 3].into()).build();
-            drop(machine.spawn(here.clone().live()));
+            drop(machine.spawn_boxed(here.clone().live()));
             world.fired("mirrors_competed");
             machine.id()
         });
@@ -96,7 +96,7 @@ impl MirrorMachine {
             false
         };
         let node = Handle::current().get_node(self.id()).expect("it is up");
-        node.spawn(seen).await.expect("it is not killed any more")
+        node.spawn_boxed(seen).await.expect("it is not killed any more")
     }
 
     /// Checks that the destination refuses a mirror with a stale claim. Other checks report a destination that does not
@@ -107,7 +107,7 @@ impl MirrorMachine {
         let sending = async move {
             let _ = clock::timeout(wait_max, stale_mirror::run(&here.destination, &here.world)).await;
         };
-        node.spawn(sending).await.expect("it is not killed any more");
+        node.spawn_boxed(sending).await.expect("it is not killed any more");
     }
 
     /// Compares each partition with its copy, and tells the destination's world about the copies.
@@ -122,7 +122,7 @@ impl MirrorMachine {
                 here.offsets_are_copied().await;
             }
         };
-        node.spawn(comparing).await.expect("it is not killed any more");
+        node.spawn_boxed(comparing).await.expect("it is not killed any more");
     }
 
     /// Starts a mirror whose source was `restored` from a backup without the last records. It must stop `wait_max` this
@@ -132,7 +132,7 @@ impl MirrorMachine {
         let restored = restored.clone();
         self.end();
         let node = Handle::current().create_node().name("second mirror").ip([10, 50, 0, 2].into()).build();
-        if clock::timeout(wait_max, node.spawn(async move { here.behind(&restored).await })).await.is_err() {
+        if clock::timeout(wait_max, node.spawn_boxed(async move { here.behind(&restored).await })).await.is_err() {
             self.here.world.complain("mirror", "a mirror neither copies a restored source nor stops");
         }
         Handle::current().kill(node.id());

@@ -62,6 +62,8 @@ use crate::machine::address;
 use crate::plan::Plan;
 #[cfg(madsim)]
 use crate::policy::PolicyDisk;
+#[cfg(madsim)]
+use crate::spawn::SpawnBoxed as _;
 use crate::world::{World, now_ns};
 #[cfg(madsim)]
 use backup::BackupMachine;
@@ -91,8 +93,8 @@ struct NodeHandle;
 
 #[cfg(not(madsim))]
 impl NodeHandle {
-    fn spawn<F: Future<Output: Send> + Send + 'static>(&self, client: F) -> JoinHandle<F::Output> {
-        tokio::spawn(client)
+    fn spawn_boxed<F: Future<Output: Send> + Send + 'static>(&self, client: F) -> JoinHandle<F::Output> {
+        seedlog_runtime::spawn(client)
     }
 }
 
@@ -361,7 +363,7 @@ impl Clients {
         if !policies.is_empty() {
             for (client, node) in &self.intruders {
                 let intruder = intruder::intrude(*client, plan.clone(), world.clone(), policies.clone());
-                working.reading.push(node.spawn(intruder));
+                working.reading.push(node.spawn_boxed(intruder));
             }
             if let Some(machines) = &self.users {
                 users::start(posts, &self.admin, machines, &mut working);
@@ -370,11 +372,11 @@ impl Clients {
         self.start_edge_case_clients(posts, &mut working);
         #[cfg(madsim)]
         if let Some(compaction) = plan.compaction {
-            working.writing.push(self.admin.spawn(changelog::work(plan.clone(), world.clone(), compaction)));
+            working.writing.push(self.admin.spawn_boxed(changelog::work(plan.clone(), world.clone(), compaction)));
         }
         #[cfg(madsim)]
         if let Some(transactions) = plan.transactions {
-            working.writing.push(self.admin.spawn(kafka::transactions::work(
+            working.writing.push(self.admin.spawn_boxed(kafka::transactions::work(
                 plan.clone(),
                 world.clone(),
                 transactions,
@@ -383,10 +385,10 @@ impl Clients {
 
         #[cfg(madsim)]
         if let Some(machine) = self.backups.clone() {
-            working.writing.push(tokio::spawn(machine.work(plan.clone(), world.clone())));
+            working.writing.push(seedlog_runtime::spawn(machine.work(plan.clone(), world.clone())));
         }
-        working.writing.push(self.admin.spawn(admin::trims(plan.clone(), world.clone())));
-        working.writing.push(self.admin.spawn(upgrader::raise(plan.clone(), world.clone())));
+        working.writing.push(self.admin.spawn_boxed(admin::trims(plan.clone(), world.clone())));
+        working.writing.push(self.admin.spawn_boxed(upgrader::raise(plan.clone(), world.clone())));
         working
     }
 
@@ -395,41 +397,45 @@ impl Clients {
         for (client, node) in (PRODUCERS..).zip(&self.producers) {
             // Every second producer uses a stream.
             let task = if client.is_multiple_of(2) {
-                node.spawn(posts.spread(client).write(|maker| Producer::new(maker).unary()))
+                node.spawn_boxed(posts.spread(client).write(|maker| Producer::new(maker).unary()))
             } else {
-                node.spawn(posts.spread(client).write(|maker| Producer::new(maker).pipelined()))
+                node.spawn_boxed(posts.spread(client).write(|maker| Producer::new(maker).pipelined()))
             };
             working.writing.push(task);
         }
 
         for (client, node) in (EXACTLY_ONCE..).zip(&self.exactly_once) {
             let post = posts.spread(client);
-            working.writing.push(node.spawn(post.write(exactly_once::produce)));
+            working.writing.push(node.spawn_boxed(post.write(exactly_once::produce)));
         }
 
         for (client, node) in (APPENDERS..).zip(&self.appenders) {
             let post = posts.busy(client);
-            working.writing.push(node.spawn(post.write(appender::append)));
+            working.writing.push(node.spawn_boxed(post.write(appender::append)));
         }
 
         for (client, node) in (FENCERS..).zip(&self.fencers) {
             let post = posts.busy(client);
-            working.writing.push(node.spawn(post.write(fencer::fence)));
+            working.writing.push(node.spawn_boxed(post.write(fencer::fence)));
         }
 
         for (client, node) in (FETCHERS..).zip(&self.fetchers) {
             let post = posts.spread(client);
-            working.reading.push(node.spawn(post.read(fetcher::ask)));
+            working.reading.push(node.spawn_boxed(post.read(fetcher::ask)));
         }
 
         for (client, node) in (CONSUMERS..).zip(&self.consumers) {
             let post = posts.spread(client);
-            working.reading.push(node.spawn(post.read(consumer::tail)));
+            working.reading.push(node.spawn_boxed(post.read(consumer::tail)));
         }
 
         #[cfg(madsim)]
         for client in (SEARCHERS..).take(posts.plan.workload.searchers as usize) {
-            working.reading.push(self.admin.spawn(searcher::work(client, posts.plan.clone(), posts.world.clone())));
+            working.reading.push(self.admin.spawn_boxed(searcher::work(
+                client,
+                posts.plan.clone(),
+                posts.world.clone(),
+            )));
         }
     }
 
@@ -439,35 +445,35 @@ impl Clients {
         for (client, node) in (CLUSTER_PRODUCERS..).zip(&self.cluster_producers) {
             // Every second producer has many records in flight.
             let task = if client.is_multiple_of(2) {
-                node.spawn(posts.anywhere(client).write(cluster::produce))
+                node.spawn_boxed(posts.anywhere(client).write(cluster::produce))
             } else {
-                node.spawn(posts.busy(client).write(cluster::pipeline))
+                node.spawn_boxed(posts.busy(client).write(cluster::pipeline))
             };
             working.writing.push(task);
         }
 
         for (client, node) in (CALLERS..).zip(&self.callers) {
             let post = posts.busy(client);
-            working.writing.push(node.spawn(post.write(cluster::callers)));
+            working.writing.push(node.spawn_boxed(post.write(cluster::callers)));
         }
 
         for (client, node) in (RESUMERS..).zip(&self.resumers) {
             let post = posts.anywhere(client);
-            working.writing.push(node.spawn(post.write(resumer::resume)));
+            working.writing.push(node.spawn_boxed(post.write(resumer::resume)));
         }
 
         for (client, node) in (CLUSTER_CONSUMERS..).zip(&self.cluster_consumers) {
             // Every second consumer follows all partitions of its topic.
             let task = if client.is_multiple_of(2) {
-                node.spawn(posts.spread(client).read(cluster::tail))
+                node.spawn_boxed(posts.spread(client).read(cluster::tail))
             } else {
-                node.spawn(posts.spread(client).read(|maker| cluster::tail_topic(maker, |_| {})))
+                node.spawn_boxed(posts.spread(client).read(|maker| cluster::tail_topic(maker, |_| {})))
             };
             working.reading.push(task);
         }
         if plan.workload.returning_consumer {
             let post = posts.busy(RETURNING_CONSUMER);
-            working.reading.push(self.admin.spawn(post.read(cluster::return_late)));
+            working.reading.push(self.admin.spawn_boxed(post.read(cluster::return_late)));
         }
     }
 
@@ -475,19 +481,21 @@ impl Clients {
         let plan = posts.plan;
         for (client, node) in (KAFKA_PRODUCERS..).zip(&self.kafka_producers) {
             let post = posts.lasting(posts.spread(client));
-            working.writing.push(node.spawn(post.write(kafka::producer::produce)));
+            working.writing.push(node.spawn_boxed(post.write(kafka::producer::produce)));
         }
 
         for (client, node) in (KAFKA_READERS..).zip(&self.kafka_readers) {
             let post = posts.lasting(posts.spread(client));
-            working.reading.push(node.spawn(post.read(kafka::reader::tail)));
+            working.reading.push(node.spawn_boxed(post.read(kafka::reader::tail)));
         }
         if plan.workload.kafka_admin {
             #[cfg(madsim)]
-            working.reading.push(self.admin.spawn(posts.lasting(posts.anywhere(KAFKA_ADMIN)).read(kafka::admin::work)));
+            working
+                .reading
+                .push(self.admin.spawn_boxed(posts.lasting(posts.anywhere(KAFKA_ADMIN)).read(kafka::admin::work)));
             for (topic, _) in plan.topics().into_iter().filter(|(topic, _)| plan.deletes(topic)) {
                 let post = posts.at(KAFKA_BY_ID, (topic, 0));
-                working.reading.push(self.admin.spawn(post.read(kafka::by_id::fetch)));
+                working.reading.push(self.admin.spawn_boxed(post.read(kafka::by_id::fetch)));
             }
         }
     }
@@ -498,25 +506,25 @@ impl Clients {
         let plan = posts.plan;
         if plan.limits.groups > 0 {
             let post = posts.at(CROWD, (plan.topic_of_groups(), 0));
-            working.writing.push(self.admin.spawn(post.write(kafka::crowd::fill_groups)));
+            working.writing.push(self.admin.spawn_boxed(post.write(kafka::crowd::fill_groups)));
         }
         if plan.limits.exact_topics {
             let post = posts.lasting(posts.anywhere(CROWD + 1));
-            working.writing.push(self.admin.spawn(post.write(kafka::crowd::exceed_topics)));
+            working.writing.push(self.admin.spawn_boxed(post.write(kafka::crowd::exceed_topics)));
         }
         if plan.workload.kafka_operator {
             let post = posts.lasting(posts.busy(KAFKA_OPERATOR));
-            working.writing.push(self.admin.spawn(post.write(kafka::operator::work)));
+            working.writing.push(self.admin.spawn_boxed(post.write(kafka::operator::work)));
         }
 
         for client in (KAFKA_CONSUMERS..).take(plan.workload.kafka_consumers as usize) {
             let post = posts.lasting(posts.busy(client));
-            working.reading.push(self.admin.spawn(post.read(kafka::consumer::consume)));
+            working.reading.push(self.admin.spawn_boxed(post.read(kafka::consumer::consume)));
         }
 
         for client in (SHORT_SESSIONS..).take(plan.workload.short_sessions as usize) {
             let post = posts.lasting(posts.busy(client));
-            working.reading.push(self.admin.spawn(post.read(kafka::short_session::work)));
+            working.reading.push(self.admin.spawn_boxed(post.read(kafka::short_session::work)));
         }
     }
 
@@ -525,19 +533,19 @@ impl Clients {
         let Posts { plan, world } = posts;
         let member = |client| members::Member { client, plan: plan.clone(), world: world.clone() };
         for (client, node) in (MEMBERS..).zip(&self.members) {
-            working.reading.push(node.spawn(member(client).work(node.id(), self.reader.clone())));
+            working.reading.push(node.spawn_boxed(member(client).work(node.id(), self.reader.clone())));
         }
         if !self.members.is_empty() {
-            working.reading.push(self.admin.spawn(members::watch(plan.clone(), world.clone())));
+            working.reading.push(self.admin.spawn_boxed(members::watch(plan.clone(), world.clone())));
         }
 
         for (client, node) in (PATIENT_MEMBERS..).zip(&self.patient_members) {
-            working.reading.push(node.spawn(member(client).work_patiently()));
+            working.reading.push(node.spawn_boxed(member(client).work_patiently()));
         }
 
         for (client, node) in (KAFKA_MEMBERS..).zip(&self.kafka_members) {
             let post = posts.lasting(posts.spread(client));
-            working.writing.push(node.spawn(post.write(kafka::member::work)));
+            working.writing.push(node.spawn_boxed(post.write(kafka::member::work)));
         }
     }
 
@@ -545,32 +553,32 @@ impl Clients {
     fn start_topic_clients(&self, posts: Posts<'_>, working: &mut Working) {
         let Posts { plan, world } = posts;
         for (topic, partitions) in plan.topics() {
-            working.writing.push(self.admin.spawn(topics::keep(plan.clone(), world.clone(), topic, partitions)));
+            working.writing.push(self.admin.spawn_boxed(topics::keep(plan.clone(), world.clone(), topic, partitions)));
             let post = posts.at(ADMIN, (topic, 0));
-            working.writing.push(self.admin.spawn(post.write(admin::retention)));
+            working.writing.push(self.admin.spawn_boxed(post.write(admin::retention)));
         }
 
         let old: Vec<_> = plan.partitions().into_iter().filter(|(topic, _)| plan.old_topic() == Some(topic)).collect();
         for (client, partition) in (OLD_TOPIC..).zip(&old) {
             let post = posts.at(client, *partition);
-            working.writing.push(self.admin.spawn(post.write(|maker| Producer::new(maker).unary())));
+            working.writing.push(self.admin.spawn_boxed(post.write(|maker| Producer::new(maker).unary())));
         }
         if let Some(first) = old.first() {
             let post = posts.at(OLD_TOPIC + 10, *first);
-            working.reading.push(self.admin.spawn(post.read(fetcher::ask)));
+            working.reading.push(self.admin.spawn_boxed(post.read(fetcher::ask)));
         }
 
         for (node, partition) in (1..=plan.nodes).zip(old.iter().cycle()) {
             let post = posts.at(OLD_TOPIC + 10 + node, *partition);
-            working.reading.push(self.admin.spawn(post.read(move |maker| fetcher::read_old(maker, node))));
+            working.reading.push(self.admin.spawn_boxed(post.read(move |maker| fetcher::read_old(maker, node))));
         }
 
         if let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) {
-            working.writing.push(self.by_name.spawn(by_name::work(plan.clone(), world.clone())));
+            working.writing.push(self.by_name.spawn_boxed(by_name::work(plan.clone(), world.clone())));
             if plan.topics.copier {
                 let (read, write) = resumer::copier(posts.at(COPIER, (other, 0)), posts.busy(COPIER));
-                working.reading.push(self.copier.spawn(read));
-                working.writing.push(self.copier.spawn(write));
+                working.reading.push(self.copier.spawn_boxed(read));
+                working.writing.push(self.copier.spawn_boxed(write));
             }
         }
     }
@@ -579,22 +587,22 @@ impl Clients {
     fn start_edge_case_clients(&self, posts: Posts<'_>, working: &mut Working) {
         for (client, node) in (SLOW_TAILS..).zip(&self.slow_tails) {
             let post = posts.busy(client);
-            working.writing.push(node.spawn(post.write(slow_tail::fall_behind)));
+            working.writing.push(node.spawn_boxed(post.write(slow_tail::fall_behind)));
         }
 
         for (client, node) in (REFUSED_WRITERS..).zip(&self.refused_writers) {
             let post = posts.busy(client);
-            working.writing.push(node.spawn(post.write(appender::be_refused)));
+            working.writing.push(node.spawn_boxed(post.write(appender::be_refused)));
         }
 
         for (client, node) in (TRIMMING_WRITERS..).zip(&self.trimming_writers) {
             let post = posts.busy(client);
-            working.writing.push(node.spawn(post.write(trimming_writer::work)));
+            working.writing.push(node.spawn_boxed(post.write(trimming_writer::work)));
         }
 
         for (client, node) in (LATE..).zip(&self.late_tails) {
             let post = posts.spread(client);
-            working.reading.push(node.spawn(post.read(late::begin)));
+            working.reading.push(node.spawn_boxed(post.read(late::begin)));
         }
     }
 
@@ -611,13 +619,13 @@ impl Clients {
         let place = world.busy().expect("all topics exist in the end");
         let mut caller = Caller::new(plan, ADMIN).at(place);
         // With `Start::Latest`, a slow node would find the end after the record.
-        let described = self.admin.spawn(async move {
+        let described = self.admin.spawn_boxed(async move {
             let topic = caller.insist(|client| async move { client.info().await }).await;
             (caller, topic.partitions[place.partition as usize].next_offset)
         });
         let (caller, end) = described.await.expect("a client does not panic");
 
-        let waiting = self.admin.spawn(reader::wait_at_the_end(caller, world.clone(), end));
+        let waiting = self.admin.spawn_boxed(reader::wait_at_the_end(caller, world.clone(), end));
         // The reader is almost always waiting before the record arrives.
         madsim::time::sleep(Duration::from_millis(300)).await;
 
@@ -629,7 +637,7 @@ impl Clients {
     async fn produce_one(&self, plan: &Plan, world: &World, place: Place) -> Produce {
         let (call, record) = producer::single(world, place, 0, Produce { client: READER, ..Produce::default() });
         let mut caller = Caller::new(plan, READER).at(place);
-        let producing = self.reader.spawn(async move { caller.client().produce(vec![record]).await });
+        let producing = self.reader.spawn_boxed(async move { caller.client().produce(vec![record]).await });
         let response = producing.await.expect("the reader does not panic");
         answered(world, READER, call, &response);
         world.lock().history[call].clone()
@@ -640,7 +648,7 @@ impl Clients {
         let free = |place| {
             let mut caller = Caller::new(plan, READER).at(place);
             let world = world.clone();
-            self.reader.spawn(async move {
+            self.reader.spawn_boxed(async move {
                 fencer::unfence(&mut caller, &world, place).await;
                 admin::keep_everything(caller).await;
             })
@@ -656,7 +664,7 @@ impl Clients {
     pub async fn raise_the_level(&self, plan: &Plan, world: &World) {
         if plan.to_next_version {
             let raising = upgrader::raise_at_last(Caller::new(plan, READER), world.clone());
-            self.reader.spawn(raising).await.expect("a client does not panic");
+            self.reader.spawn_boxed(raising).await.expect("a client does not panic");
         }
     }
 
@@ -664,13 +672,13 @@ impl Clients {
     /// peers, but it must not return anything else.
     pub async fn read_damaged(&self, plan: &Plan, world: &World, node: u32) {
         let reading = reader::read_damaged(plan.clone(), world.clone(), node);
-        self.reader.spawn(reading).await.expect("the reader does not panic");
+        self.reader.spawn_boxed(reading).await.expect("the reader does not panic");
     }
 
     #[cfg(madsim)]
     pub async fn inspect(&self, plan: &Plan, world: &World, node: u32) {
         let task = inspector::inspect(plan.clone(), world.clone(), node);
-        self.reader.spawn(task).await.expect("the reader does not panic");
+        self.reader.spawn_boxed(task).await.expect("the reader does not panic");
     }
 
     /// Starts a new cluster from a backup, if this run has backups.
@@ -696,7 +704,7 @@ impl Clients {
     pub async fn group_catches_up(&self, plan: &Plan, world: &World, pause_max: Duration) {
         if plan.workload.members > 0 {
             let task = members::caught_up(plan.clone(), world.clone(), pause_max);
-            self.reader.spawn(task).await.expect("the reader does not panic");
+            self.reader.spawn_boxed(task).await.expect("the reader does not panic");
         }
     }
 
@@ -705,7 +713,7 @@ impl Clients {
     pub async fn read_compacted(&self, plan: &Plan, world: &World) {
         if !changelog::places(world).is_empty() && !world.complained() {
             let task = changelog::finish(plan.clone(), world.clone());
-            self.reader.spawn(task).await.expect("the reader does not panic");
+            self.reader.spawn_boxed(task).await.expect("the reader does not panic");
         }
     }
 
@@ -714,14 +722,14 @@ impl Clients {
     pub async fn finish_transactions(&self, plan: &Plan, world: &World) {
         if plan.transactions.is_some() {
             let task = kafka::transactions::finish(plan.clone(), world.clone());
-            self.reader.spawn(task).await.expect("the reader does not panic");
+            self.reader.spawn_boxed(task).await.expect("the reader does not panic");
         }
     }
 
     /// Reads each partition over the network, until one attempt reaches its end.
     pub async fn read_all(&self, plan: &Plan, world: &World) {
         let reading = reader::read_all(plan.clone(), world.clone());
-        self.reader.spawn(reading).await.expect("the reader does not panic");
+        self.reader.spawn_boxed(reading).await.expect("the reader does not panic");
     }
 }
 

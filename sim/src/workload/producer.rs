@@ -176,7 +176,7 @@ impl Producer {
             let world = maker.world.clone();
             let client = maker.client;
             // Responses come in the order of the calls. After an error, the outcome of the remaining calls is unknown.
-            let answering = tokio::spawn(async move {
+            let answering = seedlog_runtime::spawn(async move {
                 while let Some(call) = calls.recv().await {
                     let Some(response) = responses.next().await else { return };
                     answered(&world, client, call, &response);

@@ -40,7 +40,7 @@ pub async fn start(backups: &BackupMachine, source: &Plan, world: &World) -> Opt
     let node = Handle::current().create_node().name("restored").ip(config.rpc_addr.ip()).build();
     NetSim::current().add_dns_record(&name(SITE, 1), config.rpc_addr.ip());
     let cluster = RestoredCluster { plan: plan.clone(), machine: node.id() };
-    let agent = node.spawn(restore(target, config)).await.expect("the machine is up");
+    let agent = node.spawn_boxed(restore(target, config)).await.expect("the machine is up");
     let agent = agent.map_err(|error| world.complain("backup", format!("the restored node fails: {error}"))).ok()?;
 
     let old = backups.spawn(register(source.clone())).await.expect("the machine is up");
@@ -49,7 +49,7 @@ pub async fn start(backups: &BackupMachine, source: &Plan, world: &World) -> Opt
         world.complain("exactly once", format!("a restored cluster gave the producer id {id} to a second client"));
     }
     world.fired("restored_cluster_served");
-    match node.spawn(wrap(agent, plan)).await.expect("the machine is up") {
+    match node.spawn_boxed(wrap(agent, plan)).await.expect("the machine is up") {
         Ok(()) => world.fired("sequence_wrapped"),
         Err(error) => world.complain("exactly once", format!("a producer whose sequence wraps fails: {error}")),
     }
@@ -64,7 +64,7 @@ async fn restore(mut target: Target, config: seedlog_agent::Config) -> Result<Ar
     let agent = Arc::new(Agent::start(config, disk).await?);
     agent.node().monitor().ready().await?;
     let running = agent.clone();
-    drop(tokio::spawn(async move { running.stopped().await }));
+    drop(seedlog_runtime::spawn(async move { running.stopped().await }));
     Ok(agent)
 }
 

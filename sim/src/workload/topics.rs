@@ -39,7 +39,7 @@ pub async fn keep(plan: Plan, world: World, name: &'static str, partitions: u32)
         // A node that lags still has the topic, and must not serve it.
         for node in 1..=plan.nodes {
             let client = Caller::of(&plan, node).fresh();
-            drop(tokio::spawn(by_name::read(world.clone(), client, name, partitions - 1)));
+            drop(seedlog_runtime::spawn(by_name::read(world.clone(), client, name, partitions - 1)));
         }
 
         // Meanwhile, a write may create the topic.

@@ -17,7 +17,7 @@ pub fn fill_window(
     let Some(place) = world.busy() else { return };
     let world = world.clone();
     let plan = plan.clone();
-    drop(node.spawn(async move {
+    drop(node.spawn_boxed(async move {
         let producer = cluster::find_at(WINDOW, &plan, place).producer(ProducerOptions {
             // Each record is a full batch, so the producer sends it without waiting for earlier responses.
             batch_records_max: 1,

@@ -27,10 +27,10 @@ pub async fn work(plan: Plan, world: World, compaction: Compaction) {
     let mut writing = Vec::new();
     for place in places(&world) {
         let maker = |first_client| Maker::new(first_client + place.partition, place, &plan, &world);
-        writing.push(tokio::spawn(writer::produce(maker(WRITERS), compaction)));
-        writing.push(tokio::spawn(admin::disturb_passes(maker(CHANGELOG_ADMIN), compaction)));
+        writing.push(seedlog_runtime::spawn(writer::produce(maker(WRITERS), compaction)));
+        writing.push(seedlog_runtime::spawn(admin::disturb_passes(maker(CHANGELOG_ADMIN), compaction)));
         if compaction.has_readers {
-            drop(tokio::spawn(reader::build_tables(maker(READERS))));
+            drop(seedlog_runtime::spawn(reader::build_tables(maker(READERS))));
         }
     }
     for task in writing {

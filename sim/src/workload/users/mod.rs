@@ -39,7 +39,7 @@ type Passwords = Arc<Mutex<Vec<Login>>>;
 pub(super) fn start(posts: Posts<'_>, admin: &NodeHandle, machines: &[NodeHandle; 2], working: &mut Working) {
     let Posts { plan, world } = posts;
     let passwords = Passwords::default();
-    working.writing.push(admin.spawn(admin::work(plan.clone(), world.clone(), passwords.clone())));
+    working.writing.push(admin.spawn_boxed(admin::work(plan.clone(), world.clone(), passwords.clone())));
 
     let mut newcomers = Vec::new();
     for node in 1..=plan.nodes {
@@ -53,12 +53,12 @@ pub(super) fn start(posts: Posts<'_>, admin: &NodeHandle, machines: &[NodeHandle
             rng: keyed(plan.seed, &["users".into(), task.into(), u64::from(client).into(), u64::from(node).into()]),
         };
         for (client, machine) in (USERS..).zip(machines) {
-            working.reading.push(machine.spawn(requests::work(visitor(client, "requests"))));
+            working.reading.push(machine.spawn_boxed(requests::work(visitor(client, "requests"))));
         }
-        working.reading.push(machines[0].spawn(streams::work(visitor(USERS, "streams"))));
+        working.reading.push(machines[0].spawn_boxed(streams::work(visitor(USERS, "streams"))));
         newcomers.push(visitor(USERS_WITH_A_CERTIFICATE, "newcomer"));
     }
-    working.writing.push(machines[1].spawn(newcomer::work(plan.clone(), world.clone(), newcomers)));
+    working.writing.push(machines[1].spawn_boxed(newcomer::work(plan.clone(), world.clone(), newcomers)));
 }
 
 /// A client that logs in at one node again and again.

@@ -63,7 +63,7 @@ impl Link {
     pub async fn deliver_delayed(&mut self, probability: f64) {
         for arrival in std::mem::take(&mut self.delayed) {
             if !self.maker.world.stopping() && self.maker.rng.random_bool(probability) {
-                _ = clock::timeout(EFFECT_MAX, tokio::spawn(arrival)).await;
+                _ = clock::timeout(EFFECT_MAX, seedlog_runtime::spawn(arrival)).await;
             } else {
                 self.delayed.push(arrival);
             }

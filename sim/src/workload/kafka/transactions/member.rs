@@ -133,7 +133,7 @@ impl Member {
         let wakes_up = rng.random_bool(0.8);
         let zombie = std::mem::replace(&mut self.producer, Producer::new(maker, name, timeout_ms));
         if wakes_up {
-            drop(tokio::spawn(haunt(zombie, transaction, self.membership.identity.generation)));
+            drop(seedlog_runtime::spawn(haunt(zombie, transaction, self.membership.identity.generation)));
         }
 
         self.has_epoch = false;

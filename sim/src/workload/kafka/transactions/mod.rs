@@ -41,17 +41,17 @@ pub async fn work(plan: Plan, world: World, transactions: Transactions) {
 
     let mut writing = Vec::new();
     for client in (COPYING_MEMBERS..).step_by(100).take(transactions.members as usize) {
-        writing.push(tokio::spawn(member::work(maker(client, plain))));
+        writing.push(seedlog_runtime::spawn(member::work(maker(client, plain))));
     }
     if transactions.has_checkpointer {
-        writing.push(tokio::spawn(checkpointer::work(maker(CHECKPOINTER, plain))));
+        writing.push(seedlog_runtime::spawn(checkpointer::work(maker(CHECKPOINTER, plain))));
     }
     if transactions.has_operator {
-        writing.push(tokio::spawn(operator::work(maker(OPERATOR, plain), transactions)));
+        writing.push(seedlog_runtime::spawn(operator::work(maker(OPERATOR, plain), transactions)));
     }
     if transactions.has_readers {
         for (client, place) in (READERS..).zip([plain, compacted]) {
-            drop(tokio::spawn(Reader::new(maker(client, place)).follow()));
+            drop(seedlog_runtime::spawn(Reader::new(maker(client, place)).follow()));
         }
     }
     for task in writing {
