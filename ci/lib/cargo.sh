@@ -3,9 +3,9 @@
 
 # The settings of .ci/run and ci/nightly, which compile each crate once and do not debug the programs.
 build_for_one_run() {
-    export CARGO_INCREMENTAL=0 CARGO_PROFILE_SIMDEV_LTO=off CARGO_PROFILE_SIMDEV_CODEGEN_UNITS=2
+    export CARGO_INCREMENTAL=0 CARGO_PROFILE_SIMDEV_CODEGEN_UNITS=2
     # A panic names its line without debug information, too.
-    export CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_SIMDEV_DEBUG=0
+    export CARGO_PROFILE_DEV_DEBUG=0
     # The optimisation of a real release (ci/release) takes more than five minutes.
     export CARGO_PROFILE_DIST_LTO=off CARGO_PROFILE_DIST_CODEGEN_UNITS=16
 }

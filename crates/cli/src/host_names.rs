@@ -11,7 +11,7 @@ pub fn look_up_without_modules() {
     }
     // SAFETY: Both arguments are constant C strings. The call fails only for a wrong name of a database.
     let code = unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
-    debug_assert_eq!(code, 0);
+    assert_eq!(code, 0, "the C library knows the database `hosts`");
 }
 
 /// Other programs use the C library of the machine, so its modules fit.
