@@ -128,7 +128,8 @@ impl Agent {
         if self.node.monitor().status().role == Role::Leader {
             // The leader does not remove itself: another node takes over first.
             match self.node.membership().transfer_leader(None).await {
-                Ok(()) | Err(ChangeError::OtherLeads { .. }) => {}
+                Ok(()) => {}
+                Err(ChangeError::OtherLeads { leader }) if leader != self.identity.node_id => {}
                 Err(error) => return Err(error),
             }
         }

@@ -226,10 +226,13 @@ impl Membership {
         triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
 
         let mut seen = self.node.raft().server_metrics();
-        let other_leads = async {
+        // If the target does not take over in time, this node campaigns, too, and may win.
+        let next_leader = async {
             loop {
-                match seen.borrow_watched().current_leader {
-                    Some(leader) if leader != me => return Some(leader),
+                let metrics = seen.borrow_watched().clone();
+                let is_later_term = metrics.vote.leader_id.term > status.term;
+                match metrics.current_leader {
+                    Some(leader) if leader != me || is_later_term => return Some(leader),
                     _ => {}
                 }
                 if seen.changed().await.is_err() {
@@ -237,7 +240,7 @@ impl Membership {
                 }
             }
         };
-        match clock::timeout(TRANSFER_MAX, other_leads).await {
+        match clock::timeout(TRANSFER_MAX, next_leader).await {
             Ok(Some(leader)) if leader == to => Ok(()),
             Ok(Some(leader)) => Err(ChangeError::OtherLeads { leader }),
             Ok(None) | Err(_) => {

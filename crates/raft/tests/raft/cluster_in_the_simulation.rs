@@ -258,6 +258,31 @@ async fn a_removed_node_hears_no_more_and_a_leader_can_be_chosen() {
 }
 
 #[tokio::test]
+async fn a_failed_transfer_names_the_winner_even_if_that_is_the_old_leader() {
+    let machines = cluster().await;
+    let leads = leader(&machines).await;
+    let target = (leads + 1) % 3;
+    let target_machine = machines[target].id;
+
+    let node = machines[leads].node().await;
+    let host = Handle::current().get_node(machines[leads].id).unwrap();
+    let transfer = host.spawn(async move {
+        let cut_off_target = async {
+            while !node.monitor().status().is_transferring {
+                clock::sleep(Duration::from_micros(100)).await;
+            }
+            NetSim::current().clog_node(target_machine);
+        };
+        let membership = node.membership();
+        tokio::join!(membership.transfer_leader(Some(target as u64 + 1)), cut_off_target).0
+    });
+
+    let result = transfer.await.unwrap();
+    let winner = leader(&machines).await as u64 + 1;
+    assert!(matches!(result, Err(ChangeError::OtherLeads { leader }) if leader == winner), "{result:?}");
+}
+
+#[tokio::test]
 async fn a_removed_leader_makes_no_further_change() {
     let machines = cluster().await;
     let leads = leader(&machines).await;
