@@ -85,7 +85,6 @@ def tool_runner():
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "nightly: not in the short part of the suite")
     config.addinivalue_line("markers", "secured: uses the clusters that demand a login and check ACLs")
     # kafka-python loads its schemas with these functions.
     config.addinivalue_line("filterwarnings", "ignore:(read|open)_text is deprecated:DeprecationWarning")

@@ -12,10 +12,6 @@ from fixtures.topics import unique_name
 from passwords.accounts import Account
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "nightly: not in the short part of the suite")
-
-
 @pytest.fixture(scope="module")
 def cluster():
     with SeedlogCluster(3, ["--passwords", STABLE_LEADER], policy="") as cluster:

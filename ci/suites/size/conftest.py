@@ -3,10 +3,6 @@ import pytest
 from fixtures import STABLE_LEADER, SeedlogCluster
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "nightly: not in the short part of the suite")
-
-
 @pytest.fixture
 def single():
     """A new cluster of one node, whose limits do not depend on the machine's memory."""

@@ -16,8 +16,7 @@ def pytest_addoption(parser):
     parser.addoption("--screenshots", type=Path, metavar="DIR", help="save pictures of all views in this directory")
 
 
-def pytest_configure(config):
-    config.addinivalue_line("markers", "nightly: not in the short part of the suite")
+def pytest_configure():
     expect.set_options(timeout=TIMEOUT_MS)
 
 
