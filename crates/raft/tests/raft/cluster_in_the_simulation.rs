@@ -268,7 +268,7 @@ async fn a_failed_transfer_names_the_winner_even_if_that_is_the_old_leader() {
     let host = Handle::current().get_node(machines[leads].id).unwrap();
     let transfer = host.spawn(async move {
         let cut_off_target = async {
-            while !node.monitor().status().is_transferring {
+            while !node.monitor().observe().is_transferring {
                 clock::sleep(Duration::from_micros(100)).await;
             }
             NetSim::current().clog_node(target_machine);
