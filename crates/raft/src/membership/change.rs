@@ -179,14 +179,17 @@ impl Membership {
         clock::timeout(LOCK_WAIT_MAX, locked).await.map_err(|_| ChangeError::InProgress)
     }
 
-    /// Returns when the newest membership is committed, or when this node does not lead. openraft refuses every change
-    /// before that. A new leader commits the newest membership with the first entry of its own term.
+    /// Returns when the newest membership and an entry of this leader's term are committed, or when this node does not
+    /// lead. openraft refuses every change before that.
     async fn last_change_committed(&self) {
         // The metrics only say when to look again. They can be older than a leadership that another node knows of.
         let mut news = self.node.raft().metrics();
         let is_settled = |state: &RaftState<TypeConfig>| {
             let memberships = &state.membership_state;
-            !state.server_state.is_leader() || memberships.committed().log_id() == memberships.effective().log_id()
+            let is_membership_committed = memberships.committed().log_id() == memberships.effective().log_id();
+            let committed_term = state.cluster_committed().map(|id| id.leader_id.term);
+            let has_committed_in_term = committed_term == Some(state.vote_ref().leader_id.term);
+            !state.server_state.is_leader() || (is_membership_committed && has_committed_in_term)
         };
 
         // A look at the state itself changes the other metrics.

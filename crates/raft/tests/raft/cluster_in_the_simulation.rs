@@ -379,10 +379,11 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
     let leads = leader(&machines).await;
     let node = machines[leads].node().await;
     let host = Handle::current().get_node(machines[leads].id).unwrap();
-    let gone = ((leads + 1) % 3) as u64 + 1;
+    // Only a change of several voters takes two entries.
+    let followers = (1..=NODES).filter(|node_id| *node_id != leads as u64 + 1).collect();
     let removed = host.spawn(async move {
         let mut begun = 0;
-        let removal = node.membership().remove_member(gone);
+        let removal = node.membership().change_voters(BTreeSet::new(), followers);
         let ending = async {
             let mut changes = node.membership().changes();
             loop {
