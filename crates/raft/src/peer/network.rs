@@ -5,7 +5,6 @@ use super::budget;
 use super::connection::{Client, Connection};
 use super::contact::{Contact, LeaderHints};
 use super::peers::Peers;
-use super::session::{Session, cancellable};
 use crate::journal::Action;
 use crate::storage::shared::{SharedLog, SharedState};
 use crate::types::{Peer, Snapshot, TypeConfig, Vote, entry_id};
@@ -172,18 +171,17 @@ impl Link {
         v1::AppendRequest { route, acknowledged, bookmark, ..wire::append(request) }
     }
 
-    /// Decodes the responses of an append stream. The first rejection, error or timeout ends the stream and `session`.
+    /// Decodes the responses of an append stream. The first rejection, error or timeout ends the stream.
     fn append_results(
         &self,
         responses: Streaming<v1::AppendResponse>,
         in_flight: InFlight,
-        session: Session,
         leader: Vote,
     ) -> BoxStream<'_, Result<AppendResult<TypeConfig>, Failure>> {
         let patience = self.peers.patience;
-        let open = Some((responses, in_flight, session));
+        let open = Some((responses, in_flight));
         let results = stream::unfold(open, move |open| async move {
-            let (mut responses, in_flight, session) = open?;
+            let (mut responses, in_flight) = open?;
             let response = select! {
                 response = responses.next() => response?,
                 () = in_flight.overdue(patience) => {
@@ -200,7 +198,7 @@ impl Link {
                 self.peers.acknowledged.note(self.target, &leader, *last);
             }
 
-            let open = matches!(response, Ok(Ok(_))).then_some((responses, in_flight, session));
+            let open = matches!(response, Ok(Ok(_))).then_some((responses, in_flight));
             Some((response, open))
         });
         results.boxed()
@@ -313,7 +311,6 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 counted.sent(request.encoded_len());
                 request
             });
-            let (session, requests) = cancellable(requests);
 
             let patience = self.peers.patience;
             let responses = select! {
@@ -323,7 +320,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let responses = responses.map_err(|status| self.failed(&status))?.into_inner();
 
             let link: &'s Link = self;
-            Ok(link.append_results(responses, in_flight, session, leader))
+            Ok(link.append_results(responses, in_flight, leader))
         })
     }
 
