@@ -1,21 +1,23 @@
 //! Changes the membership and transfers the leadership. Any node accepts the request and forwards it to the leader,
 //! which makes one change at a time. A success means that the change is committed.
 
+use super::joint::joint_membership;
 use super::replace::voters;
 use crate::error::ChangeError;
 use crate::leader::Leading;
 use crate::membership::Membership;
-use crate::types::{Peer, TypeConfig};
+use crate::types::{Payload, Peer, StoredMembership, TypeConfig};
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::{ChangeMembers, RaftMetrics, RaftState};
+use openraft::{ChangeMembers, Precondition, RaftMetrics, RaftState};
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
 use seedlog_log::FeatureLevel;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{clock, select};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::MutexGuard;
@@ -27,6 +29,8 @@ const CHANGE_MAX: Duration = Duration::from_secs(10);
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a transfer waits for the new leader.
 const TRANSFER_MAX: Duration = Duration::from_secs(5);
+
+type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 /// The right to change the membership. A change of voters takes two log entries. Without this lock, another task could
 /// see only the first entry, and try to finish a change that is not abandoned.
@@ -137,7 +141,7 @@ impl Membership {
             return Err(ChangeError::NoMember { node_id });
         };
         if !member.voter {
-            return self.change(lock, ChangeMembers::RemoveNodes(BTreeSet::from([node_id]))).await;
+            return self.change_nodes(lock, ChangeMembers::RemoveNodes(BTreeSet::from([node_id]))).await;
         }
 
         let mut others = voters(&status);
@@ -156,7 +160,7 @@ impl Membership {
         peer: Peer,
     ) -> Result<(), ChangeError> {
         self.may_join(lock, node_id, &peer).await?;
-        self.change(lock, ChangeMembers::AddNodes(BTreeMap::from([(node_id, peer)]))).await
+        self.change_nodes(lock, ChangeMembers::AddNodes(BTreeMap::from([(node_id, peer)]))).await
     }
 
     pub(crate) async fn change_voters_locked(
@@ -165,8 +169,19 @@ impl Membership {
         add: BTreeSet<u64>,
         remove: BTreeSet<u64>,
     ) -> Result<(), ChangeError> {
-        let both = vec![ChangeMembers::AddVoterIds(add), ChangeMembers::RemoveVoters(remove)];
-        self.change(lock, ChangeMembers::Batch(both)).await
+        let current = self.membership_to_change(lock).await?;
+        let joint = joint_membership(current.membership(), &add, &remove)?;
+        let raft = self.node.raft();
+        let both_entries = async {
+            if let Some(joint) = joint {
+                let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: *current.log_id() };
+                raft.append_membership(joint, Payload::Blank, [unchanged]).await?;
+            }
+            let change = vec![ChangeMembers::AddVoterIds(add), ChangeMembers::RemoveVoters(remove)];
+            // `false`: a removed voter leaves the cluster and does not stay as a learner.
+            raft.change_membership(ChangeMembers::Batch(change), false).await
+        };
+        self.commit_change(both_entries).await
     }
 
     /// Waits until this node makes no other change, and until the previous leader's last change is committed.
@@ -252,22 +267,37 @@ impl Membership {
         }
     }
 
-    pub(super) async fn change(&self, _: &ChangeLock<'_>, change: ChangeMembers<u64, Peer>) -> Result<(), ChangeError> {
-        // openraft lets a removed leader lead for a moment longer. In this time, the node must not change the
-        // membership: openraft would panic, or add the change to a log that is no longer the node's own.
-        let me = self.node.config().node_id;
-        let is_member = move |state: &RaftState<TypeConfig>| state.membership_state.effective().get_node(&me).is_some();
-        // If the disk stalls, openraft does not respond.
-        let response = clock::timeout(LOCK_WAIT_MAX, self.node.raft().with_raft_state(is_member)).await;
-        if matches!(response, Ok(Ok(false)) | Err(_)) {
-            return Err(ChangeError::NotLeader { leader: None });
-        }
+    /// Adds, updates or removes members, and leaves the voters as they are.
+    pub(super) async fn change_nodes(
+        &self,
+        lock: &ChangeLock<'_>,
+        change: ChangeMembers<u64, Peer>,
+    ) -> Result<(), ChangeError> {
+        self.membership_to_change(lock).await?;
+        self.commit_change(self.node.raft().change_membership(change, false)).await
+    }
 
-        // `false`: a removed voter leaves the cluster and does not stay as a learner.
+    /// Returns the newest membership, if it contains this node.
+    ///
+    /// openraft lets a removed leader lead for a moment longer. In this time, the node must not change the membership:
+    /// openraft would panic, or add the change to a log that is no longer the node's own.
+    async fn membership_to_change(&self, _: &ChangeLock<'_>) -> Result<Arc<StoredMembership>, ChangeError> {
+        let me = self.node.config().node_id;
+        let newest = self.node.raft().with_raft_state(|state| state.membership_state.effective().clone());
+        // If the disk stalls, openraft does not respond.
+        match clock::timeout(LOCK_WAIT_MAX, newest).await {
+            Ok(Ok(newest)) if newest.membership().get_node(&me).is_some() => Ok(newest),
+            Ok(Ok(_)) | Err(_) => Err(ChangeError::NotLeader { leader: None }),
+            Ok(Err(fatal)) => Err(self.change_error(RaftError::Fatal(fatal))),
+        }
+    }
+
+    /// Runs `change` until it is committed, for at most [`CHANGE_MAX`].
+    async fn commit_change<T>(&self, change: impl Future<Output = Result<T, WriteError>>) -> Result<(), ChangeError> {
         let changed = select! {
             // The change may already be on its way.
             reason = self.node.stopped() => return Err(ChangeError::Unknown { reason: reason.to_string() }),
-            changed = clock::timeout(CHANGE_MAX, self.node.raft().change_membership(change, false)) => changed,
+            changed = clock::timeout(CHANGE_MAX, change) => changed,
         };
         match changed {
             Ok(Ok(_)) => Ok(()),
@@ -276,7 +306,7 @@ impl Membership {
         }
     }
 
-    pub(super) fn change_error(&self, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeError {
+    pub(super) fn change_error(&self, error: WriteError) -> ChangeError {
         match error {
             RaftError::Fatal(fatal) => ChangeError::Unknown { reason: self.node.stopped_by(&fatal).to_string() },
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {

@@ -90,7 +90,7 @@ impl Membership {
             seen.membership_config.membership().get_node(&node_id).cloned()
         };
         let peer = Peer { name, level, ..known.ok_or(ChangeError::NoMember { node_id })? };
-        self.change(&lock, ChangeMembers::SetNodes(BTreeMap::from([(node_id, peer)]))).await
+        self.change_nodes(&lock, ChangeMembers::SetNodes(BTreeMap::from([(node_id, peer)]))).await
     }
 
     /// # Errors

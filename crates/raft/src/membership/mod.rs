@@ -11,6 +11,7 @@
 pub mod catch_up;
 pub mod change;
 pub mod changes;
+mod joint;
 mod level;
 pub mod replace;
 mod successor;

@@ -1,5 +1,5 @@
 //! Chooses the voter that takes over the leadership. A leader that begins a transfer accepts no more entries and sends
-//! no more heartbeats, so a failed transfer costs an election. So the leader first asks this voter.
+//! no more heartbeats, so a failed transfer costs an election. The leader therefore asks this voter first.
 
 use super::catch_up::LAG_MAX;
 use crate::error::ChangeError;

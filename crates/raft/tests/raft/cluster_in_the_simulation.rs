@@ -9,7 +9,7 @@ use seedlog_log::values;
 use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, Unready, add_peer_service};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use seedlog_runtime::rpc::{Listener, Services};
-use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_versions};
+use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_stalled_disk, set_versions};
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -354,6 +354,49 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     machines[leads].produce("alone").await;
 }
 
+/// Otherwise, a recovery from the removed node would claim that no record was acknowledged without it.
+#[tokio::test]
+async fn one_of_two_voters_is_not_removed_without_its_knowledge() {
+    let machines = cluster().await;
+    let node = machines[0].node().await;
+    let second = machines[1].id;
+    let removal = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
+        node.membership().remove_member(3).await.unwrap();
+        NetSim::current().clog_node(second);
+        node.membership().remove_member(2).await
+    });
+
+    let result = removal.await.unwrap();
+    assert!(matches!(result, Err(ChangeError::Unknown { .. })), "{result:?}");
+    machines[0].try_produce("without node 2").await.unwrap_err();
+}
+
+#[tokio::test]
+async fn a_membership_change_waits_for_the_first_commit_of_a_new_leader() {
+    let machines = cluster().await;
+    let node = machines[1].node().await;
+    let followers = [machines[0].id, machines[2].id];
+    let removal = Handle::current().get_node(machines[1].id).unwrap().spawn(async move {
+        let stall_followers = |is_stalled| followers.map(|follower| set_stalled_disk(follower, is_stalled));
+        let elected = async {
+            while node.monitor().status().role != Role::Leader {
+                clock::sleep(Duration::from_micros(100)).await;
+            }
+        };
+        let delay_first_commit = async {
+            stall_followers(true);
+            clock::sleep(3 * NodeConfig::new(1, 7, "").heartbeat).await;
+            stall_followers(false);
+        };
+        let remove_after_election = async {
+            elected.await;
+            tokio::join!(delay_first_commit, node.membership().remove_member(3)).1
+        };
+        tokio::join!(node.membership().transfer_leader(Some(2)), remove_after_election)
+    });
+    assert_eq!(removal.await.unwrap(), (Ok(()), Ok(())));
+}
+
 #[tokio::test]
 async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
     let machines = cluster().await;
@@ -379,11 +422,10 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
     let leads = leader(&machines).await;
     let node = machines[leads].node().await;
     let host = Handle::current().get_node(machines[leads].id).unwrap();
-    // Only a change of several voters takes two entries.
-    let followers = (1..=NODES).filter(|node_id| *node_id != leads as u64 + 1).collect();
+    let gone = ((leads + 1) % 3) as u64 + 1;
     let removed = host.spawn(async move {
         let mut begun = 0;
-        let removal = node.membership().change_voters(BTreeSet::new(), followers);
+        let removal = node.membership().remove_member(gone);
         let ending = async {
             let mut changes = node.membership().changes();
             loop {
