@@ -160,6 +160,9 @@ impl Raft {
         if seen.leads.is_some() && node.leads.is_none() {
             self.rare.push(("step_down", node.node_id));
         }
+        if seen.leads.is_none() && node.leads.is_some() && node.voters.len() > 1 {
+            self.rare.push(("elected_in_joint_membership", node.node_id));
+        }
 
         let votes = node.voters.iter().any(|voters| voters.contains(&node.node_id));
         if seen.learner && votes && !node.learners.contains(&node.node_id) {

@@ -202,8 +202,8 @@ const RARE_IN_A_CLUSTER_WITHOUT_A_MIRROR: [&str; 6] =
 
 /// States that a sweep may see and does not need. `mixed_versions` happens only while the current protobuf files have a
 /// field or a method that `proto/released/last` lacks. Then move it to the list above, until the next release.
-/// Seeds seldom reach `produce_outlived_its_topic`, so a scenario expects it.
-pub const OPTIONAL: [&str; 2] = ["mixed_versions", "produce_outlived_its_topic"];
+/// Seeds seldom reach the other states, so scenarios expect them.
+pub const OPTIONAL: [&str; 3] = ["mixed_versions", "produce_outlived_its_topic", "elected_in_joint_membership"];
 
 /// States that a sweep of a hundred seeds may miss, but not one of five hundred.
 const RARER: [&str; 8] = [
