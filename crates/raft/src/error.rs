@@ -129,7 +129,7 @@ pub enum ChangeError {
     #[error("node {node_id:016x} is receiving the log and is {behind} entries behind; try again later")]
     NotCaughtUp { node_id: u64, behind: u64 },
     #[error(
-        "the cluster would stop: only {alive} of its {voters} voters would respond after this change, and \
+        "the cluster would stop: only {alive} of its {voters} voters would store entries after this change, and \
          {silent} would not"
     )]
     NoLiveMajority { alive: usize, voters: usize, silent: String },

@@ -88,8 +88,9 @@ impl Membership {
         }
     }
 
-    /// Returns when a majority of `voters` has responded to a new request of this leader. An earlier response does not
-    /// count, because its voter may have died since.
+    /// Returns when a majority of `voters` has responded to a new request of this leader, and has stored its current
+    /// log. An earlier response does not count, because its voter may have died since. Nor is a heartbeat enough,
+    /// because it does not wait for the disk.
     ///
     /// # Errors
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
@@ -98,10 +99,13 @@ impl Membership {
         let mut metrics = self.node.raft().metrics();
         let began = clock::now();
         let deadline = began + self.node.config().heartbeat + self.node.config().patience();
+        let last_index = self.leading_status()?.last_index;
         loop {
             let status = self.leading_status()?;
             let is_silent = |member: &&Member| {
-                voters.contains(&member.node_id) && !self.is_heard_within(member.node_id, began.elapsed())
+                let has_responded = self.is_heard_within(member.node_id, began.elapsed());
+                let has_log = member.node_id == status.node_id || member.matched_index >= last_index;
+                voters.contains(&member.node_id) && !(has_responded && has_log)
             };
 
             let silent: Vec<String> = status.members.iter().filter(is_silent).map(Member::shown).collect();

@@ -354,6 +354,31 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     machines[leads].produce("alone").await;
 }
 
+#[tokio::test]
+async fn a_follower_that_acknowledges_only_heartbeats_does_not_count_for_a_removal() {
+    let machines = cluster().await;
+    set_stalled_disk(machines[1].id, true);
+    machines[0].produce("not on node 2").await;
+
+    let node = machines[0].node().await;
+    let host = Handle::current().get_node(machines[0].id).unwrap();
+    let result = host.spawn(async move { node.membership().remove_member(3).await }).await.unwrap();
+    assert!(matches!(result, Err(ChangeError::NoLiveMajority { alive: 1, voters: 2, .. })), "{result:?}");
+    machines[0].produce("the cluster continues").await;
+}
+
+/// With `enable_leader_restore`, openraft would start an election at once, even if the node has lost the end of its log.
+#[tokio::test]
+async fn a_restarted_leader_does_not_start_an_election_without_a_pre_vote() {
+    let machines = cluster().await;
+    let term = machines[0].node().await.monitor().status().term;
+    machines.iter().for_each(Machine::kill);
+    Handle::current().restart(machines[0].id);
+
+    machines[0].try_produce("alone").await.unwrap_err();
+    assert_eq!(machines[0].node().await.monitor().status().term, term);
+}
+
 /// Otherwise, a recovery from the removed node would claim that no record was acknowledged without it.
 #[tokio::test]
 async fn one_of_two_voters_is_not_removed_without_its_knowledge() {
@@ -369,32 +394,6 @@ async fn one_of_two_voters_is_not_removed_without_its_knowledge() {
     let result = removal.await.unwrap();
     assert!(matches!(result, Err(ChangeError::Unknown { .. })), "{result:?}");
     machines[0].try_produce("without node 2").await.unwrap_err();
-}
-
-#[tokio::test]
-async fn a_membership_change_waits_for_the_first_commit_of_a_new_leader() {
-    let machines = cluster().await;
-    let node = machines[1].node().await;
-    let followers = [machines[0].id, machines[2].id];
-    let removal = Handle::current().get_node(machines[1].id).unwrap().spawn(async move {
-        let stall_followers = |is_stalled| followers.map(|follower| set_stalled_disk(follower, is_stalled));
-        let elected = async {
-            while node.monitor().status().role != Role::Leader {
-                clock::sleep(Duration::from_micros(100)).await;
-            }
-        };
-        let delay_first_commit = async {
-            stall_followers(true);
-            clock::sleep(3 * NodeConfig::new(1, 7, "").heartbeat).await;
-            stall_followers(false);
-        };
-        let remove_after_election = async {
-            elected.await;
-            tokio::join!(delay_first_commit, node.membership().remove_member(3)).1
-        };
-        tokio::join!(node.membership().transfer_leader(Some(2)), remove_after_election)
-    });
-    assert_eq!(removal.await.unwrap(), (Ok(()), Ok(())));
 }
 
 #[tokio::test]

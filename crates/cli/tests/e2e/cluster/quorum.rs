@@ -127,7 +127,7 @@ fn a_voter_that_the_cluster_needs_is_not_removed() {
     signal("-KILL", &cluster.pid(cluster.number(dead)));
     let addr = ["--addr", cluster.text(leader, "rpc_addr")];
     let said = text(&run(&[&["cluster", "remove", needed], &addr[..]].concat(), b"").stderr);
-    assert!(said.contains("only 1 of its 2 voters would respond") && said.contains(dead), "{said}");
+    assert!(said.contains("only 1 of its 2 voters would store entries") && said.contains(dead), "{said}");
     must(&[&["produce", "-m", "a"], &addr[..]].concat(), b"");
 }
 
