@@ -28,6 +28,12 @@ pub fn tiny() -> Config {
     }
 }
 
+/// Tests that damage a file at hundreds of positions try one in this many. With `ALL_POSITIONS=yes`, as in ci/nightly,
+/// they try all.
+pub fn position_stride() -> usize {
+    if std::env::var_os("ALL_POSITIONS").is_some() { 1 } else { 7 }
+}
+
 pub fn reopen(disk: &SimDisk, config: &Config) -> Result<Opened, OpenError> {
     open(Arc::new(disk.clone()), &dir(), config.clone())
 }

@@ -1,7 +1,7 @@
 //! Repairs of a log in use: the files are damaged under the reader and the writer, a scrub finds the damage, and the
 //! segment is replaced.
 
-use crate::common::{append, crash_after, dir, position_of, reopen, stores, tiny, values};
+use crate::common::{append, crash_after, dir, position_of, position_stride, reopen, stores, tiny, values};
 use seedlog_log::{Entry, Examined, OpenError, Opened, Scrub, Scrubbed, SegmentRepairer, verify};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use std::collections::BTreeMap;
@@ -128,7 +128,7 @@ fn a_flipped_bit_anywhere_is_found_and_repaired_under_the_reader() {
     let mut needless = 0;
     for file in files(&in_use().disk) {
         let length = in_use().disk.cached_bytes(&file).unwrap().len() as u64;
-        for position in (0..length).step_by(3) {
+        for position in (0..length).step_by(3 * position_stride()) {
             let mut log = in_use();
             let what = format!("{} at {position}", file.display());
             log.disk.corrupt(&file, position, 0x10);
@@ -146,7 +146,7 @@ fn a_flipped_bit_anywhere_is_found_and_repaired_under_the_reader() {
             log.check_repaired(&what);
         }
     }
-    assert!(found > 500 && needless < found / 3, "{found} found, {needless} not");
+    assert!(found > 500 / position_stride() && needless < found / 3, "{found} found, {needless} not");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Repairs of a log that is not open, with entries from a peer: after each kind of damage, and after a crash at each
 //! step of a repair.
 
-use crate::common::{append, crash_after, dir, entry, records, reopen, stores, tiny, trim, values};
+use crate::common::{append, crash_after, dir, entry, position_stride, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
     Config, DamageReport, Entry, EntrySource, Kind, Missing, OpenError, RepairPlan, compare, diagnose, repair, verify,
 };
@@ -105,22 +105,13 @@ pub fn remove(disk: &SimDisk, path: &Path) {
 }
 
 #[test]
-fn a_flipped_bit_at_an_even_position_is_repaired() {
-    flip_each_tenth_byte_from(0);
-}
-
-#[test]
-fn a_flipped_bit_at_an_odd_position_is_repaired() {
-    flip_each_tenth_byte_from(5);
-}
-
-fn flip_each_tenth_byte_from(first: u64) {
+fn a_flipped_bit_anywhere_is_repaired() {
     let mut repaired = 0;
     let mut unknown = 0;
     let peer = peer();
     for file in segment_files(&log()) {
         let length = log().cached_bytes(&file).unwrap().len() as u64;
-        for position in (first..length).step_by(10) {
+        for position in (0..length).step_by(5 * position_stride()) {
             let disk = log();
             disk.corrupt(&file, position, 0x10);
             match repair_fully(&disk, &peer) {
@@ -134,7 +125,7 @@ fn flip_each_tenth_byte_from(first: u64) {
             repaired += 1;
         }
     }
-    assert!(repaired > 250 && unknown > 0, "{repaired} repaired");
+    assert!(repaired > 500 / position_stride() && unknown > 0, "{repaired} repaired");
 }
 
 #[test]
@@ -143,7 +134,7 @@ fn a_closed_store_cut_anywhere_is_repaired() {
     let closed = stores(&log());
     for store in &closed[..closed.len() - 1] {
         let length = log().cached_bytes(store).unwrap().len() as u64;
-        for at in (0..length).step_by(11) {
+        for at in (0..length).step_by(11 * position_stride()) {
             let disk = log();
             cut(&disk, store, at);
             assert_eq!(repair_fully(&disk, &peer).unwrap(), all_values(), "{} cut at {at}", store.display());
