@@ -16,7 +16,8 @@ released_versions() { basename --suffix .tar.gz "$releases"/*.tar.gz | sort --ve
 previous_release() {
     local minor
     minor=$(workspace_version | cut -d . -f 1,2) || return
-    released_versions | grep -v "^${minor/./\\.}\." | tail -n 1
+    released_versions | grep -v "^${minor/./\\.}\." | tail -n 1 | grep . ||
+        { echo "$releases has no release before $minor" >&2; return 1; }
 }
 
 # commit_of_release VERSION
