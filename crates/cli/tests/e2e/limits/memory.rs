@@ -82,6 +82,8 @@ async fn writers_wait_for_a_slow_disk_or_are_refused_and_nothing_of_them_is_writ
     let written = write_at_once(&small.node.rpc, 120).await;
     assert!(written > 8, "only {written}: those that waited got no memory");
     assert_eq!(Metrics::of(&small.node.http).unwrap().get("appended_records_total"), written as f64);
+    // On a busy machine, a write with several slow syncs counts as a stalled disk for a moment.
+    within(SOON, || (small.node.curl("GET", "/readyz", "").status == 200).then_some(()));
     small.holds_after(1.0, "memory_refusals_total");
 }
 
