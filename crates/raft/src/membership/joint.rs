@@ -25,7 +25,7 @@ pub fn joint_membership(
 
     // If `current` is itself joint, the result completes that change, so the voters that it removes leave now.
     let mut remaining = &old_voters | &new_voters;
-    remaining.extend(current.learner_ids());
+    remaining.extend(current.non_write_voter_ids());
     let nodes = current.nodes().filter(|(node_id, _)| remaining.contains(node_id));
     let nodes: BTreeMap<u64, Peer> = nodes.map(|(node_id, peer)| (*node_id, peer.clone())).collect();
     match Membership::new(vec![old_voters, new_voters], nodes) {
