@@ -32,7 +32,13 @@ fn each_node_leads(trial: &Trial) {
     let first_leader = cluster.leader();
     for turn in 1..=NODES {
         let next = (first_leader + turn) % NODES;
-        must(&["cluster", "transfer-leader", cluster.name(next), "--addr", &cluster.address(next)], b"");
+        let transfer = eventually("the next leader has caught up", || {
+            let output =
+                run(&["cluster", "transfer-leader", cluster.name(next), "--addr", &cluster.address(next)], b"");
+            let is_behind = text(&output.stderr).contains("entries behind; try again later");
+            (!is_behind).then_some(output)
+        });
+        assert!(transfer.status.success(), "{transfer:?}");
         trial.some_more();
         assert_eq!(cluster.leader(), next);
     }
