@@ -24,6 +24,13 @@ impl Draft {
         Admission::of(&self.decoded)
     }
 
+    /// Whether the entry could undo later changes if it were appended late. Records and transactions have sequences and
+    /// turns for that, and a producer with `acks=0` would not repeat refused records.
+    pub fn must_be_fresh(&self) -> bool {
+        let Decoded::Command(command) = &self.decoded else { return false };
+        !matches!(**command, Command::Transaction { .. } | Command::RegisterProducer { .. })
+    }
+
     /// The transactional id, if this is a command of a transaction.
     pub fn transactional_id(&self) -> Option<&str> {
         let Decoded::Command(command) = &self.decoded else { return None };

@@ -45,7 +45,7 @@ pub enum ProduceError {
     Unreadable { reason: String },
     #[error("this node is not the leader")]
     NotLeader { leader: Option<LeaderHint> },
-    /// Earlier calls have taken the memory or filled a node's backlog for too long.
+    /// Earlier calls have taken the memory or filled a node's backlog for too long, or the node was paused.
     #[error("{reason}")]
     Busy { reason: String },
     /// The records may be in the log, or may still be appended.

@@ -18,6 +18,7 @@
 //! - `membership/`: adds, removes and replaces members, transfers the leadership, and raises the feature level.
 //! - `repair/`: finds damage in the log and replaces damaged entries by copies from peers.
 //! - `admission.rs`: what an entry needs before it is proposed. `growth.rs` keeps the state within its limits.
+//! - `pauses.rs` refuses the commands that waited while the process was paused.
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
 //! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` responds to them on the leader.
@@ -57,6 +58,7 @@ mod monitor;
 mod node;
 mod observe;
 mod partition;
+mod pauses;
 mod peer;
 mod pending_growth;
 mod process;

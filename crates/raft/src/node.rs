@@ -40,6 +40,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Node {
     pub(crate) group: Arc<RaftGroup>,
+    /// See [`Node::for_request`]. `None` for the node's own tasks.
+    pub(crate) request_received_at: Option<clock::Instant>,
 }
 
 // Both traits would be derived, but the compiler would walk all types of openraft again for each future that holds a
@@ -50,8 +52,8 @@ unsafe impl Send for Node {}
 unsafe impl Sync for Node {}
 
 #[expect(dead_code, reason = "a check at compile time")]
-fn fields_are_send_and_sync(Node { group }: Node) -> impl Send + Sync {
-    group
+fn fields_are_send_and_sync(Node { group, request_received_at }: Node) -> impl Send + Sync {
+    (group, request_received_at)
 }
 
 /// This node's part of the Raft group.

@@ -1,6 +1,7 @@
 //! [`Process`]: the parts of a node that do not belong to its Raft group. Several groups would share them.
 
 use crate::journal::EndedCalls;
+use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
 use crate::repair::counters::RepairCounters;
 use crate::settings::NodeConfig;
@@ -24,6 +25,7 @@ pub(crate) struct Process {
     pub reads: Arc<Semaphore>,
     /// Held while a thread measures the log for a client or for the metrics. These do not wait for the reads.
     pub measuring: Arc<tokio::sync::Mutex<()>>,
+    pub pauses: PauseDetector,
     pub peer_streams_end: watch::Sender<bool>,
     pub stop: Stop,
     pub sync_latency: SyncLatency,

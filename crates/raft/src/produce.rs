@@ -213,6 +213,7 @@ impl Node {
         };
 
         let Permits { memory, place } = self.admit(draft).await?;
+        self.check_fresh(draft)?;
         let reserved = Reserved::new(Some(memory), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
         let response = self.group.forwarder.submit(leader, trace, draft, reserved.clone(), place);
@@ -322,6 +323,7 @@ impl Node {
             None => None,
         };
         self.check_running()?;
+        self.check_fresh(draft)?;
 
         let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
         let reserved = Reserved::new(Some(memory), disk_space);
@@ -392,6 +394,13 @@ impl Node {
         }
         clock::sleep_until(deadline).await;
         format!("the entry is not committed after {:?}", config.response_timeout)
+    }
+
+    pub(crate) fn check_fresh(&self, draft: &Draft) -> Result<(), ProduceError> {
+        if draft.must_be_fresh() {
+            self.check_request_is_fresh()?;
+        }
+        Ok(())
     }
 
     fn check_running(&self) -> Result<(), ProduceError> {

@@ -11,6 +11,7 @@ use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::transfer;
 use crate::node::{Node, RaftGroup, reason_of};
+use crate::pauses::{self, PauseDetector};
 use crate::peer::{Forwarder, Network, Peers};
 use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
@@ -119,7 +120,7 @@ impl Node {
         let (coordinator, group_requests) = group_queue::Queue::new();
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
         let group = new_raft_group(process, raft, storage, coordinator, &opener, &past, repaired);
-        let node = Node { group: Arc::new(group) };
+        let node = Node { group: Arc::new(group), request_received_at: None };
 
         spawn_tasks(&node);
         spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
@@ -170,6 +171,7 @@ fn new_process(
         topic_changes: Arc::new(Semaphore::new(crate::topics::CHANGES_MAX)),
         measuring: Arc::default(),
         reads: Arc::new(Semaphore::new(Budget::current().reads())),
+        pauses: PauseDetector::new(),
         peer_streams_end: watch::channel(false).0,
         stop,
         sync_latency,
@@ -224,6 +226,7 @@ fn new_raft_group(
 
 fn spawn_tasks(node: &Node) {
     spawn_until_stopped(&node.group.process.stop, crate::run::begin(node.clone()));
+    spawn_until_stopped(&node.group.process.stop, pauses::detect(node.clone()));
     drop(spawn(retention::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));

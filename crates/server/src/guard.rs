@@ -18,6 +18,7 @@ use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Identity, Permission};
 use seedlog_log::access::Access;
 use seedlog_raft::{Monitor, Node};
+use seedlog_runtime::clock::Instant;
 use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{self, Caller};
 use std::future::pending;
@@ -30,6 +31,10 @@ pub struct GuardedNode {
     logins: login::Logins,
 }
 
+/// The handle of the node for one request: see [`Node::for_request`]. Only [`GuardedNode::admit`] opens it.
+#[derive(Clone)]
+pub struct RequestNode(Node);
+
 impl GuardedNode {
     pub fn new(node: Node, acl: Option<Acl>) -> GuardedNode {
         GuardedNode { node, acl, passwords: Passwords::default(), logins: login::Logins::default() }
@@ -40,8 +45,18 @@ impl GuardedNode {
         self.node.monitor()
     }
 
+    pub fn for_request(&self, received_at: Instant) -> RequestNode {
+        RequestNode(self.node.for_request(received_at))
+    }
+
     /// The node, if the caller has the `permission` for `object`. Handlers come here through `open.rs`.
-    pub fn admit(&self, caller: &Caller, permission: Permission, object: &str) -> Result<&Node, ApiError> {
+    pub fn admit<'a>(
+        &'a self,
+        caller: &Caller,
+        request: Option<&'a RequestNode>,
+        permission: Permission,
+        object: &str,
+    ) -> Result<&'a Node, ApiError> {
         if let Some(acl) = &self.acl {
             let verdict = self.judge(acl, caller, permission, object)?;
             if verdict.needs_current_state && !self.node.access().is_current() {
@@ -53,7 +68,7 @@ impl GuardedNode {
             }
         }
         caller.account.promote(Rank::Client);
-        Ok(&self.node)
+        Ok(request.map_or(&self.node, |RequestNode(node)| node))
     }
 
     /// Whether the applied state gives the caller this permission. It selects what an admitted call shows.

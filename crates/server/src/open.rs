@@ -124,7 +124,7 @@ impl Service {
 
     /// Without an access control list, everyone may do everything.
     fn check(&self, permission: Permission, object: &str) -> Result<&Node, ApiError> {
-        let node = self.node().admit(self.caller(), permission, object)?;
+        let node = self.node().admit(self.caller(), self.request_node(), permission, object)?;
         self.check_cluster()?;
         Ok(node)
     }

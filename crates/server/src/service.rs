@@ -4,7 +4,7 @@ use crate::auto_create::AutoCreate;
 use crate::call::{Call, Calls, Method};
 use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
-use crate::guard::{GuardedNode, Passwords};
+use crate::guard::{GuardedNode, Passwords, RequestNode};
 use crate::limit_warnings::LimitWarnings;
 use crate::limits::Limits;
 use crate::member_calls::MemberCalls;
@@ -16,6 +16,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
 use seedlog_raft::{Monitor, Node};
+use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
@@ -47,6 +48,8 @@ pub struct Service {
     other_cluster: Option<Arc<str>>,
     /// The call for which this value was made, if the node traces.
     trace: Option<Arc<trace::Call>>,
+    /// `None` for a whole connection or produce stream.
+    request_node: Option<RequestNode>,
 }
 
 struct Shared {
@@ -121,7 +124,13 @@ impl Service {
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
-        Service { shared: Arc::new(shared), caller: Caller::default(), other_cluster: None, trace: None }
+        Service {
+            shared: Arc::new(shared),
+            caller: Caller::default(),
+            other_cluster: None,
+            trace: None,
+            request_node: None,
+        }
     }
 
     /// Adds what only the program knows. Call it before the first clone.
@@ -162,6 +171,7 @@ impl Service {
             caller: caller.cloned().unwrap_or_default(),
             other_cluster: None,
             trace: None,
+            request_node: None,
         }
     }
 
@@ -199,7 +209,17 @@ impl Service {
 
     /// The same API for one call, whose trace gets the steps of the node.
     pub(crate) fn in_call(self, call: &Call) -> Service {
-        Service { trace: call.trace().cloned(), ..self }
+        let request_node = self.node().for_request(self.caller.received_at.unwrap_or_else(clock::now));
+        Service { trace: call.trace().cloned(), request_node: Some(request_node), ..self }
+    }
+
+    /// Sets [`Caller::received_at`] for the next calls of a connection.
+    pub(crate) fn set_received_at(&mut self, received_at: Instant) {
+        self.caller.received_at = Some(received_at);
+    }
+
+    pub(crate) fn request_node(&self) -> Option<&RequestNode> {
+        self.request_node.as_ref()
     }
 
     pub(crate) fn trace(&self) -> Option<&Arc<trace::Call>> {

@@ -106,6 +106,7 @@ impl Membership {
             let mut tried = None;
             loop {
                 let leading = self.node.next_leader(tried.as_ref(), deadline).await;
+                self.node.check_request_is_fresh().map_err(|_| ChangeError::NotLeader { leader: None })?;
                 let done = match &leading {
                     Leading::ThisNode => self.change_here(change.clone()).await,
                     Leading::OtherNode(leader) => self.node.peers().change(leader, change.clone()).await,

@@ -69,7 +69,7 @@ async fn pump(
             }
             request = requests.next(), if taking && proposing.is_none() => match request {
                 Some(Ok(v1::ForwardRequest { id, command, payload, payload_crc, trace, .. })) => {
-                    let node = node.clone();
+                    let node = node.for_request(clock::now());
                     let payload = CheckedBytes::received(payload, payload_crc);
                     let call = begin(&node, trace);
                     proposing = Some(async move {
@@ -121,5 +121,7 @@ async fn propose(
         return Err(ProduceError::NotLeader { leader: None });
     };
     let draft = Draft::decode(if command { log::Kind::Command } else { log::Kind::Records }, payload)?;
+    // If a former leader said only that it no longer leads, the follower would send a stale command to the next one.
+    node.check_fresh(&draft)?;
     node.propose_here(call, &draft).await
 }

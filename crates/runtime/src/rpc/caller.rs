@@ -1,5 +1,6 @@
 //! The caller of a gRPC or HTTP request, and the identity that it has proved.
 
+use crate::clock::Instant;
 use crate::memory::{Account, Rank};
 use futures_util::future::BoxFuture;
 use std::net::SocketAddr;
@@ -17,6 +18,8 @@ pub struct Caller {
     pub account: Account,
     /// All requests of a connection share this lock, so that the connection can try only one password at a time.
     pub login_turn: Arc<tokio::sync::Mutex<()>>,
+    /// When the server received the head of the request, before a login or a lack of memory could delay it.
+    pub received_at: Option<Instant>,
 }
 
 /// The owner of a client's certificate, or the user who has logged in.

@@ -74,8 +74,7 @@ impl Source {
 
         let address = tcp(&socket).peer_addr().ok();
         let host = server_name(&socket).map(Arc::from);
-        let caller =
-            Caller { address, identity, host, account: connection.account().clone(), login_turn: Arc::default() };
+        let caller = Caller { address, identity, host, account: connection.account().clone(), ..Caller::default() };
         Accepted { socket, connection, caller }
     }
 }

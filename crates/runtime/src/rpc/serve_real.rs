@@ -169,6 +169,7 @@ impl Service<Request<Body>> for Current {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let (caller, transport) = request.extensions_mut().remove::<(Caller, Transport)>().unwrap_or_default();
+        let caller = Caller { received_at: Some(crate::clock::now()), ..caller };
         let account = caller.account.clone();
         transport.call_began();
         let call = account.charge(call_bytes(&request));

@@ -1,6 +1,7 @@
 //! A connection that carries plain bytes, in production. The Kafka protocol uses it.
 
 use bytes::{BufMut as _, Bytes};
+use futures_util::FutureExt as _;
 use std::io::{self, IoSlice};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter,
@@ -22,6 +23,11 @@ impl ByteReader {
     pub async fn readable(&mut self) -> bool {
         // The next read gets the error.
         self.0.fill_buf().await.is_ok_and(|arrived| !arrived.is_empty())
+    }
+
+    /// Whether a byte has arrived that was not read yet.
+    pub fn has_input(&mut self) -> bool {
+        tokio::task::unconstrained(self.readable()).now_or_never() == Some(true)
     }
 
     /// Returns exactly `length` bytes, and takes their memory at once. A cancelled call loses bytes.

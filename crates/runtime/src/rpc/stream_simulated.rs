@@ -50,7 +50,11 @@ async fn delay(link: Link) {
 impl ByteReader {
     /// Sees only the bytes of packets that an earlier read has taken. The serve loop notices the end of the connection.
     pub async fn readable(&mut self) -> bool {
-        !self.arrived.is_empty() || std::future::pending().await
+        self.has_input() || std::future::pending().await
+    }
+
+    pub fn has_input(&mut self) -> bool {
+        !self.arrived.is_empty()
     }
 
     pub async fn read(&mut self, length: usize) -> io::Result<Bytes> {

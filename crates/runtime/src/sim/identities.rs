@@ -18,5 +18,5 @@ pub fn caller(address: SocketAddr) -> Caller {
     // The borrow ends before the call, since the function may read the world.
     let identities = with(|world| world.identities.clone());
     let identity = identities.and_then(|identities| identities(address)).map(Arc::new);
-    Caller { address: Some(address), identity, ..Caller::default() }
+    Caller { address: Some(address), identity, received_at: Some(crate::clock::now()), ..Caller::default() }
 }

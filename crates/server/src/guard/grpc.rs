@@ -58,7 +58,7 @@ fn admit_client(service: &Service, path: &str, caller: &Caller) -> Result<Rank, 
     if !path.starts_with("/log.v1.") || path == "/log.v1.Log/GetServers" {
         return Ok(Rank::Unauthenticated);
     }
-    service.node().admit(caller, Permission::ANY, ANY_TOPIC)?;
+    service.node().admit(caller, None, Permission::ANY, ANY_TOPIC)?;
     Ok(Rank::Client)
 }
 

@@ -109,7 +109,7 @@ async fn serve_connection(
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         transport.call_began();
         let call = caller.account.charge(call_bytes(&request));
-        request.extensions_mut().insert(caller.clone());
+        request.extensions_mut().insert(Caller { received_at: Some(clock::now()), ..caller.clone() });
         let request = request.map(|body| memory::Request::new(tonic::body::Body::new(body), transport.clone()));
         let request = if caller.account.is_closed() { None } else { Some(request) };
         let stage = stage.borrow().clone();

@@ -38,7 +38,8 @@ pub fn server(service: Service) -> Kafka {
     Arc::new(move |caller, reader, writer| serve(service.called_by(Some(&caller)), reader, writer).boxed())
 }
 
-async fn serve(service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
+async fn serve(mut service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
+    service.set_received_at(clock::now());
     let (responses, sending) = Responses::new(writer, service.limits().in_flight_max);
     let connection = Connection {
         seen: Seen::new(service.monitor().applied_index()),
@@ -113,11 +114,16 @@ impl Connection {
                 continue;
             }
 
+            let was_queued = reader.has_input();
             let frame = select! {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
                 () = AwaitedOffsets::overdue(self.awaited_offsets.take(), &service) => return Ok(()),
             };
+            // A request that waited behind another one may be just as old.
+            if !was_queued {
+                self.service.set_received_at(clock::now());
+            }
             self.handle(frame, &succession).await?;
         }
         Ok(())

@@ -1,0 +1,92 @@
+//! Detects pauses of this process, and refuses the commands that may have waited through one.
+//!
+//! While a process is frozen, requests collect in its sockets. Their clients time out, repeat them at another node and
+//! move on. If the node then carried out "delete all records", it would delete records that were written since. A term
+//! cannot identify these requests, because a follower can pause without an election. So each request carries the time
+//! at which the node received it.
+
+use crate::error::ProduceError;
+use crate::node::Node;
+use seedlog_runtime::clock::{self, Instant};
+use std::sync::Mutex;
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_millis(250);
+/// A longer gap between two ticks is a pause.
+const GAP_MAX: Duration = Duration::from_secs(1);
+/// How long the node may need after a pause to accept the waiting connections and read their requests.
+const BACKLOG_READ_MAX: Duration = Duration::from_secs(1);
+
+pub(crate) struct PauseDetector(Mutex<Ticks>);
+
+struct Ticks {
+    last_at: Instant,
+    last_pause: Option<Pause>,
+}
+
+#[derive(Clone, Copy)]
+struct Pause {
+    ended_at: Instant,
+    length: Duration,
+}
+
+/// The request may have been sent before the end of a pause. It has had no effect.
+#[derive(Debug, thiserror::Error)]
+#[error("the node was paused for {paused_for:.1?}, so this request may be stale; send it again")]
+pub(crate) struct StaleRequest {
+    paused_for: Duration,
+}
+
+impl From<StaleRequest> for ProduceError {
+    /// Only the client knows whether it still wants the command, so this must be an error that no node retries.
+    fn from(stale: StaleRequest) -> ProduceError {
+        ProduceError::Busy { reason: stale.to_string() }
+    }
+}
+
+impl PauseDetector {
+    pub fn new() -> PauseDetector {
+        PauseDetector(Mutex::new(Ticks { last_at: clock::now(), last_pause: None }))
+    }
+
+    /// Notes that the process is running, and returns its last pause.
+    fn tick(&self) -> Option<Pause> {
+        let mut ticks = self.0.lock().expect("no holder panics");
+        let now = clock::now();
+        let gap = now - std::mem::replace(&mut ticks.last_at, now);
+        if gap > GAP_MAX {
+            ticks.last_pause = Some(Pause { ended_at: now, length: gap });
+            tracing::warn!("this process was paused for {gap:.1?}; clients must repeat the commands that were waiting");
+        }
+        ticks.last_pause
+    }
+}
+
+/// The caller drops this future when the node stops.
+pub(crate) async fn detect(node: Node) {
+    loop {
+        clock::sleep(TICK).await;
+        node.group.process.pauses.tick();
+    }
+}
+
+impl Node {
+    /// The same node for one request. This handle, and the topics, partitions and groups that it opens, refuse commands
+    /// if the process has paused since `received_at`, or just before. Records and transactions are not affected.
+    #[must_use]
+    pub fn for_request(&self, received_at: Instant) -> Node {
+        Node { group: self.group.clone(), request_received_at: Some(received_at) }
+    }
+
+    /// Call this after names and relative offsets are resolved, right before a command is appended or forwarded.
+    pub(crate) fn check_request_is_fresh(&self) -> Result<(), StaleRequest> {
+        let Some(received_at) = self.request_received_at else { return Ok(()) };
+        // After a pause, the request's task may run before the one that ticks.
+        match self.group.process.pauses.tick() {
+            Some(pause) if received_at < pause.ended_at + BACKLOG_READ_MAX => {
+                Err(StaleRequest { paused_for: pause.length })
+            }
+            _ => Ok(()),
+        }
+    }
+}
