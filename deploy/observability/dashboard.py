@@ -363,7 +363,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "Free space",
             "bytes",
-            "Below --reserve-bytes (64 MiB) the node refuses records.",
+            "Below the reserve, the node refuses records.",
             {NODE: "seedlog_disk_free_bytes{NODES}", f"{NODE} reserve": "seedlog_disk_reserve_bytes{NODES}"},
         ),
         (

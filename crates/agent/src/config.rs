@@ -84,6 +84,8 @@ pub struct Config {
     pub in_flight_bytes_max: usize,
     /// With less free disk space than this, the node refuses new records.
     pub reserve_bytes: u64,
+    /// Whether the reserve grows beyond `reserve_bytes` to what relocation needs on a full disk.
+    pub reserve_grows: bool,
     /// The speed at which the scrub reads the log to find damage. 0: no scrub.
     pub scrub_bytes_per_s: u64,
     /// The pause between two scrubs.
@@ -136,6 +138,7 @@ impl Config {
             heartbeat: node.heartbeat,
             in_flight_bytes_max: node.in_flight_bytes_max,
             reserve_bytes: node.reserve_bytes,
+            reserve_grows: node.reserve_grows,
             scrub_bytes_per_s: node.scrub_bytes_per_s,
             scrub_pause: node.scrub_pause,
             tracer: node.tracer,

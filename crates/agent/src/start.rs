@@ -265,6 +265,7 @@ fn node_config(config: &Config, data_dir: &DataDir, rpc_addr: &str, bootstrap: b
         produce_bytes_max: config.limits.batch_bytes_max + BATCH_OVERHEAD_BYTES as usize,
         in_flight_bytes_max: config.in_flight_bytes_max,
         reserve_bytes: config.reserve_bytes,
+        reserve_grows: config.reserve_grows,
         scrub_bytes_per_s: config.scrub_bytes_per_s,
         limits: config.state_limits,
         group_retention: config.group_retention,

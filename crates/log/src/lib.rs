@@ -56,7 +56,7 @@ pub use open::{Opened, Recovered, open};
 pub use probes::{AppliedUpTo, WrittenEntry};
 pub use purge::PurgedFiles;
 pub use reader::Reader;
-pub use relocate::{MERGED_BYTES_MAX, Need, Space, TrimmedBytes};
+pub use relocate::{EXTENT_BYTES, MERGED_BYTES_MAX, Need, Space, TrimmedBytes};
 pub use repair::offline::{RepairPlan, repair};
 pub use repair::online::{DamagedSegment, Examined, RepairedSegment, SegmentRepairer};
 pub use repair::scrub::{Scrub, Scrubbed};

@@ -54,6 +54,13 @@ impl Reader {
         self.segments.checkpoint_size.bytes()
     }
 
+    /// About the length of each store in bytes, the newest first. Reads no file.
+    pub fn segment_sizes(&self) -> impl Iterator<Item = u64> {
+        let table = self.segments.table();
+        let closed = (0..table.segments.len() - 1).rev().map(move |at| table.segments[at].bytes);
+        std::iter::once(self.active_bytes()).chain(closed)
+    }
+
     pub fn segments(&self) -> usize {
         self.segments.table().segments.len()
     }

@@ -23,7 +23,7 @@ use std::sync::Arc;
 const ROW_EVERY_BYTES: usize = 32 << 10;
 /// More than an extent takes in the log besides its records. These bytes count as live, because no relocation frees
 /// them.
-const EXTENT_BYTES: u64 = 384;
+pub const EXTENT_BYTES: u64 = 384;
 /// The most bytes of a [`Need`] that replaces an extent. One relocation must take all of them.
 pub const MERGED_BYTES_MAX: u64 = 64 << 10;
 

@@ -32,6 +32,11 @@ impl Monitor {
         Ok(DiskUse { segments, bytes: bytes?, free_bytes, reserved_bytes, reserve_bytes })
     }
 
+    /// The free space in bytes below which this node refuses records.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.node.disk_space().reserve_bytes()
+    }
+
     /// Whether the disk has no space for the largest batch beside the reserve.
     pub fn is_disk_full(&self) -> bool {
         let config = self.node.config();

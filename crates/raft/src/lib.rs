@@ -68,6 +68,7 @@ mod readiness;
 mod ready;
 mod relocation;
 mod repair;
+mod reserve_size;
 mod responder;
 mod retention;
 mod rewriting;

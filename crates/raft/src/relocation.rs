@@ -244,6 +244,10 @@ impl Relocator {
         };
 
         let is_late = is_short || dead_bytes / 9 > facts.dead_min.max(live_bytes) / 8;
+        // Records that are copied early must leave room for the next segment, which may be all live.
+        let oldest_bytes = self.node.log_store().reader().bytes_before(oldest_end.unwrap_or(facts.index()));
+        let kept_bytes = self.node.disk_space().relocation_room_bytes().saturating_sub(oldest_bytes);
+        let left_bytes = left_bytes.saturating_sub(kept_bytes);
         // On a full disk, a further copy of each small extent for each segment would take more space than it frees.
         let spare_bytes = if is_short { left_bytes / 2 } else { left_bytes.min(facts.disks.room_bytes) };
         let limits = self.limits(&facts.state, live_bytes, needs.len(), is_late, spare_bytes);

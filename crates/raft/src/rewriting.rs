@@ -8,7 +8,7 @@ use seedlog_log::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError};
 use seedlog_runtime::{buggify, clock};
 
 /// Small entries delay the producers less. They grow with the live bytes, so that the extents suffice.
-const ENTRY_BYTES_MIN: u64 = 256 << 10;
+pub(crate) const ENTRY_BYTES_MIN: u64 = 256 << 10;
 
 /// If `error` is damage, waits for its repair for up to `leader_wait_max`. The repair logs why it fails.
 pub(crate) async fn wait_for_repair(node: &Node, error: &ReadError) {

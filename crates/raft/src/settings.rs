@@ -46,6 +46,8 @@ pub struct NodeConfig {
     pub recent_bytes_max: usize,
     /// The node refuses records if less disk space than this would remain.
     pub reserve_bytes: u64,
+    /// Whether the reserve grows beyond `reserve_bytes` to what relocation needs on a full disk.
+    pub reserve_grows: bool,
     /// How often the leader checks the retention limits.
     pub retention_check: Duration,
     /// The leader deletes a consumer group that has had neither a member nor a commit for this long.
@@ -80,6 +82,7 @@ impl NodeConfig {
             in_flight_bytes_max: Budget::current().in_flight_bytes(),
             recent_bytes_max: Budget::current().recent_bytes(),
             reserve_bytes: 64 << 20,
+            reserve_grows: true,
             retention_check: Duration::from_secs(1),
             group_retention: Duration::from_secs(7 * 24 * 3600),
             scrub_bytes_per_s: 4 << 20,

@@ -22,6 +22,7 @@ use crate::repair::live;
 use crate::repair::startup::{LogOpener, Ready};
 use crate::repair::tail_lost::{TailLost, TailLostFile};
 use crate::repair::{scrub, tail_recovery};
+use crate::reserve_size;
 use crate::retention;
 use crate::settings::NodeConfig;
 use crate::stop::{Stop, StopReason};
@@ -227,6 +228,7 @@ fn new_raft_group(
 fn spawn_tasks(node: &Node) {
     spawn_until_stopped(&node.group.process.stop, crate::run::begin(node.clone()));
     spawn_until_stopped(&node.group.process.stop, pauses::detect(node.clone()));
+    spawn_until_stopped(&node.group.process.stop, reserve_size::run(node.clone()));
     drop(spawn(retention::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));

@@ -42,7 +42,10 @@ impl Service {
         }
         if let Some(program) = self.program() {
             let looking = program.clone();
-            let found = clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings())).await;
+            let reserve_bytes = self.monitor().reserve_bytes();
+            let found =
+                clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings(reserve_bytes)))
+                    .await;
             response.findings.extend(found.unwrap_or_else(|_| {
                 let what = format!("the node could not read its files within {FILES_READ_MAX:?}");
                 vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk and the kernel log")]

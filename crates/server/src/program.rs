@@ -16,8 +16,8 @@ pub trait Program: std::fmt::Debug + Send + Sync {
     /// The settings that have a value. A setting names files and does not show their content.
     fn settings(&self) -> Vec<Setting>;
 
-    /// What is wrong with the node's files and its machine. Blocks.
-    fn findings(&self) -> Vec<Finding>;
+    /// What is wrong with the node's files and its machine. `reserve_bytes` is its current disk reserve. Blocks.
+    fn findings(&self, reserve_bytes: u64) -> Vec<Finding>;
 
     /// Why the node could not start again, as it was some seconds ago. Does not block.
     fn damaged_file(&self) -> Option<String>;

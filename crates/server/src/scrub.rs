@@ -47,7 +47,8 @@ pub fn scrub(
 
 async fn damaged_files(service: &Service) -> Vec<String> {
     let Some(program) = service.program().cloned() else { return Vec::new() };
-    let found = in_turn(service.diagnoses(), move || program.findings()).await;
+    let reserve_bytes = service.monitor().reserve_bytes();
+    let found = in_turn(service.diagnoses(), move || program.findings(reserve_bytes)).await;
     found.into_iter().filter(|it| it.reason == FILE_DAMAGED).map(|it| it.what).collect()
 }
 

@@ -75,6 +75,7 @@ impl Settings {
         config.log.grown_segment_bytes_max = self.grown_segment_bytes_max()?;
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
+        config.reserve_grows = self.reserve_bytes.from == Source::Default;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
         config.scrub_bytes_per_s = self.scrub_rate.value.0;
 

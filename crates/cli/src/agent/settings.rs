@@ -107,7 +107,7 @@ settings! {
         /// sixteenth of memory if that is less]
         segment_bytes_max: Set<Size> = Size(defaults().log.segment_bytes_max);
         /// Reject writes when free disk space falls below this; reads continue. At least 33.25MiB, or less on nodes
-        /// with little memory
+        /// with little memory [default: 64MiB, growing with the log to what is needed to reclaim space on a full disk]
         reserve_bytes: Set<Size> = Size(defaults().reserve_bytes);
         /// Leader heartbeat interval, 10 to 10000; the voters elect a new leader after 4 to 8 missed heartbeats
         heartbeat_ms: Set<u64> = defaults().heartbeat.as_millis() as u64, same;

@@ -40,7 +40,7 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
         }
         config.data_dir = dir.clone();
         match Node::new(&config, Some(&settings.security())) {
-            Ok(node) => checked.extend(node.findings(None)),
+            Ok(node) => checked.extend(node.findings(config.reserve_bytes, None)),
             Err(why) => checked.push(wrong_setting(why)),
         }
         (checked, dir)

@@ -19,7 +19,6 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Node {
     data_dir: PathBuf,
-    reserve_bytes: u64,
     certificates: Option<Certificates>,
     /// The policy, if the node's settings name other nodes. A single node needs no rule for nodes.
     cluster_acl: Option<Acl>,
@@ -45,7 +44,6 @@ impl Node {
 
         Ok(Node {
             data_dir: config.data_dir.clone(),
-            reserve_bytes: config.reserve_bytes,
             certificates: security.map(Security::certificates).transpose()?.flatten(),
             cluster_acl: config.acl.clone().filter(|_| !config.join.is_empty() || config.bootstrap_expect.len() > 1),
             host: config.rpc_host(),
@@ -54,11 +52,11 @@ impl Node {
     }
 
     /// Blocks. `history` is there if the node runs.
-    pub fn findings(&self, history: Option<&History>) -> Vec<Finding> {
+    pub fn findings(&self, reserve_bytes: u64, history: Option<&History>) -> Vec<Finding> {
         let certificates = self.certificates.iter().flat_map(|files| certificates::of_node(files, &self.host));
         let policy = self.certificates.iter().zip(&self.cluster_acl);
         let policy = policy.filter_map(|(files, acl)| certificates::without_peer_rule(&files.to_peers.cert, acl));
-        let space = space::findings(&self.data_dir, self.reserve_bytes, history);
+        let space = space::findings(&self.data_dir, reserve_bytes, history);
         machine::findings(self.is_open).into_iter().chain(space).chain(certificates).chain(policy).collect()
     }
 }
@@ -98,7 +96,7 @@ impl Program for Running {
         self.settings.clone()
     }
 
-    fn findings(&self) -> Vec<Finding> {
+    fn findings(&self, reserve_bytes: u64) -> Vec<Finding> {
         let rejected = watched_files::rejected().into_iter().map(|why| {
             let what = format!("the node rejected a changed file, and still uses the previous version: {why}");
             finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
@@ -108,7 +106,7 @@ impl Program for Running {
                           directory and start it again";
             finding(FILE_DAMAGED, Certainty::Certain, error.to_string(), advice)
         });
-        self.node.findings(Some(&self.history)).into_iter().chain(rejected).chain(damaged).collect()
+        self.node.findings(reserve_bytes, Some(&self.history)).into_iter().chain(rejected).chain(damaged).collect()
     }
 
     fn damaged_file(&self) -> Option<String> {

@@ -15,6 +15,7 @@ use crate::admission::Draft;
 use crate::error::{ProduceError, ReadError};
 use crate::node::Node;
 use crate::rewriting::{Disks, entry_bytes, wait_for_repair};
+use crate::storage::reserve::bytes_beside_relocation;
 use rand::RngExt as _;
 use schedule::{Due, Schedule, Survey, compacted_partitions};
 use seedlog_log::{self as log, Command, CompactionEntry, Kind, Outcome, Pass, PassError, PassPlan, State};
@@ -268,8 +269,8 @@ impl Compactor {
     /// An ordinary pass leaves most of the reserve and a quarter of the extents to the entries that free the disk.
     fn check_limits(&self, entry: &CompactionEntry, mode: &Mode<'_>) -> Result<(), CompactionProblem> {
         let is_drain = matches!(mode, Mode::Drain { .. });
-        // An eighth of the reserve is for ordinary passes. Otherwise producers would take all space that is freed.
-        let kept_bytes = if is_drain { 0 } else { self.node.disk_space().reserve_bytes() / 8 * 5 };
+        let reserve_bytes = self.node.disk_space().reserve_bytes();
+        let kept_bytes = if is_drain { 0 } else { reserve_bytes - bytes_beside_relocation(reserve_bytes) };
         let room_bytes = Disks::of(&self.node).freeing_room_bytes.saturating_sub(kept_bytes);
         if entry.relocation.bytes > room_bytes {
             return Err(CompactionProblem::NoRoom);

@@ -7,11 +7,12 @@
 //! each election that it wins, and the commands of administrators. [`Purpose`] says what each of them leaves free.
 //! [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from taking the reserve.
 
-use super::reserve::Purpose;
+use super::reserve::{Purpose, reserve_with_room};
+use seedlog_log::Reader;
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::disk::Disk;
+use seedlog_runtime::disk::{Disk, OpenMode};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -28,11 +29,20 @@ const PROBE_EVERY: Duration = Duration::from_secs(2);
 /// How many threads measure the free space for reservations at once.
 const MEASURING_MAX: usize = 4;
 
+/// This empty file says that the grown reserve has once fitted on the disk.
+const RESERVE_GROWN_FILE: &str = "reserve_grown";
+
 pub struct DiskSpace {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     reserve_bytes: u64,
+    is_reserve_grown: AtomicBool,
     checkpoint_bytes: AtomicU64,
+    /// See [`DiskSpace::set_relocation_needs`].
+    copy_bytes_max: AtomicU64,
+    overhead_bytes: AtomicU64,
+    /// The size of the log, up to `copy_bytes_max`.
+    copy_bytes: AtomicU64,
     measured: Mutex<Option<Measurement>>,
     excess: Mutex<Option<Excess>>,
     measuring: Arc<Semaphore>,
@@ -87,7 +97,11 @@ impl DiskSpace {
             disk,
             dir,
             reserve_bytes,
+            is_reserve_grown: AtomicBool::new(false),
             checkpoint_bytes: AtomicU64::new(0),
+            copy_bytes_max: AtomicU64::new(0),
+            overhead_bytes: AtomicU64::new(0),
+            copy_bytes: AtomicU64::new(0),
             measured: Mutex::new(None),
             excess: Mutex::new(None),
             probing: Mutex::new(None),
@@ -96,8 +110,51 @@ impl DiskSpace {
         }
     }
 
-    pub fn set_checkpoint_bytes(&self, bytes: u64) {
-        self.checkpoint_bytes.store(bytes, Ordering::Relaxed);
+    /// Relocation may have to copy up to `copy_bytes_max` before it frees a segment, and may grow the whole log by
+    /// `overhead_bytes`.
+    pub fn set_relocation_needs(&self, copy_bytes_max: u64, overhead_bytes: u64) {
+        self.copy_bytes_max.store(copy_bytes_max, Ordering::Relaxed);
+        self.overhead_bytes.store(overhead_bytes, Ordering::Relaxed);
+    }
+
+    /// Takes the sizes that can change with each write. Reads no file.
+    pub fn note_log(&self, log: &Reader) {
+        self.checkpoint_bytes.store(log.checkpoint_bytes(), Ordering::Relaxed);
+
+        let copy_bytes_max = self.copy_bytes_max.load(Ordering::Relaxed);
+        let mut log_bytes = 0;
+        for segment_bytes in log.segment_sizes() {
+            log_bytes += segment_bytes;
+            if log_bytes >= copy_bytes_max {
+                break;
+            }
+        }
+        self.copy_bytes.store(log_bytes.min(copy_bytes_max), Ordering::Relaxed);
+    }
+
+    /// The room that relocation needs to get past all segments, even if all their records are live.
+    pub fn relocation_room_bytes(&self) -> u64 {
+        self.copy_bytes.load(Ordering::Relaxed) + self.overhead_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The reserve that includes [`DiskSpace::relocation_room_bytes`].
+    pub fn grown_reserve_bytes(&self) -> u64 {
+        reserve_with_room(self.relocation_room_bytes())
+    }
+
+    /// Switches to the grown reserve if it fits, or has fitted before, and returns whether it did. So an upgrade does not
+    /// make a node read-only, and a restart does not give the reserve of a full disk to the clients. Blocking.
+    pub fn adopt_grown_reserve(&self) -> bool {
+        let marker = self.dir.join(RESERVE_GROWN_FILE);
+        if !self.disk.exists(&marker).unwrap_or(false) {
+            if self.measure() <= self.grown_reserve_bytes() {
+                return false;
+            }
+            // Without the file, the next start only measures again.
+            _ = self.disk.open(&marker, OpenMode::CreateNew);
+        }
+        self.is_reserve_grown.store(true, Ordering::Relaxed);
+        true
     }
 
     /// No entry may take this space: any entry can lead to a new segment and to a purge, and each writes a checkpoint.
@@ -107,7 +164,8 @@ impl DiskSpace {
 
     /// The space that records leave free. It grows with the checkpoints, so that a trim still fits after them.
     pub fn reserve_bytes(&self) -> u64 {
-        self.reserve_bytes.max(2 * self.for_checkpoints_bytes())
+        let grown_bytes = if self.is_reserve_grown.load(Ordering::Relaxed) { self.grown_reserve_bytes() } else { 0 };
+        self.reserve_bytes.max(grown_bytes).max(2 * self.for_checkpoints_bytes())
     }
 
     /// Measures the free space, without that for checkpoints. Blocking. If the file system does not report it, the
@@ -148,7 +206,7 @@ impl DiskSpace {
         (last.at.elapsed() < RECENT && last.free_bytes < u64::MAX).then_some(last.free_bytes)
     }
 
-    /// Reserves space for a leader's records. With `use_reserve`, they may take three quarters of the reserve.
+    /// Reserves space for a leader's records. With `use_reserve`, they may take most of the reserve.
     ///
     /// # Errors
     /// [`Full`] if the records do not fit.
@@ -222,7 +280,7 @@ impl DiskSpace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_runtime::disk::{OpenMode, SimDisk};
+    use seedlog_runtime::disk::SimDisk;
 
     fn space(free_bytes: u64, reserve_bytes: u64) -> Arc<DiskSpace> {
         let disk = Arc::new(SimDisk::new(1));
@@ -269,6 +327,20 @@ mod tests {
         }
         // Each measurement has a reference.
         assert_eq!(Arc::strong_count(&space), 1 + MEASURING_MAX);
+    }
+
+    #[tokio::test]
+    async fn the_grown_reserve_applies_once_it_has_fitted_and_also_after_a_restart() {
+        let disk = Arc::new(SimDisk::new(1));
+        disk.create_dir_all("/raft/0".as_ref()).unwrap();
+        let reserve_after_start = |free_bytes| {
+            disk.set_space_bytes(Some(free_bytes));
+            let space = DiskSpace::new(disk.clone(), "/raft/0".into(), 8_000);
+            space.set_relocation_needs(0, 20_000);
+            space.adopt_grown_reserve();
+            space.reserve_bytes()
+        };
+        assert_eq!([10_000, 40_000, 10_000].map(reserve_after_start), [8_000, 32_000, 32_000]);
     }
 
     #[tokio::test]

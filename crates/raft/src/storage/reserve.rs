@@ -25,7 +25,7 @@ impl Purpose {
         let sixteenth = reserve_bytes.min(COUNTED_MAX) / 16;
         match self {
             Purpose::Records => reserve_bytes,
-            Purpose::Freeing => reserve_bytes / 4,
+            Purpose::Freeing => 4 * sixteenth,
             Purpose::TopicChange => 3 * sixteenth,
             Purpose::Trim => 2 * sixteenth,
             Purpose::Following => sixteenth,
@@ -36,6 +36,17 @@ impl Purpose {
     pub fn room_bytes(self, free_bytes: u64, reserve_bytes: u64) -> u64 {
         free_bytes.saturating_sub(self.kept_bytes(reserve_bytes))
     }
+}
+
+/// The part of a reserve on which relocation cannot count: what it must leave free, and half as much again for
+/// ordinary compaction passes. Without that share, producers would take all space that is freed.
+pub fn bytes_beside_relocation(reserve_bytes: u64) -> u64 {
+    Purpose::Freeing.kept_bytes(reserve_bytes) / 2 * 3
+}
+
+/// The reserve in which relocation can count on `room_bytes`. They are five eighths of a small one.
+pub fn reserve_with_room(room_bytes: u64) -> u64 {
+    room_bytes + bytes_beside_relocation(room_bytes / 5 * 8)
 }
 
 #[cfg(test)]

@@ -127,7 +127,7 @@ impl Writer {
     async fn run(mut self) {
         self.schedule_tick();
         while let Some(request) = self.next().await {
-            self.disk_space.set_checkpoint_bytes(self.reader.checkpoint_bytes());
+            self.disk_space.note_log(&self.reader);
             if self.failed.is_some() {
                 if let Some(done) = self.refuse(request) {
                     drop(done);

@@ -57,6 +57,6 @@ fn add_disk_use(page: &mut Page, disk: Option<&DiskUse>) {
     page.bytes("disk_free", help, disk.map(|it| it.free_bytes));
     let help = "Disk space reserved for entries that are not written yet";
     page.bytes("reserved_disk", help, disk.map(|it| it.reserved_bytes));
-    let help = "The value of the `reserve-bytes` setting. The node rejects writes when less than this is free";
+    let help = "The current disk reserve; see `reserve-bytes`. The node rejects writes when less than this is free";
     page.bytes("disk_reserve", help, disk.map(|it| it.reserve_bytes));
 }

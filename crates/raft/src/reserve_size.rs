@@ -1,0 +1,59 @@
+//! Sizes the disk reserve so that relocation can always free a full disk.
+//!
+//! Dead bytes may lie behind any number of live segments, and each of these must be copied before it can go. That takes
+//! room for two segments, because the segments of a follower end at other entries than the leader's. The copies are
+//! also a little larger than the originals.
+
+use crate::node::Node;
+use crate::rewriting::ENTRY_BYTES_MIN;
+use seedlog_log::EXTENT_BYTES;
+use seedlog_runtime::{blocking, clock};
+
+/// About what an extent adds to each checkpoint.
+const EXTENT_CHECKPOINT_BYTES: u64 = 32;
+/// The overhead is at most one part in this many of the live bytes.
+const LIVE_PER_OVERHEAD_MIN: u64 = 8;
+
+/// Keeps the reserve up to date. The caller drops this future when the node stops.
+pub(crate) async fn run(node: Node) {
+    let space = node.disk_space();
+    let mut may_lack_room = node.config().reserve_grows;
+    let mut has_warned = false;
+    loop {
+        let reader = node.log_store().reader();
+        let segment_bytes = node.config().log.segment_bytes(reader.checkpoint_bytes());
+        let largest_bytes = reader.segment_sizes().fold(segment_bytes, u64::max);
+        space.set_relocation_needs(2 * largest_bytes, overhead_bytes(&node, segment_bytes));
+        space.note_log(reader);
+
+        if may_lack_room {
+            let checked = space.clone();
+            may_lack_room = !blocking(move || checked.adopt_grown_reserve()).await;
+        }
+        if may_lack_room && !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(
+                wanted_bytes = space.grown_reserve_bytes(),
+                reserve_bytes = space.reserve_bytes(),
+                "the disk has no room for the whole reserve; if it fills up, deleting records may not free it"
+            );
+        }
+        clock::sleep(node.config().retention_check).await;
+    }
+}
+
+/// An estimate of what relocating all live records would add: the headers of new extents, and larger checkpoints.
+fn overhead_bytes(node: &Node, segment_bytes: u64) -> u64 {
+    let live_bytes = node.monitor().live_bytes();
+    let topics = node.monitor().state().topics;
+    let partitions = topics.partitions().filter(|partition| partition.kept_records() > 0).count() as u64;
+    let segments = live_bytes.div_ceil(segment_bytes);
+
+    let unused_extents = node.config().limits.extents.saturating_sub(topics.extents()) as u64;
+    let new_extents = segments.saturating_mul(partitions).saturating_add(live_bytes / ENTRY_BYTES_MIN);
+    let new_extents = new_extents.min(unused_extents);
+    let mean_checkpoint_bytes =
+        node.log_store().reader().checkpoint_bytes() + new_extents * EXTENT_CHECKPOINT_BYTES / 2;
+
+    let overhead_bytes = segments.saturating_mul(mean_checkpoint_bytes).saturating_add(new_extents * EXTENT_BYTES);
+    overhead_bytes.min(live_bytes / LIVE_PER_OVERHEAD_MIN)
+}
