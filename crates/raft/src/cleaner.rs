@@ -25,6 +25,7 @@ pub async fn run(node: Node) {
         }
 
         if node.progress().now().kept_records == 0 {
+            node.group.held_back.send(None);
             compactor.reset();
             node.progress().wait_for(|applied| applied.kept_records > 0).await;
         }
@@ -43,7 +44,8 @@ async fn take_turns(node: &Node, relocator: &mut Relocator, compactor: &mut Comp
         Step::Idle(None)
     });
     let has_relocated = matches!(step, Step::Relocated);
-    node.group.held_back.send(if let Step::Idle(held_back) = step { held_back } else { None });
+    let held_back = if let Step::Idle(held_back) = step { held_back } else { None };
+    node.group.held_back.send(held_back.or_else(|| compactor.held_back()).or_else(|| relocator.oversize()));
 
     // While both have work, each gets about half of the time.
     let turn = if has_relocated { began.elapsed() } else { node.config().retention_check };

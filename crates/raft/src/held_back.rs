@@ -1,6 +1,6 @@
 //! [`HeldBack`]: why relocation cannot free disk space.
 
-/// The leader cannot free disk space by itself.
+/// The leader cannot free disk space now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeldBack {
     pub obstacle: Obstacle,
@@ -19,4 +19,8 @@ pub enum Obstacle {
     Damage,
     /// The log has as many extents as [`seedlog_log::StateLimits`] allow.
     Extents,
+    /// Relocation and compaction wait for this member, which is catching up.
+    Member { node_id: u64 },
+    /// Relocation runs, but the log has been larger than `bound_bytes`, its documented bound, for a while.
+    TooSlow { log_bytes: u64, bound_bytes: u64 },
 }

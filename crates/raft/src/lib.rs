@@ -21,6 +21,7 @@
 //! - `pauses.rs` refuses the commands that waited while the process was paused.
 //! - `ready.rs`: whether clients can use the node, and if not, why.
 //! - `trim.rs` and `retention.rs` delete records, and `storage/purge.rs` frees their disk space.
+//! - `cleaner.rs` rewrites records. `reserve_size.rs` keeps room for that, and `lagging.rs` says when it must wait.
 //! - `groups.rs` takes the requests of consumer groups, and `coordinator.rs` responds to them on the leader.
 //! - `access.rs` reads and changes the users and ACL bindings.
 //! - `transactions.rs` proposes the commands of transactions, and `transaction_expiry.rs` enforces their timeouts.
@@ -50,6 +51,7 @@ mod groups;
 mod growth;
 mod held_back;
 mod journal;
+mod lagging;
 mod late_clock;
 mod leader;
 mod measures;

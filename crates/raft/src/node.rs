@@ -4,6 +4,7 @@ use crate::backlog::Backlog;
 use crate::compaction::CompactionStatus;
 use crate::held_back::HeldBack;
 use crate::journal::Journal;
+use crate::lagging::AwaitedMember;
 use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::peer::addresses::Addresses;
@@ -72,6 +73,9 @@ pub(crate) struct RaftGroup {
     /// The node has freed what the commands before this index allow.
     pub freed: watch::Sender<u64>,
     pub held_back: watch::Sender<Option<HeldBack>>,
+    pub awaited_member: watch::Sender<Option<AwaitedMember>>,
+    /// What this leader has appended, except by rewriting, since `lagging.rs` last took this value.
+    pub client_bytes: AtomicU64,
     pub compaction: watch::Sender<CompactionStatus>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,

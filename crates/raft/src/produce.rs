@@ -28,6 +28,7 @@ use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
 use seedlog_trace::Call;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// The most disk space that an entry needs beside its records: the headers of batch and frame, padding, an index row
@@ -325,6 +326,9 @@ impl Node {
         self.check_running()?;
         self.check_fresh(draft)?;
 
+        if draft.admission().purpose != Some(Purpose::Freeing) {
+            self.group.client_bytes.fetch_add(payload.len() as u64, Ordering::Relaxed);
+        }
         let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
         let reserved = Reserved::new(Some(memory), disk_space);
         let proposal = Proposal {

@@ -18,6 +18,7 @@ use seedlog_log::{
     Command, EntryId, Kind, MERGED_BYTES_MAX, Need, Outcome, PartitionId, ReadError, Reader, Relocation, Space, State,
     TrimmedBytes,
 };
+use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -27,6 +28,10 @@ use tokio::sync::mpsc;
 const DEAD_SEGMENTS_MIN: u64 = 16;
 /// When the dead bytes exceed the free space, the leader rewrites up to this many live bytes to free one dead byte.
 const LIVE_PER_DEAD_MAX: u64 = 64;
+/// The documented bound of the log is 2.5 times the live bytes, plus this many segments.
+const BOUND_SEGMENTS: u64 = 19;
+/// A log may exceed its bound for this many retention checks before that is reported.
+const OVERSIZE_CHECKS_MAX: u32 = 30;
 /// The most entries that are in progress at a time.
 const ENTRIES_MAX: usize = 256;
 /// [`HeldBack`] names this many topics.
@@ -57,6 +62,13 @@ pub(crate) struct Relocator {
     has_closed: bool,
     measured: Measured,
     rotation: Rotation,
+    oversize: Option<Oversize>,
+}
+
+/// The log exceeds its documented bound.
+struct Oversize {
+    since: Instant,
+    report: HeldBack,
 }
 
 /// One drain of each segment. A second rotation would remove nothing unless there are further dirty records.
@@ -132,6 +144,7 @@ impl Relocator {
             has_closed: false,
             measured: Measured::default(),
             rotation: Rotation::default(),
+            oversize: None,
         }
     }
 
@@ -149,6 +162,7 @@ impl Relocator {
         let is_forced = buggify!("early_relocation");
         if !is_forced && !self.may_be_due(&facts) {
             self.has_closed = false;
+            self.oversize = None;
             return Ok(Step::Idle(None));
         }
 
@@ -225,15 +239,37 @@ impl Relocator {
 
         let space = self.repaired(space).await?;
         self.measured = Measured { live_bytes: space.live_bytes, deleted_end: facts.state.deleted_end };
+        self.check_bound(&space);
         Ok(space)
+    }
+
+    fn check_bound(&mut self, &Space { live_bytes, dead_bytes, .. }: &Space) {
+        let segment_bytes = self.node.config().log.segment_bytes(self.node.log_store().reader().checkpoint_bytes());
+        let bound_bytes = (live_bytes / 2).saturating_mul(5).saturating_add(BOUND_SEGMENTS * segment_bytes);
+        let log_bytes = live_bytes.saturating_add(dead_bytes);
+
+        let since = self.oversize.take().map_or_else(clock::now, |oversize| oversize.since);
+        let report =
+            HeldBack { obstacle: Obstacle::TooSlow { log_bytes, bound_bytes }, dead_bytes, topics: Vec::new() };
+        self.oversize = (log_bytes > bound_bytes).then_some(Oversize { since, report });
+    }
+
+    /// `Some` if the log has exceeded its bound for a while, whatever the cause.
+    pub fn oversize(&self) -> Option<HeldBack> {
+        let oversize = self.oversize.as_ref()?;
+        let has_lasted = oversize.since.elapsed() > OVERSIZE_CHECKS_MAX * self.node.config().retention_check;
+        has_lasted.then(|| oversize.report.clone())
     }
 
     /// Relocates the next live records of the oldest segment.
     async fn relocate(&mut self, facts: &Facts, space: Space, is_short: bool) -> Result<Step, StepError> {
         let Space { live_bytes, dead_bytes, oldest_end, needs } = space;
         // Without live records, the purge is about to remove the segment.
-        if needs.is_empty() || (!is_short && self.is_needed_by_a_member(oldest_end)) {
+        if needs.is_empty() {
             return Ok(Step::Idle(None));
+        }
+        if !is_short && let Some(member) = self.node.awaited_member() {
+            return Ok(facts.held_back(Obstacle::Member { node_id: member.node_id }, dead_bytes, Vec::new()));
         }
 
         let sizes: Vec<_> = needs.iter().map(|need| (need.partition, need.bytes)).collect();
@@ -289,17 +325,6 @@ impl Relocator {
         let first_index = self.node.log_store().reader().first_index();
         let keeps_its_log = members.iter().filter(|it| it.matched_index.is_some_and(|last| last + 1 >= first_index));
         keeps_its_log.filter_map(|it| full.get(&it.node_id)).any(|it| it.log_bytes / 4 * 3 > live_bytes + worth_min)
-    }
-
-    /// Whether a member catches up with the entries of the oldest segment. A purge would make it begin again.
-    fn is_needed_by_a_member(&self, oldest_end: Option<u64>) -> bool {
-        let monitor = self.node.monitor();
-        let full = self.node.peers().contact().full();
-        let status = monitor.status();
-        let others = status.members.iter().filter(|it| it.node_id != status.node_id && !full.contains_key(&it.node_id));
-        others
-            .filter(|it| monitor.is_reachable(it.node_id))
-            .any(|it| Some(it.matched_index.map_or(0, |at| at + 1)) < oldest_end)
     }
 
     /// `spare_bytes` is the room for records that need no relocation yet.

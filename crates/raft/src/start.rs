@@ -7,6 +7,7 @@ use crate::copies;
 use crate::error::StartError;
 use crate::group_queue;
 use crate::journal::{self, EndedCalls, Journal};
+use crate::lagging;
 use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::transfer;
@@ -32,7 +33,7 @@ use crate::storage::log_store::LogStore;
 use crate::storage::purge;
 use crate::storage::recent_entries::RecentEntries;
 use crate::storage::shared::{SharedLog, SharedState};
-use crate::storage::state_machine::{CurrentSnapshot, Raft, StateMachine};
+use crate::storage::state_machine::{Raft, StateMachine};
 use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
 use crate::storage::writer::{self, Queue};
@@ -115,7 +116,6 @@ impl Node {
         }
 
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
-        storage.spawn_purge(&raft, snapshot, &config, &stop);
 
         let (ended_calls, traced_calls) = EndedCalls::new(config.tracer.clone());
         let (coordinator, group_requests) = group_queue::Queue::new();
@@ -123,6 +123,7 @@ impl Node {
         let group = new_raft_group(process, raft, storage, coordinator, &opener, &past, repaired);
         let node = Node { group: Arc::new(group), request_received_at: None };
 
+        spawn_until_stopped(&node.group.process.stop, purge::run(node.clone(), snapshot));
         spawn_tasks(&node);
         spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         if node.config().tracer.is_on() {
@@ -203,8 +204,10 @@ fn new_raft_group(
         queue: storage.queue,
         progress: storage.progress,
         state: storage.state,
-        freed: storage.freed,
+        freed: watch::channel(0).0,
         held_back: watch::channel(None).0,
+        awaited_member: watch::channel(None).0,
+        client_bytes: AtomicU64::new(0),
         compaction: watch::channel(Default::default()).0,
         disk_full_refusals: watch::channel(0).0,
         backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
@@ -229,6 +232,7 @@ fn spawn_tasks(node: &Node) {
     spawn_until_stopped(&node.group.process.stop, crate::run::begin(node.clone()));
     spawn_until_stopped(&node.group.process.stop, pauses::detect(node.clone()));
     spawn_until_stopped(&node.group.process.stop, reserve_size::run(node.clone()));
+    spawn_until_stopped(&node.group.process.stop, lagging::run(node.clone()));
     drop(spawn(retention::run(node.clone())));
     spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));
@@ -285,7 +289,6 @@ struct Storage {
     queue: Queue,
     repairer: SegmentRepairer,
     disk_space: Arc<DiskSpace>,
-    freed: watch::Sender<u64>,
 }
 
 impl Storage {
@@ -332,21 +335,7 @@ impl Storage {
         let state = state_machine.shared_state();
         spawn_until_stopped(stop, worker.run(state.clone()));
 
-        let freed = watch::channel(0).0;
-        (Storage { log, state, progress, queue, repairer, disk_space, freed }, state_machine)
-    }
-
-    fn spawn_purge(&self, raft: &Raft, snapshot: CurrentSnapshot, config: &NodeConfig, stop: &Stop) {
-        let purging = purge::run(
-            raft.clone(),
-            self.log.clone(),
-            snapshot,
-            self.state.clone(),
-            self.progress.clone(),
-            self.freed.clone(),
-            config.log.clone(),
-        );
-        spawn_until_stopped(stop, purging);
+        (Storage { log, state, progress, queue, repairer, disk_space }, state_machine)
     }
 }
 

@@ -12,7 +12,29 @@ impl Service {
         let names = if topics.is_empty() { "topics that you may not use".to_owned() } else { topics.join(", ") };
         let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
         let dead = format!("deleted records still take {}", mib(held.dead_bytes));
+        let without_topics = |what: String, advice: &str| HeldBack {
+            bytes: held.dead_bytes,
+            topics: Vec::new(),
+            what,
+            advice: advice.to_owned(),
+        };
         let (what, other_way) = match held.obstacle {
+            Obstacle::Member { node_id } => {
+                let name = self.monitor().status().members.into_iter().find(|it| it.node_id == node_id)?.name;
+                let what = format!("relocation and compaction are waiting for {name} ({node_id:016x}) to catch up");
+                let advice = "wait; they resume when the node has caught up or proves too slow, or when space runs low";
+                return Some(without_topics(what, advice));
+            }
+            Obstacle::TooSlow { log_bytes, bound_bytes } => {
+                let what = format!(
+                    "the log takes {}, but its live records should need at most {}",
+                    mib(log_bytes),
+                    mib(bound_bytes)
+                );
+                let advice =
+                    "after a large deletion, wait for relocation; otherwise reduce the load or use faster disks";
+                return Some(without_topics(what, advice));
+            }
             Obstacle::AllLive => (
                 format!(
                     "the disk is full, and the log has only {} of dead bytes; the largest topics: {names}",

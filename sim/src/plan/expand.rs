@@ -42,13 +42,6 @@ impl Plan {
     /// Most clusters with access control accept passwords. The others have only certificates and the files.
     fn sometimes_with_users(mut self) -> Plan {
         self.workload.users |= self.config.access_control && stream(self.seed, &["users"]).random_bool(0.75);
-        if self.workload.users {
-            // Users add many small pieces to a checkpoint. If each transfer took longer than a tiny retention keeps
-            // entries, a follower would need one snapshot after the other (seed 263).
-            for small in self.buggify.iter_mut().filter(|it| it.point == "small_pieces") {
-                small.per_mille = small.per_mille.min(500);
-            }
-        }
         self
     }
 }

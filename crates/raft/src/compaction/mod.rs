@@ -13,6 +13,7 @@ pub use status::{CompactionProblem, CompactionStatus};
 
 use crate::admission::Draft;
 use crate::error::{ProduceError, ReadError};
+use crate::held_back::{HeldBack, Obstacle};
 use crate::node::Node;
 use crate::rewriting::{Disks, entry_bytes, wait_for_repair};
 use crate::storage::reserve::bytes_beside_relocation;
@@ -116,6 +117,12 @@ impl Compactor {
             self.publish();
         }
 
+        if self.held_back().is_some() {
+            // The plans would be outdated by the end of the wait.
+            self.round.clear();
+            return false;
+        }
+
         let deadline = clock::now() + turn;
         let mut has_worked = false;
         while let Some(running) = self.running.take().or_else(|| self.begin_pass()) {
@@ -130,6 +137,16 @@ impl Compactor {
             self.publish();
         }
         has_worked
+    }
+
+    /// `Some` while passes are due, but wait for a member. They do not wait if transactions need their ranges.
+    pub fn held_back(&self) -> Option<HeldBack> {
+        let member = self.node.awaited_member()?;
+        let has_work = self.running.is_some() || self.schedule.due_since().is_some();
+        let needs_ranges =
+            self.node.applied().state.topics.ranges() > self.node.config().limits.ranges_without_cleaning();
+        let obstacle = Obstacle::Member { node_id: member.node_id };
+        (has_work && !needs_ranges).then_some(HeldBack { obstacle, dead_bytes: 0, topics: Vec::new() })
     }
 
     /// `None` if there is nothing to compact.

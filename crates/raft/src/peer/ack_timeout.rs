@@ -20,10 +20,18 @@ pub struct InFlight {
     response_arrived: Arc<Notify>,
 }
 
+/// A request that has no response yet.
+#[derive(Clone, Copy)]
+pub struct SentRequest {
+    pub at: Instant,
+    pub bytes: usize,
+    /// Set if the request has entries.
+    pub first_index: Option<u64>,
+}
+
 #[derive(Default)]
 struct Inner {
-    /// The size of each request, and when it was sent.
-    requests: VecDeque<(usize, Instant)>,
+    requests: VecDeque<SentRequest>,
     bytes: usize,
     /// The time of the last response, or of the first request after all had completed.
     waiting_since: Option<Instant>,
@@ -32,6 +40,11 @@ struct Inner {
 
 impl InFlight {
     pub fn sent(&self, bytes: usize) {
+        self.sent_entries(bytes, None);
+    }
+
+    /// As [`InFlight::sent`], for a request whose entries begin at `first_index`.
+    pub fn sent_entries(&self, bytes: usize, first_index: Option<u64>) {
         let mut inner = self.inner.lock().expect("no holder panics");
         let now = clock::now();
         if inner.requests.is_empty() {
@@ -39,16 +52,21 @@ impl InFlight {
             self.first_sent.notify_one();
         }
         inner.last_sent = Some(now);
-        inner.requests.push_back((bytes, now));
+        inner.requests.push_back(SentRequest { at: now, bytes, first_index });
         inner.bytes += bytes;
     }
 
-    /// Returns when the completed request was sent. `None` if no request was open.
-    pub fn note_response(&self) -> Option<Instant> {
+    /// Whether an entry before `index` has been sent and not acknowledged.
+    pub fn has_entry_before(&self, index: u64) -> bool {
+        let inner = self.inner.lock().expect("no holder panics");
+        inner.requests.iter().find_map(|request| request.first_index).is_some_and(|first| first < index)
+    }
+
+    /// Returns the completed request. `None` if no request was open.
+    pub fn note_response(&self) -> Option<SentRequest> {
         let mut inner = self.inner.lock().expect("no holder panics");
-        let (bytes, sent) = inner.requests.pop_front().unzip();
-        let bytes = bytes.unwrap_or_default();
-        inner.bytes -= bytes;
+        let sent = inner.requests.pop_front();
+        inner.bytes -= sent.map_or(0, |request| request.bytes);
         inner.waiting_since = (!inner.requests.is_empty()).then(clock::now);
         self.response_arrived.notify_one();
         sent

@@ -24,6 +24,8 @@ struct Inner {
     unreachable: Option<Vote>,
     /// By follower: what its last response said.
     reports: BTreeMap<u64, Report>,
+    /// By follower: the bytes of entries and snapshots that it has acknowledged recently.
+    copied_bytes: BTreeMap<u64, u64>,
     hints: LeaderHints,
     behind: Behind,
 }
@@ -70,6 +72,7 @@ impl Contact {
             leader: None,
             unreachable: None,
             reports: BTreeMap::new(),
+            copied_bytes: BTreeMap::new(),
             hints: LeaderHints::default(),
             behind: Behind::default(),
         };
@@ -91,6 +94,16 @@ impl Contact {
         let mut inner = self.lock();
         inner.reports.insert(node_id, Report { no_space, cannot_call, disk_stalled });
         inner.responses.insert(node_id, clock::now());
+    }
+
+    /// Notes that a follower has acknowledged entries, or a piece of a snapshot.
+    pub fn note_copied(&self, node_id: u64, bytes: usize) {
+        *self.lock().copied_bytes.entry(node_id).or_default() += bytes as u64;
+    }
+
+    /// The bytes that each follower has acknowledged since the last call.
+    pub fn take_copied_bytes(&self) -> BTreeMap<u64, u64> {
+        std::mem::take(&mut self.lock().copied_bytes)
     }
 
     /// The followers whose last response said that their disk is full.

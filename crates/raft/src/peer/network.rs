@@ -140,7 +140,8 @@ impl Link {
         let mut left = pieces.iter();
         let mut sent_bytes = 0;
         while let Some(piece) = left.next() {
-            sent_bytes += piece.len();
+            let piece_bytes = piece.len();
+            sent_bytes += piece_bytes;
             let request = v1::InstallSnapshotRequest {
                 route: self.route(),
                 leader: Some(wire::ballot(vote)),
@@ -151,6 +152,7 @@ impl Link {
             let installing = if left.len() == 0 { INSTALL_PER_MIB * (sent_bytes >> 20) as u32 } else { Duration::ZERO };
             response =
                 self.call(RPCTypes::InstallSnapshot, longest + installing, client.install_snapshot(request)).await?;
+            self.peers.contact().note_copied(self.target, piece_bytes);
         }
         Ok(response)
     }
@@ -187,12 +189,16 @@ impl Link {
                 () = in_flight.overdue(patience) => {
                     return Some((Err(self.late(RPCTypes::AppendEntries, patience)), None));
                 }
+                failure = self.overtaken_by_purge(&in_flight) => return Some((Err(failure), None)),
             };
 
             let sent = in_flight.note_response();
             let response = self.receive_appended(response);
             if let Ok(Ok(Some(last))) = &response {
-                let began = sent.unwrap_or_else(clock::now);
+                if let Some(with_entries) = sent.filter(|request| request.first_index.is_some()) {
+                    self.peers.contact().note_copied(self.target, with_entries.bytes);
+                }
+                let began = sent.map_or_else(clock::now, |request| request.at);
                 let replicate = (Action::Replicate { peer: self.target }, began, clock::now());
                 self.log.journal.note(Some(entry_id(last)), [replicate]);
                 self.peers.acknowledged.note(self.target, &leader, *last);
@@ -202,6 +208,13 @@ impl Link {
             Some((response, open))
         });
         results.boxed()
+    }
+
+    /// Returns when the stream holds up a purge: see [`Peers::stop_sending_before`].
+    async fn overtaken_by_purge(&self, in_flight: &InFlight) -> Failure {
+        // The channel cannot close, because this link has the sender.
+        _ = self.peers.first_sent_index.subscribe().wait_for(|index| in_flight.has_entry_before(*index)).await;
+        self.unreachable(&Status::aborted("the node is too slow for the entries that are being purged"))
     }
 
     /// Decodes a follower's response to an append, and notes what the follower reports about itself.
@@ -308,7 +321,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let contact = self.peers.contact().clone();
             let requests = stream::iter([first]).chain(rest).map(move |request| {
                 let request = with_hints(request, &contact);
-                counted.sent(request.encoded_len());
+                let first_index = request.previous.map_or(0, |previous| previous.index + 1);
+                counted.sent_entries(request.encoded_len(), (!request.entries.is_empty()).then_some(first_index));
                 request
             });
 
@@ -316,6 +330,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let responses = select! {
                 responses = client.append(requests) => responses,
                 () = in_flight.overdue(patience) => return Err(self.late(RPCTypes::AppendEntries, patience)),
+                failure = self.overtaken_by_purge(&in_flight) => return Err(failure),
             };
             let responses = responses.map_err(|status| self.failed(&status))?.into_inner();
 

@@ -15,6 +15,7 @@ use seedlog_groups as groups;
 use seedlog_log::Identity;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
+use seedlog_runtime::watch;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -46,6 +47,8 @@ pub struct Peers {
     group_call_bytes: Arc<Semaphore>,
     pub(super) call_limit: CallLimit,
     pub(super) acknowledged: Acknowledged,
+    /// See [`Peers::stop_sending_before`].
+    pub(super) first_sent_index: Arc<watch::Sender<u64>>,
     clocks: PeerClocks,
     contact: Contact,
     /// Whether this node may stand for election.
@@ -64,6 +67,7 @@ impl Peers {
             group_call_bytes: Arc::new(Semaphore::new(Budget::current().per_gib(GROUP_CALL_BYTES_MAX))),
             call_limit: CallLimit::default(),
             acknowledged: Acknowledged::default(),
+            first_sent_index: Arc::new(watch::channel(0).0),
             clocks: PeerClocks::default(),
             contact: Contact::new(),
             may_stand: Arc::default(),
@@ -74,6 +78,11 @@ impl Peers {
     /// value before and after each request for a vote.
     pub fn set_may_stand(&self, may_stand: bool) {
         self.may_stand.store(may_stand, Ordering::Relaxed);
+    }
+
+    /// Fails the append streams that are sending entries before `index`. Their followers get a snapshot instead.
+    pub fn stop_sending_before(&self, index: u64) {
+        self.first_sent_index.send(index);
     }
 
     pub fn clocks(&self) -> &PeerClocks {

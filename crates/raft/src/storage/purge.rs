@@ -1,25 +1,25 @@
 //! Removes the segments that no partition needs. Each node does this by itself, from its applied state.
 
-use crate::storage::applied::{Applied, Progress};
-use crate::storage::log_store::LogStore;
-use crate::storage::shared::SharedState;
-use crate::storage::state_machine::{CurrentSnapshot, Raft};
+use crate::node::Node;
+use crate::rewriting::Disks;
+use crate::storage::applied::Applied;
+use crate::storage::state_machine::CurrentSnapshot;
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::storage::RaftLogStorage as _;
-use seedlog_log::{Config, EntryId};
-use seedlog_runtime::{select, watch};
+use seedlog_log::EntryId;
+use seedlog_runtime::{clock, select};
+
+/// A leader keeps this many unneeded segments for a member that is catching up, or as much as its reserve.
+const POSTPONED_SEGMENTS_MAX: u64 = 4;
+/// A healthy follower has the entries of a purge within this many heartbeats.
+const FOLLOWER_HEARTBEATS_MAX: u32 = 4;
 
 /// Purges after each deletion or relocation of records and after each new segment, until the node stops.
-pub async fn run(
-    raft: Raft,
-    store: LogStore,
-    snapshot: CurrentSnapshot,
-    state: SharedState,
-    progress: Progress,
-    freed: watch::Sender<u64>,
-    config: Config,
-) {
+pub async fn run(node: Node, snapshot: CurrentSnapshot) {
+    let raft = node.raft();
+    let store = node.log_store();
+    let config = &node.config().log;
     // The newest segment may take all the space of a small disk. Only a closed segment can go.
     let is_worth_closing = |applied: &Applied| {
         applied.kept_records == 0
@@ -29,6 +29,7 @@ pub async fn run(
     let mut freed_end = 0;
     let mut checked_index = 0;
     let mut boundary = Some(0);
+    let mut is_postponed = false;
     loop {
         // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
         // batches.
@@ -39,10 +40,13 @@ pub async fn run(
             };
             applied.freeing_end() > freed_end || applied.last.is_some_and(can_purge)
         };
-        progress.wait_for(has_work).await;
+        select! {
+            _ = node.progress().wait_for(has_work) => {}
+            () = clock::sleep(node.config().retention_check), if is_postponed => {}
+        }
 
         let (applied, topics) = {
-            let applied = state.lock().expect("no holder panics");
+            let applied = node.applied();
             (Applied::from(&*applied), applied.state.topics.clone())
         };
         let index = applied.last.map_or(0, |last| last.index);
@@ -64,7 +68,9 @@ pub async fn run(
             None
         });
 
-        if let Some(checkpoint) = chosen
+        is_postponed = chosen.as_ref().is_some_and(|checkpoint| waits_for_member(&node, checkpoint.next_index()));
+        if !is_postponed
+            && let Some(checkpoint) = chosen
             && let Some(upto) = checkpoint.last
         {
             assert!(upto.index <= index, "a purge up to {upto}, after the applied and durable index {index}");
@@ -72,24 +78,43 @@ pub async fn run(
             assert!(upto.index < durable_end, "a purge up to {upto}, but the durable entries end before {durable_end}");
 
             snapshot.advance(checkpoint);
-            if free(&raft, &store, upto).await.is_none() {
+            if free(&node, upto).await.is_none() {
                 return;
             }
         }
         freed_end = applied.freeing_end();
         checked_index = index;
-        freed.send(freed_end);
+        node.group.freed.send(freed_end);
     }
 }
 
+/// Whether to keep the entries before `first_index` for now. If snapshots take longer than the retention keeps entries,
+/// a member would otherwise need one after the other.
+fn waits_for_member(node: &Node, first_index: u64) -> bool {
+    if node.awaited_member().is_none_or(|member| member.next_index >= first_index) {
+        return false;
+    }
+
+    let config = node.config();
+    let reader = node.log_store().reader();
+    let segment_bytes = config.log.segment_bytes(reader.checkpoint_bytes());
+    let postponed_bytes_max = (POSTPONED_SEGMENTS_MAX * segment_bytes).max(config.reserve_bytes);
+    let postponed_bytes = reader.bytes_before(first_index);
+    let dead_bytes = reader.segment_sizes().sum::<u64>().saturating_sub(node.monitor().live_bytes());
+    postponed_bytes <= postponed_bytes_max && dead_bytes.max(postponed_bytes) < Disks::of(node).room_bytes / 2
+}
+
 /// Purges the log up to `upto`. Returns `None` if the node stopped.
-async fn free(raft: &Raft, store: &LogStore, upto: EntryId) -> Option<()> {
+async fn free(node: &Node, upto: EntryId) -> Option<()> {
+    let raft = node.raft();
+    let store = node.log_store();
     let mut metrics = raft.metrics();
     raft.trigger().snapshot().await.ok()?;
     while metrics.borrow_watched().snapshot < Some(types::log_id(upto)) {
         metrics.changed().await.ok()?;
     }
     raft.trigger().purge_log(upto.index).await.ok()?;
+    let deadline = clock::now() + FOLLOWER_HEARTBEATS_MAX * node.config().heartbeat;
     while metrics.borrow_watched().purged < Some(types::log_id(upto)) {
         // A leader puts the purge off while it sends these entries to a follower. If it steps down meanwhile, openraft
         // never makes this purge, although it does not read the entries again.
@@ -98,7 +123,13 @@ async fn free(raft: &Raft, store: &LogStore, upto: EntryId) -> Option<()> {
             store.clone().purge(types::log_id(upto)).await.ok()?;
             break;
         }
-        metrics.changed().await.ok()?;
+        if clock::now() >= deadline {
+            node.peers().stop_sending_before(upto.index + 1);
+        }
+        select! {
+            changed = metrics.changed() => changed.ok()?,
+            () = clock::sleep(node.config().heartbeat) => {}
+        }
     }
     store.freed(upto.index).await;
     Some(())
