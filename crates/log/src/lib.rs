@@ -92,7 +92,7 @@ pub use state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal}
 pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 pub use state::settings::{
     CONFIG_BYTES_MAX, CleanupPolicy, CompactionSettings, ConfigChange, ConfigDefinition, ConfigKey, Fence,
-    MirrorConditions, Retention, Settings, Support, TopicChange, ValueType, WriteLimits,
+    MirrorConditions, Retention, Settings, SparedRecords, Support, TopicChange, ValueType, WriteLimits,
 };
 pub use state::state_machine::{Outcome, State, Step};
 pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};

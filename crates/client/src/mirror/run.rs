@@ -14,8 +14,14 @@ use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
 /// The settings that a new copy of a compacted topic gets, besides the cleanup policy.
-const COMPACTION_SETTINGS: [&str; 4] =
-    ["delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms"];
+const COMPACTION_SETTINGS: [&str; 6] = [
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "min.cleanable.dirty.ratio",
+    "min.compaction.lag.ms",
+    "segment.bytes",
+    "segment.ms",
+];
 
 type Report<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
 

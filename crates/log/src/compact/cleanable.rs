@@ -4,6 +4,7 @@ use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::state::extents::Location;
 use crate::state::partition::PartitionState;
+use std::ops::Range;
 
 /// The dirty records of a partition before `end`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +26,28 @@ impl Cleanable {
 }
 
 impl Reader {
+    /// The first of `offsets` from which the partition has at most `bytes_max` bytes, or the end of `offsets`.
+    ///
+    /// # Errors
+    /// As [`Reader::batches`].
+    pub fn start_of_last_bytes(
+        &self,
+        partition: &PartitionState,
+        location: &Location,
+        mut offsets: Range<u64>,
+        bytes_max: u64,
+    ) -> Result<u64, ReadError> {
+        while !offsets.is_empty() {
+            let middle = offsets.start.midpoint(offsets.end);
+            if partition.bytes_after(self.bytes_before_offset(location, middle, false)?) > bytes_max {
+                offsets.start = middle + 1;
+            } else {
+                offsets.end = middle;
+            }
+        }
+        Ok(offsets.end)
+    }
+
     /// The dirty records that entries before `aged_index` have appended.
     ///
     /// # Errors

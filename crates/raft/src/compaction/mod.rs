@@ -3,8 +3,10 @@
 //! Each entry is applied before the next one is built. Any failure ends the pass, and a later pass or leader begins
 //! again. That loses nothing, because every prefix of a pass leaves the last value of each key.
 
+mod debt;
 mod drain;
 mod schedule;
+mod spared;
 mod status;
 
 pub(crate) use drain::Backlog;
@@ -38,6 +40,8 @@ pub(crate) struct Compactor {
     /// The live bytes of the log when the round began.
     live_bytes: u64,
     running: Option<Running>,
+    /// What the running pass has appended.
+    written_bytes: u64,
     /// When the passes that were not urgent will have taken no more than their part of the time.
     rested_at: Instant,
     /// Only in the simulation: a committed entry that will arrive again, as if it had been delayed.
@@ -99,6 +103,7 @@ impl Compactor {
             next_round_at: now,
             live_bytes: 0,
             running: None,
+            written_bytes: 0,
             rested_at: now,
             stale: None,
         }
@@ -161,7 +166,15 @@ impl Compactor {
         let state = self.durable_state().await.ok()?;
         let reader = self.node.log_store().reader().clone();
         let patience = PATIENCE_CHECKS * self.node.config().retention_check;
-        Some(Survey { reader, state, now: clock::now(), patience, ranges_max })
+        let spared_bytes_max = self.spared_bytes_max();
+        Some(Survey { reader, state, now: clock::now(), patience, ranges_max, spared_bytes_max })
+    }
+
+    /// Half of the free space. Followers report theirs only when none is left.
+    fn spared_bytes_max(&self) -> u64 {
+        let full = self.node.peers().contact().full();
+        let has_full_follower = full.keys().any(|node_id| self.node.monitor().is_reachable(*node_id));
+        if has_full_follower { 0 } else { Disks::of(&self.node).room_bytes / 2 }
     }
 
     async fn plan_round(&mut self) {
@@ -189,6 +202,7 @@ impl Compactor {
             Some(offsets) => Pass::without_keys(&due.partition, plan, offsets),
             None => Pass::new(&due.partition, plan),
         };
+        self.written_bytes = 0;
         Some(Running { pass: pass.into(), due, worked: Duration::ZERO })
     }
 
@@ -217,6 +231,9 @@ impl Compactor {
         }
 
         let partition_id = due.partition.id;
+        if self.written_bytes > 0 && !matches!(progress, Ok(Progress::Continues(_))) {
+            self.schedule.debts.note_pass(partition_id, self.written_bytes, clock::now());
+        }
         match progress {
             Ok(Progress::Continues(pass)) => self.running = Some(Running { due, pass, worked }),
             Ok(Progress::Completed { clean_end }) => {
@@ -271,6 +288,7 @@ impl Compactor {
         }
         let revision = self.commit(entry.clone()).await?;
         pass.applied(revision);
+        self.written_bytes += entry.relocation.bytes;
 
         if buggify!("stale_compaction")
             && let Some(stale) = self.stale.replace(entry)

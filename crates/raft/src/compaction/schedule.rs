@@ -1,12 +1,14 @@
 //! Which partitions need a pass, and in which order. Each partition has its own trigger, whatever the rest of the log
 //! holds. So a small changelog beside a huge topic stays small.
 
+use super::debt::Debts;
+use super::spared::share_bytes;
 use super::status::CompactionProblem;
 use seedlog_log::{
-    AbortedStretch, Cleanable, CompactionSettings, PartitionId, PartitionState, ReadError, Reader, State,
+    AbortedStretch, Cleanable, CompactionSettings, PartitionId, PartitionState, ReadError, Reader, SparedRecords, State,
 };
 use seedlog_runtime::clock::Instant;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -28,7 +30,10 @@ pub(super) struct Due {
 
 /// What the leader remembers about the compacted partitions.
 #[derive(Default)]
-pub(super) struct Schedule(BTreeMap<PartitionId, Watched>);
+pub(super) struct Schedule {
+    watched: BTreeMap<PartitionId, Watched>,
+    pub debts: Debts,
+}
 
 #[derive(Default)]
 struct Watched {
@@ -47,8 +52,22 @@ struct Cache {
     first_offset: u64,
     /// The entry that appended the first dirty record.
     first_dirty_index: Option<u64>,
-    /// For the entries before an index.
-    cleanable: Option<(u64, Cleanable)>,
+    /// By age in milliseconds.
+    aged: BTreeMap<u64, Aged>,
+}
+
+/// The dirty records in the entries before `index`.
+#[derive(Clone, Copy)]
+struct Aged {
+    index: u64,
+    records: Cleanable,
+}
+
+/// A partition of a compacted topic.
+pub(super) struct Compacted<'a> {
+    partition: &'a PartitionState,
+    settings: CompactionSettings,
+    spared: SparedRecords,
 }
 
 /// The input of [`Schedule::round`].
@@ -61,20 +80,28 @@ pub(super) struct Survey {
     pub patience: Duration,
     /// See [`StateLimits::ranges_without_cleaning`](seedlog_log::StateLimits::ranges_without_cleaning).
     pub ranges_max: usize,
+    /// The limit for the spared records of all partitions together.
+    pub spared_bytes_max: u64,
 }
 
 impl Schedule {
     /// The passes that are due: the urgent ones by their dirty ratio, then the others by their wait. Blocking.
     pub fn round(&mut self, survey: &Survey) -> VecDeque<Due> {
-        let mut earlier = std::mem::take(&mut self.0);
+        let mut earlier = std::mem::take(&mut self.watched);
         let mut round = Vec::new();
-        for (partition, settings) in compacted_partitions(&survey.state) {
-            let watched = self.0.entry(partition.id).or_insert(earlier.remove(&partition.id).unwrap_or_default());
+        self.debts.pay(survey.now);
+
+        let wanted = compacted_partitions(&survey.state).map(|it| it.partition.dirty_bytes().min(it.spared.bytes_max));
+        let spared_bytes_max = share_bytes(wanted.collect(), survey.spared_bytes_max);
+        for mut compacted in compacted_partitions(&survey.state) {
+            compacted.spared.bytes_max = compacted.spared.bytes_max.min(spared_bytes_max);
+            let partition = compacted.partition;
+            let watched = self.watched.entry(partition.id).or_insert(earlier.remove(&partition.id).unwrap_or_default());
             if watched.retry_at.is_some_and(|at| survey.now < at) {
                 continue;
             }
 
-            match watched.check(survey, partition, settings) {
+            match watched.check(survey, compacted, &self.debts) {
                 Ok(Some(due)) => round.push(due),
                 Ok(None) => {
                     watched.due_since = None;
@@ -105,15 +132,18 @@ impl Schedule {
             return;
         }
 
-        let planned: BTreeSet<PartitionId> = round.iter().map(|due| due.partition.id).collect();
+        let planned: BTreeMap<PartitionId, u64> =
+            round.iter().map(|due| (due.partition.id, due.cleanable_end)).collect();
         for stretch in AbortedStretch::all(&survey.state.topics) {
             let id = stretch.partition.id;
-            let watched = self.0.entry(id).or_insert(earlier.remove(&id).unwrap_or_default());
+            let watched = self.watched.entry(id).or_insert(earlier.remove(&id).unwrap_or_default());
             if watched.retry_at.is_some_and(|at| survey.now < at) {
                 continue;
             }
 
-            if !planned.contains(&id) {
+            // An ordinary pass does not reach the aborted transactions among the spared records.
+            if planned.get(&id).is_none_or(|end| *end < stretch.offsets.end) {
+                round.retain(|due| due.partition.id != id);
                 round.push(Due {
                     partition: stretch.partition,
                     cleanable_end: stretch.offsets.end,
@@ -131,11 +161,11 @@ impl Schedule {
         }
     }
 
-    /// The partitions with dirty records that are old enough, whether a pass is due or not. Blocking.
+    /// The partitions with dirty records that are old enough, whether a pass is due or not. Spares none. Blocking.
     pub fn cleanable(&mut self, survey: &Survey) -> Vec<(PartitionState, Cleanable)> {
         let mut found = Vec::new();
-        for (partition, settings) in compacted_partitions(&survey.state) {
-            let watched = self.0.entry(partition.id).or_default();
+        for Compacted { partition, settings, .. } in compacted_partitions(&survey.state) {
+            let watched = self.watched.entry(partition.id).or_default();
             if watched.problem != Some(CompactionProblem::Damage)
                 && let Ok(cleanable) = watched.cache.cleanable(survey, partition, settings.lag_ms_min)
                 && cleanable.bytes > 0
@@ -148,7 +178,7 @@ impl Schedule {
 
     /// The pass has compacted the partition up to `clean_end`.
     pub fn note_completed(&mut self, due: &Due, clean_end: u64) {
-        let watched = self.0.entry(due.partition.id).or_default();
+        let watched = self.watched.entry(due.partition.id).or_default();
         if clean_end >= due.cleanable_end {
             *watched = Watched::default();
             return;
@@ -161,19 +191,19 @@ impl Schedule {
 
     /// Returns whether the problem is new.
     pub fn note_failed(&mut self, id: PartitionId, problem: Option<CompactionProblem>, retry_at: Instant) -> bool {
-        let watched = self.0.entry(id).or_default();
+        let watched = self.watched.entry(id).or_default();
         watched.retry_at = Some(retry_at);
         std::mem::replace(&mut watched.problem, problem) != problem
     }
 
     pub fn due_since(&self) -> Option<Instant> {
-        self.0.values().filter_map(|watched| watched.due_since).min()
+        self.watched.values().filter_map(|watched| watched.due_since).min()
     }
 
     /// The most serious problem of each topic.
     pub fn problems(&self, state: &State) -> BTreeMap<String, CompactionProblem> {
         let mut problems = BTreeMap::new();
-        for (id, watched) in &self.0 {
+        for (id, watched) in &self.watched {
             if let Some(problem) = watched.problem
                 && let Some(partition) = state.topics.partition(*id)
                 && let Some(topic) = state.topics.get(partition.topic)
@@ -190,30 +220,47 @@ impl Watched {
     fn check(
         &mut self,
         survey: &Survey,
-        partition: &PartitionState,
-        settings: CompactionSettings,
+        Compacted { partition, settings, spared }: Compacted<'_>,
+        debts: &Debts,
     ) -> Result<Option<Due>, ReadError> {
         let PartitionState { first_offset, compaction, .. } = *partition;
-        let cleanable = self.cache.cleanable(survey, partition, settings.lag_ms_min)?;
-        let has_dirty = cleanable.end > partition.dirty_offsets().start;
-        let dirty_ratio = cleanable.bytes as f64 / cleanable.bytes.saturating_add(compaction.clean_bytes).max(1) as f64;
+        let allowed = self.cache.cleanable(survey, partition, settings.lag_ms_min)?;
+        let aged = self.cache.cleanable(survey, partition, spared.age_ms_max.max(settings.lag_ms_min))?;
+        let excess_bytes = partition.dirty_bytes().saturating_sub(spared.bytes_max).min(allowed.bytes);
+        let cleanable_bytes = aged.bytes.max(excess_bytes);
+
+        let has_dirty = aged.end > partition.dirty_offsets().start || excess_bytes > 0;
+        let dirty_ratio = cleanable_bytes as f64 / cleanable_bytes.saturating_add(compaction.clean_bytes).max(1) as f64;
         let is_dirty = has_dirty && dirty_ratio >= settings.dirty_ratio_min;
         self.dirty_since = is_dirty.then(|| self.dirty_since.unwrap_or(survey.now));
 
-        let is_urgent = is_dirty && cleanable.bytes >= URGENT_BYTES_MIN;
+        let is_urgent = is_dirty && cleanable_bytes >= URGENT_BYTES_MIN;
         let has_waited = self.dirty_since.is_some_and(|since| since + survey.patience <= survey.now);
         let is_overdue = has_dirty && self.cache.is_older(survey, partition, settings.lag_ms_max)?;
         // Also if a trim has deleted the expired tombstones: later ones begin to wait only after this pass.
         let expired_end = compaction.expired_end(&survey.state.ages, settings.tombstone_retention_ms);
         let has_expired = expired_end > 0 && compaction.clean_end > first_offset;
-        if !(is_urgent || has_waited || is_overdue || has_expired) {
+        let is_wanted = is_urgent || has_waited || has_expired;
+        let is_affordable = debts.allows_pass(partition.id, cleanable_bytes, compaction.clean_bytes);
+        if !(is_overdue || (is_wanted && is_affordable)) {
+            return Ok(None);
+        }
+
+        let mut cleanable_end = aged.end;
+        if excess_bytes > aged.bytes {
+            let location = survey.state.topics.location(partition.id);
+            cleanable_end =
+                survey.reader.start_of_last_bytes(partition, &location, aged.end..allowed.end, spared.bytes_max)?;
+        }
+        // The sizes are estimates, so the excess may turn out to have no record.
+        if cleanable_end <= partition.dirty_offsets().start && !has_expired {
             return Ok(None);
         }
 
         let since = *self.due_since.get_or_insert(survey.now);
         Ok(Some(Due {
             partition: *partition,
-            cleanable_end: cleanable.end,
+            cleanable_end,
             expired_end,
             aborted: None,
             is_urgent,
@@ -240,14 +287,19 @@ impl Cache {
         }
 
         let aged_index = survey.state.ages.older_than(lag_ms_min);
-        if let Some((index, cleanable)) = self.cleanable
-            && (index == aged_index || cleanable.end == partition.next_offset)
+        if aged_index == 0 {
+            return Ok(Cleanable { end: partition.dirty_offsets().start, bytes: 0 });
+        }
+        if let Some(&Aged { index, records }) = self.aged.get(&lag_ms_min)
+            && (index == aged_index || records.end == partition.next_offset)
         {
-            return Ok(cleanable);
+            return Ok(records);
         }
         let cleanable = survey.reader.cleanable(partition, &survey.state.topics.location(partition.id), aged_index)?;
         let is_held_back = partition.first_open_offset == Some(cleanable.end);
-        self.cleanable = (!is_held_back).then_some((aged_index, cleanable));
+        if !is_held_back {
+            self.aged.insert(lag_ms_min, Aged { index: aged_index, records: cleanable });
+        }
         Ok(cleanable)
     }
 
@@ -263,20 +315,25 @@ impl Cache {
 }
 
 /// The partitions of compacted topics that have records.
-pub(super) fn compacted_partitions(state: &State) -> impl Iterator<Item = (&PartitionState, CompactionSettings)> {
+pub(super) fn compacted_partitions(state: &State) -> impl Iterator<Item = Compacted<'_>> {
     let topics = state.topics.iter().filter_map(|topic| Some((topic, topic.settings.compaction()?)));
     topics.flat_map(|(topic, settings)| {
+        let spared = topic.settings.spared_records();
         let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
-        partitions.filter(|partition| partition.kept_records() > 0).map(move |partition| (partition, settings))
+        partitions.filter(|partition| partition.kept_records() > 0).map(move |partition| Compacted {
+            partition,
+            settings,
+            spared,
+        })
     })
 }
 
 /// The shortest age that compaction waits for, in milliseconds. The leader must count the time finely enough for it.
 pub(crate) fn shortest_awaited_age_ms(state: &State) -> Option<u64> {
     let mut ages = Vec::new();
-    for (partition, settings) in compacted_partitions(state) {
+    for Compacted { partition, settings, spared } in compacted_partitions(state) {
         if !partition.dirty_offsets().is_empty() {
-            let lags = [settings.lag_ms_min, settings.lag_ms_max];
+            let lags = [settings.lag_ms_min, settings.lag_ms_max, spared.age_ms_max];
             ages.extend(lags.into_iter().filter(|lag_ms| (1..i64::MAX.cast_unsigned()).contains(lag_ms)));
         }
         if partition.compaction.waiting_tombstones.is_some() {

@@ -56,6 +56,18 @@ pub struct CompactionSettings {
     pub dirty_ratio_min: f64,
 }
 
+/// The newest records that compaction spares: those within both limits. In Kafka, they are in the active segment.
+///
+/// This is not a part of [`CompactionSettings`], because a change of those is visible in the state, and version 0.1.0
+/// must compute the same state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SparedRecords {
+    /// `segment.bytes`, counted from the end of the partition.
+    pub bytes_max: u64,
+    /// The lower of `segment.ms` and `max.compaction.lag.ms`.
+    pub age_ms_max: u64,
+}
+
 /// What a topic demands of a new batch. `None` means that the topic sets no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct WriteLimits {
@@ -129,6 +141,15 @@ impl Settings {
             lag_ms_max: self.value(ConfigKey::MaxCompactionLagMs).parse().ok()?,
             dirty_ratio_min: self.value(ConfigKey::MinCleanableDirtyRatio).parse().ok()?,
         })
+    }
+
+    /// Applies only to a compacted topic.
+    pub fn spared_records(&self) -> SparedRecords {
+        let limit = |key| self.value(key).parse::<u64>().unwrap_or(0);
+        SparedRecords {
+            bytes_max: limit(ConfigKey::SegmentBytes),
+            age_ms_max: limit(ConfigKey::SegmentMs).min(limit(ConfigKey::MaxCompactionLagMs)),
+        }
     }
 
     /// The configured limits, whether or not the cleanup policy applies them.

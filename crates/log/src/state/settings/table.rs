@@ -147,8 +147,7 @@ table! {
     /// How long a tombstone is kept after compaction has removed the older values of its key.
     DeleteRetentionMs = "delete.retention.ms" / "log.cleaner.delete.retention.ms":
         Enforced, Long(0), "86400000";
-    /// The minimum time from the append of a record until it can be compacted. Compaction does not wait for a new
-    /// segment.
+    /// The minimum time from the append of a record until it can be compacted.
     MinCompactionLagMs = "min.compaction.lag.ms" / "log.cleaner.min.compaction.lag.ms":
         Enforced, Long(0), "0";
     /// The time from the append of a record after which compaction starts, regardless of the dirty ratio.
@@ -157,10 +156,12 @@ table! {
     /// The fraction of a partition's bytes that must be uncompacted before compaction starts.
     MinCleanableDirtyRatio = "min.cleanable.dirty.ratio" / "log.cleaner.min.cleanable.ratio":
         Enforced, Ratio, "0.5";
+    /// Compaction spares this many of a partition's newest bytes while the disk has room. It does not affect files.
     SegmentBytes = "segment.bytes" / "log.segment.bytes":
-        Stored(FILES), Int(1 << 20, i32::MAX), "1073741824";
+        Enforced, Int(1 << 20, i32::MAX), "1073741824";
+    /// Compaction spares the newest records for at most this time. It does not affect files or retention.
     SegmentMs = "segment.ms" / "log.roll.ms":
-        Stored(FILES), Long(1), "604800000";
+        Enforced, Long(1), "604800000";
     SegmentJitterMs = "segment.jitter.ms" / "log.roll.jitter.ms":
         Stored(FILES), Long(0), "0";
     SegmentIndexBytes = "segment.index.bytes" / "log.index.size.max.bytes":

@@ -1,0 +1,28 @@
+//! Shares the disk among the newest records of all partitions, which compaction spares as Kafka spares its active
+//! segment.
+
+/// The largest limit for each partition with which the `wanted` bytes of all of them fit into `total_bytes`. So the
+/// partitions that want the most give way first.
+pub(super) fn share_bytes(mut wanted: Vec<u64>, total_bytes: u64) -> u64 {
+    wanted.sort_unstable();
+    let mut left_bytes = total_bytes;
+    for (served, bytes) in wanted.iter().enumerate() {
+        let share = left_bytes / (wanted.len() - served) as u64;
+        if *bytes > share {
+            return share;
+        }
+        left_bytes -= bytes;
+    }
+    u64::MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_greedy_partition_does_not_take_the_share_of_a_quiet_one() {
+        let share = |total_bytes| share_bytes(vec![1_000, 10, 200], total_bytes);
+        assert_eq!([1_210, 610, 110, 0].map(share), [u64::MAX, 400, 50, 0]);
+    }
+}
