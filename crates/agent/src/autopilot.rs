@@ -2,7 +2,8 @@
 //!
 //! Gossip tells which nodes are alive. Only the leader acts on this, with one change at a time, each committed before
 //! the next. A missed ping has no consequence: a dead voter stays a member for a long grace period, and is removed only
-//! if the remaining voters have a live majority. A member counts as dead only while neither gossip nor Raft hears it.
+//! if at least three voters remain, and a majority of them is alive. A member counts as dead only while neither gossip
+//! nor Raft hears it.
 
 use crate::names::{check_new_name, live_nodes};
 use crate::reports::Reports;
@@ -16,6 +17,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Two voters tolerate no failure. So removing the third one gains nothing, and would keep it out after its return.
+const VOTERS_MIN: usize = 3;
 /// The pause before a failed change is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// A change is logged once it has failed this many times in a row. A joining node may still be starting.
@@ -312,6 +315,7 @@ fn member_to_remove(
     grace: Duration,
 ) -> Option<Change> {
     let is_alive = |node_id| is_alive(status, seen, node_id);
+    let voters = status.members.iter().filter(|member| member.voter).count();
     let can_do_without = |gone: u64| {
         let rest = || status.members.iter().filter(|member| member.voter && member.node_id != gone);
         rest().filter(|member| is_alive(member.node_id)).count() > rest().count() / 2
@@ -334,7 +338,7 @@ fn member_to_remove(
             return Some(Change::Remove { node_id, why: "it has left" });
         }
         let Some(dead_for) = silence(node_id).map(|silence| silence.min(now - since)) else { continue };
-        if dead_for >= grace {
+        if dead_for >= grace && (!member.voter || voters > VOTERS_MIN) {
             return Some(Change::Remove { node_id, why: "it has been dead for the whole grace period" });
         }
     }
@@ -512,24 +516,35 @@ mod tests {
         let (status, seen) = world(&members, &others, now);
         assert_eq!(super::decide(&status, &seen, &|_| None, &Failures::new(), now + HOUR, HOUR), None);
         // The grace period begins with its last response.
-        let (status, seen) = world(&members[..3], &others[..2], now);
+        let (status, seen) = world(&[(1, true), (2, true), (3, false)], &others[..2], now);
         assert_eq!(super::decide(&status, &seen, &|_| Some(HOUR / 2), &Failures::new(), now + HOUR, HOUR), None);
     }
 
     #[tokio::test]
     async fn a_dead_voter_stays_for_the_grace_and_one_that_left_goes_at_once() {
         let now = clock::now();
-        let members = [(1, true), (2, true), (3, true)];
-        let state = |state| world(&members, &[(2, State::Alive), (3, state)], now);
+        let members = [(1, true), (2, true), (3, true), (4, true)];
+        let state = |state| world(&members, &[(2, State::Alive), (3, state), (4, State::Alive)], now);
         let (status, seen) = state(State::Dead { since: now });
         assert_eq!(decide(&status, &seen, now + HOUR / 2, HOUR), None);
         assert!(matches!(decide(&status, &seen, now + HOUR, HOUR), Some(Change::Remove { node_id: 3, .. })));
         let (status, seen) = state(State::Left { at: now });
         assert!(matches!(decide(&status, &seen, now, HOUR), Some(Change::Remove { node_id: 3, .. })));
         // Gossip never reported node 3, so its grace period begins when this node started.
-        let (status, seen) = world(&members, &[(2, State::Alive)], now);
+        let (status, seen) = world(&members, &[(2, State::Alive), (4, State::Alive)], now);
         assert_eq!(decide(&status, &seen, now + HOUR / 2, HOUR), None);
         assert!(matches!(decide(&status, &seen, now + HOUR, HOUR), Some(Change::Remove { node_id: 3, .. })));
+    }
+
+    #[tokio::test]
+    async fn one_of_three_voters_is_removed_only_if_it_asks_to_leave() {
+        let now = clock::now();
+        let decided = |state| {
+            let (status, seen) = world(&[(1, true), (2, true), (3, true)], &[(2, State::Alive), (3, state)], now);
+            decide(&status, &seen, now + HOUR, HOUR)
+        };
+        assert_eq!(decided(State::Dead { since: now }), None);
+        assert!(matches!(decided(State::Left { at: now }), Some(Change::Remove { node_id: 3, .. })));
     }
 
     #[tokio::test]

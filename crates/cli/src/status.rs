@@ -10,7 +10,9 @@ use crate::table::{or_dash, table};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use indicatif::DecimalBytes;
-use seedlog_client::{Dialer, Error, Finding, GetServersResponse, Gossip, HeldBack, LimitWarning, Liveness, Server};
+use seedlog_client::{
+    Dialer, Error, Finding, GetServersResponse, Gossip, HeldBack, LimitWarning, Liveness, Role, Server,
+};
 use seedlog_runtime::clock;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +24,8 @@ const OTHER_RESPONSES_MAX: Duration = Duration::from_millis(2300);
 
 pub const HELP: &str = "\
 The first line says whether the cluster is healthy: it has a leader, all members respond and are ready, none has a
-full disk or a damaged log, and all have the same policy files and the same `passwords` setting.
+full disk or a damaged log, and all have the same policy files and the same `passwords` setting. A cluster
+with two voters is never healthy, because neither of them can restart without an outage.
 
 Exits with 0 if the cluster is healthy, and with 1 otherwise. To check only that one node
 responds, use `seedlog node ping`. If only the node at --addr is reachable, for example through a forwarded port,
@@ -119,6 +122,9 @@ fn verdict(nodes: &[Member]) -> Verdict {
     for drift in access_findings(nodes) {
         problems += &format!(" Access control: {}.", drift.what);
     }
+    if has_two_voters(nodes) {
+        problems += " There are only two voters, so writes stop when either of them does; add a third node.";
+    }
     let is_healthy = leader.is_some() && problems.is_empty();
     let state = if !is_healthy {
         "has a problem"
@@ -128,6 +134,11 @@ fn verdict(nodes: &[Member]) -> Verdict {
         "is healthy"
     };
     Verdict { is_healthy, summary: format!("The cluster {state}: {leads}, {counts}.{problems}") }
+}
+
+/// Such a cluster looks replicated, but cannot do without either node.
+pub fn has_two_voters(nodes: &[Member]) -> bool {
+    nodes.iter().filter(|node| matches!(node.listed.role(), Role::Leader | Role::Voter)).count() == 2
 }
 
 /// The differences in access control among the members that have responded.
@@ -256,7 +267,6 @@ fn combine(responses: &[GetServersResponse], errors: &BTreeMap<String, String>) 
 }
 
 fn role(server: &Server) -> &'static str {
-    use seedlog_client::Role;
     match server.role() {
         // The node does not know yet that it is a member.
         Role::Unspecified if is_own(server) => "starting",

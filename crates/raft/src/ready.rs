@@ -161,6 +161,7 @@ impl Monitor {
             is_disk_full: leader != Leader::ThisNode
                 && self.node.disk_space().shortage().is_some_and(|it| it.has_refused),
             is_leader_unreachable: leader == Leader::Heard && contact.is_leader_unreachable(),
+            has_reached_a_peer: leader == Leader::Heard && contact.has_reached_a_peer(),
             is_behind: leader == Leader::Heard && contact.is_behind(applied.map(|it| it.index), config.leader_wait_max),
             leader,
             leader_silent_for: is_leader_silent.then(|| config.election_max()),

@@ -67,7 +67,10 @@ fn unready(why: &Unready) -> Finding {
         Unready::NoMajority { .. } => {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
-        Unready::LeaderUnreachable => (Certainty::Certain, "check that this node reaches the leader's gRPC port"),
+        Unready::LeaderUnreachable => (
+            Certainty::Certain,
+            "check that this node reaches the leader's gRPC port, and that its certificate is valid",
+        ),
         Unready::LeaderSilent { .. } => {
             (Certainty::Certain, "check that the other nodes reach this node's gRPC port, and that one of them leads")
         }
@@ -83,7 +86,7 @@ fn unready(why: &Unready) -> Finding {
         Unready::AwaitingFounders { .. } => {
             (Certainty::Possible, "if this persists, check that these nodes are running")
         }
-        Unready::NoLeader | Unready::CatchingUp => {
+        Unready::NoLeader | Unready::Connecting | Unready::CatchingUp => {
             (Certainty::Possible, "an election or a startup takes a few seconds: check again in a minute")
         }
     };

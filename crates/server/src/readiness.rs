@@ -23,6 +23,7 @@ impl Service {
             Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
             Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",
             Unready::LeaderSilent { .. } | Unready::NoLeader => "NO_LEADER",
+            Unready::Connecting => "CONNECTING",
             Unready::CatchingUp => "CATCHING_UP",
             Unready::NotVotingYet => "NOT_VOTING_YET",
             Unready::AwaitingFounders { .. } => "AWAITING_FOUNDERS",

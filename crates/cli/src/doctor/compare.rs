@@ -1,9 +1,9 @@
 //! Compares the nodes' clocks, versions, settings and cluster ids.
 
 use super::found::{Located, Response};
-use crate::status::{Member, access_findings};
+use crate::status::{Member, access_findings, has_two_voters};
 use seedlog_agent::finding;
-use seedlog_client::{Certainty, Finding, Role};
+use seedlog_client::{Certainty, Finding};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -71,11 +71,9 @@ fn versions(members: &[Member]) -> Option<Finding> {
 }
 
 fn voters(members: &[Member]) -> Option<Finding> {
-    let votes = |member: &&Member| matches!(member.listed.role(), Role::Leader | Role::Voter);
     let what = "the cluster has two voters, so it accepts no records when one of them fails";
     let advice = "add a third node with --start-join-addrs";
-    let has_two = members.iter().filter(votes).count() == 2;
-    has_two.then(|| finding("TWO_VOTERS", Certainty::Certain, what, advice))
+    has_two_voters(members).then(|| finding("TWO_VOTERS", Certainty::Certain, what, advice))
 }
 
 /// A member that serves, and that the gossip of the leader does not hear.

@@ -88,6 +88,11 @@ impl Contact {
         self.lock().responses.insert(node_id, clock::now());
     }
 
+    /// Whether any node has responded to a call of this process. That proves that peers accept its certificate.
+    pub fn has_reached_a_peer(&self) -> bool {
+        !self.lock().responses.is_empty()
+    }
+
     /// Notes that a follower has responded, and what it says about itself.
     pub fn note_report(&self, node_id: u64, response: &AppendResponse) {
         let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *response;

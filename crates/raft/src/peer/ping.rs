@@ -5,6 +5,7 @@
 //!
 //! A gap: the simulation cannot cut only the connections that one side opens, so only real processes test the failure.
 
+use crate::leader::Leading;
 use crate::node::Node;
 use seedlog_runtime::clock;
 use std::convert::Infallible;
@@ -21,7 +22,15 @@ pub async fn run(node: &Node) -> Infallible {
     loop {
         let leader = heard();
         let has_failed = match leader.and_then(|it| node.known_addresses().remove_entry(&it.leader_id.voted_for)) {
-            Some((node_id, address)) => node.peers().ping(node_id, &address).await.is_err(),
+            Some((node_id, address)) => {
+                let response = node.peers().ping(node_id, &address).await;
+                response.inspect(|()| contact.note_response(node_id)).is_err()
+            }
+            // The node is not ready before its first successful call.
+            None if !contact.has_reached_a_peer() && node.leader_now() != Leading::ThisNode => {
+                clock::sleep(node.config().heartbeat / 4).await;
+                continue;
+            }
             None => false,
         };
 

@@ -36,6 +36,9 @@ pub enum Unready {
     /// The follower can neither forward writes nor confirm reads.
     #[error("this node hears the leader, but its own calls do not reach the leader")]
     LeaderUnreachable,
+    /// The follower has just started. Its peers may yet refuse its certificate.
+    #[error("this node has not connected to another node yet")]
+    Connecting,
     /// The names of the members that take no entries, or take them too late. They include this node, or the other
     /// voters are not a majority.
     #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
@@ -64,7 +67,7 @@ pub enum Unready {
 impl Unready {
     /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
     pub fn is_lasting(&self) -> bool {
-        !matches!(self, Unready::NoLeader | Unready::CatchingUp | Unready::NotVotingYet)
+        !matches!(self, Unready::NoLeader | Unready::Connecting | Unready::CatchingUp | Unready::NotVotingYet)
     }
 }
 
@@ -97,6 +100,8 @@ pub struct Facts<'a> {
     pub leader: Leader,
     /// This node's calls do not reach the newest leader.
     pub is_leader_unreachable: bool,
+    /// Another node has responded to a call of this process.
+    pub has_reached_a_peer: bool,
     /// The time limit for an election, if this node has been without a leader for longer.
     pub leader_silent_for: Option<Duration>,
     /// The voters that do not respond. Empty if the others are a majority.
@@ -154,6 +159,9 @@ pub fn decide(facts: &Facts) -> Option<Unready> {
     let has_applied_this_term = facts.applied.is_some_and(|last| last.term == facts.term);
     if !has_applied_this_term || (follows && facts.is_behind) {
         return Some(Unready::CatchingUp);
+    }
+    if follows && !facts.has_reached_a_peer {
+        return Some(Unready::Connecting);
     }
     awaits_promotion(facts).then_some(Unready::NotVotingYet)
 }
@@ -222,6 +230,7 @@ mod tests {
             term: 7,
             applied: Some(EntryId { term: 7, index: 100 }),
             is_behind: false,
+            has_reached_a_peer: true,
         }
     }
 
@@ -234,8 +243,9 @@ mod tests {
     #[test]
     fn each_fault_hides_the_less_basic_ones() {
         type Fault = fn(&mut Facts);
-        let faults: [(Fault, Unready); 12] = [
+        let faults: [(Fault, Unready); 13] = [
             (|it| it.node_id = 4, NotVotingYet),
+            (|it| it.has_reached_a_peer = false, Connecting),
             (|it| it.is_behind = true, CatchingUp),
             (|it| it.is_leader_unreachable = true, LeaderUnreachable),
             (|it| it.leader = NotHeard, NoLeader),

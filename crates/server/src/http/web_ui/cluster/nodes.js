@@ -27,6 +27,8 @@ export function health({ data, error }) {
   if (!data.servers.some((server) => server.is_leader)) return { tone: "bad", text: "No leader" };
   const unhealthy = data.servers.filter((server) => stateOf(server).tone !== "good").length;
   if (unhealthy > 0) return { tone: "warn", text: `${unhealthy} of ${count(data.servers.length, "node")} unhealthy` };
+  const voters = data.servers.filter((server) => server.role !== "learner").length;
+  if (voters === 2) return { tone: "warn", text: "Only two voters" };
   return { tone: "good", text: "Cluster healthy" };
 }
 
