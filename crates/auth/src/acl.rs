@@ -68,6 +68,16 @@ pub struct Refused {
 impl Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Refused { who, permission, object } = self;
+        if *permission == Permission::BACKUP {
+            return write!(
+                f,
+                "the policy file does not allow {:?} the action admin on {}; a backup contains all records and \
+                 password keys, so no ACL can allow it",
+                who.subject(),
+                shown(object)
+            );
+        }
+
         write!(f, "the access control list does not allow {:?} ", who.subject())?;
         // Users mostly get their permissions from bindings, so the message has the terms of those.
         match permission.missing_operation(object).filter(|_| who.user_name().is_some()) {

@@ -35,6 +35,7 @@ mod nodes;
 mod output;
 mod own_trace;
 mod password;
+mod permissions;
 mod ping;
 mod produce;
 mod progress;

@@ -8,6 +8,7 @@ use crate::connect::{self, Connection, Found};
 use crate::failure::{Exit, Failure};
 use crate::local_path;
 use crate::output::{self, Output};
+use crate::permissions;
 use clap::Args;
 use seedlog_backup::{Error, Taken, Target, take};
 use seedlog_log::DataDir;
@@ -60,6 +61,10 @@ pub async fn run(args: Backup, format: Output) -> Exit {
     let Taken { cluster_id, topics, new_records, new_bytes, missed_records, missed, is_confirmed } = taken;
     if missed_records > 0 {
         report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
+    }
+
+    if let Some(readable) = permissions::open_to_others(Path::new(&args.target)) {
+        eprintln!("seedlog: {}; {}", readable.what, readable.advice);
     }
 
     let as_json = json!({

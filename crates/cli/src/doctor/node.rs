@@ -57,7 +57,14 @@ impl Node {
         let policy = self.certificates.iter().zip(&self.cluster_acl);
         let policy = policy.filter_map(|(files, acl)| certificates::without_peer_rule(&files.to_peers.cert, acl));
         let space = space::findings(&self.data_dir, reserve_bytes, history);
-        machine::findings(self.is_open).into_iter().chain(space).chain(certificates).chain(policy).collect()
+        let readable = crate::permissions::open_to_others(&self.data_dir);
+        machine::findings(self.is_open)
+            .into_iter()
+            .chain(space)
+            .chain(readable)
+            .chain(certificates)
+            .chain(policy)
+            .collect()
     }
 }
 

@@ -8,7 +8,7 @@ use std::ffi::CString;
 use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileExt, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -70,6 +70,19 @@ fn read_limit(read: impl FnOnce(&mut libc::rlimit) -> libc::c_int) -> io::Result
     if read(&mut limit) == 0 { Ok(limit) } else { Err(io::Error::last_os_error()) }
 }
 
+/// The permissions of a new directory at `path`, before the umask. Only the owner has access, unless the parent has the
+/// setgid bit. That is how an administrator, or Kubernetes' `fsGroup`, shares a directory with a group.
+fn directory_mode(path: &Path) -> u32 {
+    const SETGID: u32 = 0o2000;
+    let parent = path.parent().and_then(|parent| parent.metadata().ok());
+    if parent.is_some_and(|parent| parent.mode() & SETGID != 0) { 0o770 } else { 0o700 }
+}
+
+/// As [`directory_mode`], for a file.
+fn file_mode(path: &Path) -> u32 {
+    directory_mode(path) & 0o666
+}
+
 impl Disk for RealDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         let mut options = fs::OpenOptions::new();
@@ -77,7 +90,7 @@ impl Disk for RealDisk {
             // An operator may put a named pipe where a file is expected, and opening it would wait for a writer.
             OpenMode::Read => options.read(true).custom_flags(libc::O_NONBLOCK),
             OpenMode::ReadWrite => options.read(true).write(true),
-            OpenMode::CreateNew => options.read(true).write(true).create_new(true),
+            OpenMode::CreateNew => options.read(true).write(true).create_new(true).mode(file_mode(path)),
         };
         let file = options.open(path).map_err(|error| named("open", path, error))?;
         Ok(Arc::new(RealFile { file, path: path.to_owned() }))
@@ -95,7 +108,7 @@ impl Disk for RealDisk {
     fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
         let copy = || {
             let mut original = fs::File::open(from)?;
-            let mut copy = fs::File::create_new(to)?;
+            let mut copy = fs::OpenOptions::new().write(true).create_new(true).mode(file_mode(to)).open(to)?;
             io::copy(&mut original, &mut copy)?;
             copy.sync_data()
         };
@@ -142,7 +155,7 @@ impl Disk for RealDisk {
 
         let parent = parent.ok_or_else(|| named("create directory", dir, io::ErrorKind::InvalidInput.into()))?;
         self.create_dir_all(parent)?;
-        match fs::create_dir(dir) {
+        match fs::DirBuilder::new().mode(directory_mode(dir)).create(dir) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => {}
             other => other.map_err(|error| named("create directory", dir, error))?,
         }
@@ -162,7 +175,8 @@ impl Disk for RealDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let lock = || {
-            let file = fs::OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
+            let file =
+                fs::OpenOptions::new().create(true).truncate(false).write(true).mode(file_mode(path)).open(path)?;
             file.try_lock()?;
             Ok(RealLock { _file: file })
         };

@@ -1,0 +1,36 @@
+//! Finds data that every account on the machine can read, as version 0.1.0 created it.
+
+#![allow(clippy::disallowed_methods, reason = "the simulated disk has no permissions")]
+
+use seedlog_agent::finding;
+use seedlog_client::{Certainty, Finding};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+const OTHERS_READ: u32 = 0o004;
+const OTHERS_SEARCH: u32 = 0o001;
+/// The files with records or password keys are at most this deep in a data directory or a backup.
+const DEPTH_MAX: u32 = 3;
+const PRIVATE_EXTENSIONS: [&str; 3] = ["store", "state", "chunk"];
+
+/// `Some` if other accounts can read the data directory or the backup in `dir`. Blocks.
+pub fn open_to_others(dir: &Path) -> Option<Finding> {
+    let shown = dir.display();
+    let what = format!("every account on this machine may read the records and password keys in {shown}");
+    let advice = format!("run `chmod -R o-rwx {shown}`");
+    has_readable_data(dir, DEPTH_MAX).then(|| finding("DATA_READABLE", Certainty::Certain, what, advice))
+}
+
+fn has_readable_data(path: &Path, depth_max: u32) -> bool {
+    let Ok(metadata) = path.metadata() else { return false };
+    let mode = metadata.permissions().mode();
+    if !metadata.is_dir() {
+        let is_data = path.extension().is_some_and(|extension| PRIVATE_EXTENSIONS.iter().any(|it| extension == *it));
+        return is_data && mode & OTHERS_READ != 0;
+    }
+    if mode & OTHERS_SEARCH == 0 || depth_max == 0 {
+        return false;
+    }
+    let Ok(entries) = path.read_dir() else { return false };
+    entries.flatten().any(|entry| has_readable_data(&entry.path(), depth_max - 1))
+}
