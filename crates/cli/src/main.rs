@@ -22,6 +22,7 @@ mod group;
 mod habits;
 mod host_names;
 mod host_port;
+mod http_server;
 mod k8s_hook;
 mod kafka_broker;
 mod local_path;

@@ -30,7 +30,7 @@ impl MirrorMachine {
     /// Creates the machine and starts it.
     pub fn build(plan: &Plan, mirroring: &Mirroring, world: &World, there: &World) -> MirrorMachine {
         let options = MirrorOptions {
-            skip_trimmed: plan.trims(),
+            skip_trimmed: if plan.trims() { vec!["*".to_owned()] } else { Vec::new() },
             buffer_bytes_max: mirroring.buffer_bytes_max,
             poll_interval: Duration::from_millis(mirroring.look_every_ms),
             ..MirrorOptions::default()
@@ -79,7 +79,7 @@ impl MirrorMachine {
             let mut moved_ns = now_ns();
             while !here.world.complained() {
                 if let Ok(status) = mirror.status().await {
-                    if status.lag() == 0 {
+                    if status.lag() == 0 && status.failed_topics.is_empty() {
                         return true;
                     }
                     if copied(&status) != position {
@@ -184,25 +184,52 @@ impl Here {
             match news {
                 MirrorEvent::Began(status) if copied(&status) > 0 => world.fired("mirror_went_on"),
                 MirrorEvent::Began(_) | MirrorEvent::HeldBack(_) | MirrorEvent::SourceDeleted { .. } => {}
-                MirrorEvent::OffsetsRefused { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
+                MirrorEvent::TopicFailed {
+                    error: MirrorError::TopicReplaced { .. } | MirrorError::MissedDeletions { .. },
+                    ..
+                }
+                | MirrorEvent::TopicRecovered { .. } => {}
+                MirrorEvent::TopicFailed { error, .. } | MirrorEvent::OffsetsFailed { error }
+                    if error.is_transient() => {}
+                MirrorEvent::TopicFailed { .. }
+                | MirrorEvent::OffsetsRefused { .. }
+                | MirrorEvent::OffsetsFailed { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
                 MirrorEvent::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
                 MirrorEvent::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),
                 MirrorEvent::Trouble { .. } => world.fired("mirror_in_trouble"),
             }
         };
-        loop {
-            match self.mirror().run(tell).await {
-                Err(MirrorError::TopicReplaced { topic, mirror_of }) if self.source.deletes(&topic) => {
-                    self.delete_copy(&topic, &mirror_of).await
-                }
-                Err(MirrorError::MissedDeletions { .. }) if changelog::copies::has_removed_tombstones(world) => {
-                    self.delete_compacted_copy().await
-                }
-                ended => break world.complain("mirror", format!("the mirror gave up: {ended:?}")),
-            }
-            madsim::time::sleep(Duration::from_millis(50)).await;
+        let mirror = self.mirror();
+        seedlog_runtime::select! {
+            ended = mirror.run(tell) => world.complain("mirror", format!("the mirror gave up: {ended:?}")),
+            error = self.repair_failed_topics(&mirror) => world.complain("mirror", format!("a topic failed: {error}")),
         }
         std::future::pending::<()>().await;
+    }
+
+    /// Acts as the operator of the running mirror. Returns the first failure that no fault explains.
+    async fn repair_failed_topics(&self, mirror: &Mirror) -> MirrorError {
+        loop {
+            madsim::time::sleep(Duration::from_millis(200)).await;
+            if mirror.progress().failed_topics.is_empty() {
+                continue;
+            }
+
+            // The mirror lists a topic until its next attempt, also if its copy has been deleted since.
+            let Ok(status) = self.mirror().status().await else { continue };
+            for error in status.failed_topics.into_values() {
+                match error {
+                    MirrorError::TopicReplaced { topic, mirror_of } if self.source.deletes(&topic) => {
+                        self.delete_copy(&topic, &mirror_of).await
+                    }
+                    MirrorError::MissedDeletions { .. } if changelog::copies::has_removed_tombstones(&self.world) => {
+                        self.delete_compacted_copy().await
+                    }
+                    error if error.is_transient() => {}
+                    error => return error,
+                }
+            }
+        }
     }
 
     /// The operator deletes the copy of a deleted topic, so that the mirror can copy the namesake.

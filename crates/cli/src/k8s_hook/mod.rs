@@ -1,6 +1,5 @@
 //! `seedlog k8s-hook`: tells Metacontroller which services the pods of a StatefulSet need.
 
-mod connections;
 mod services;
 
 use crate::failure::{Exit, Failure};
@@ -52,7 +51,7 @@ pub async fn run(args: Hook) -> Exit {
         .route("/sync", post(|body| serve(body, services::sync)))
         .route("/finalize", post(|body| serve(body, services::finalize)))
         .route("/livez", get(|| async { "ok\n" }));
-    connections::serve(listener, router, signals.next()).await;
+    crate::http_server::serve(listener, router, signals.next()).await;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -103,6 +103,11 @@ impl MirrorError {
         }
     }
 
+    /// Whether the error concerns a whole cluster or the mirror itself, wherever it has occurred.
+    pub(super) fn stops_the_mirror(&self) -> bool {
+        matches!(self, MirrorError::ClusterChanged { .. } | MirrorError::SourceRolledBack | MirrorError::Fenced { .. })
+    }
+
     /// Whether the next attempt may succeed.
     pub fn is_transient(&self) -> bool {
         match self {

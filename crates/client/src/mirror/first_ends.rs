@@ -1,6 +1,7 @@
 //! The records that a mirror must copy before it may finish successfully.
 
 use super::MirrorError;
+use super::failures::Failures;
 use super::pair::Pair;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
@@ -47,18 +48,21 @@ impl FirstEnds {
         self.0.get(&topic_id)?.ends.get(partition as usize)
     }
 
-    /// Checks that each topic is copied, or can still be copied.
+    /// Checks that each topic is copied, or can still be copied. Adds those that the source has deleted to `failures`.
     ///
     /// # Errors
-    /// If the source no longer has records that a copy lacks.
-    pub fn update(&mut self, pairs: &[Pair]) -> Result<(), MirrorError> {
+    /// If a partition of the source has become shorter.
+    pub fn update(&mut self, pairs: &[Pair], failures: &Failures) -> Result<(), MirrorError> {
         let pairs: BTreeMap<u32, &Pair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
         for (id, Goal { first, ends, is_copied }) in &mut self.0 {
             let topic = first.name.clone();
             let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
                 Some(pair) => pair,
                 None if *is_copied => continue,
-                None => return Err(MirrorError::Unfinished { topic }),
+                None => {
+                    failures.add(&first.name, MirrorError::Unfinished { topic });
+                    continue;
+                }
             };
 
             *is_copied = true;
@@ -98,8 +102,10 @@ mod tests {
             let pair = |source| Pair::new("a", source, copied.map(|end| topic(1, end)));
             let first = [pair(topic(7, 5))];
             let mut ends = FirstEnds::of([topic(7, 5)]);
-            ends.update(&first).unwrap();
-            let updated = ends.update(later.map(pair).as_slice());
+            let failures = Failures::default();
+            ends.update(&first, &failures).unwrap();
+            let updated = ends.update(later.map(pair).as_slice(), &failures);
+            let updated = failures.topics().pop_first().map_or(updated, |(_, error)| Err(error));
             assert!(format!("{updated:?}").contains(wanted), "{wanted}: {updated:?}");
         }
     }

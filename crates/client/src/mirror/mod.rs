@@ -5,10 +5,13 @@
 //! position, and the mirror stores nothing that a crash could lose. Two mirrors of the same source slow each other down
 //! but do no harm. Batches stay whole and compressed. Only the term and the append time are those of the destination.
 //! The mirror also copies the committed offsets of consumer groups, about once a second.
+//!
+//! If one topic cannot be copied, the others continue, but no group offsets are copied until it recovers or is excluded.
 
 mod compare;
 mod copy;
 mod error;
+mod failures;
 mod first_ends;
 mod offsets;
 mod pair;
@@ -17,6 +20,7 @@ mod run;
 mod status;
 
 pub use error::{MirrorError, Side};
+pub use failures::FailedTopics;
 pub use pair::PartitionStatus;
 pub use status::MirrorStatus;
 
@@ -25,18 +29,22 @@ use crate::cluster::Cluster;
 use crate::error::Error;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use seedlog_runtime::clock::Instant;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use wildmatch::WildMatch;
 
 /// Options of a [`Mirror`].
 #[derive(Debug, Clone)]
 pub struct MirrorOptions {
     /// The topics to copy. Empty: all that the caller may use, also future ones.
     pub topics: Vec<String>,
-    /// Skip records that the source deleted before they were copied. Otherwise they are an error. This
-    /// **deletes** the older records of that partition at the destination.
-    pub skip_trimmed: bool,
+    /// Patterns of the topics to leave out. In a pattern, `*` stands for any text and `?` for one character.
+    pub exclude: Vec<String>,
+    /// Patterns of the topics in which to skip records that the source deleted before they were copied. This
+    /// **deletes** the older records of that partition at the destination. Any other topic with such a gap fails.
+    pub skip_trimmed: Vec<String>,
     /// End when all records are copied that the source had at the start. A compacted partition is copied until a read
     /// reaches its current end, because later records may have replaced some of them.
     pub ends_at_end: bool,
@@ -53,13 +61,30 @@ impl Default for MirrorOptions {
     fn default() -> MirrorOptions {
         MirrorOptions {
             topics: Vec::new(),
-            skip_trimmed: false,
+            exclude: Vec::new(),
+            skip_trimmed: Vec::new(),
             ends_at_end: false,
             fencing_token: None,
             buffer_bytes_max: 32 << 20,
             poll_interval: Duration::from_millis(200),
         }
     }
+}
+
+impl MirrorOptions {
+    /// Whether [`MirrorOptions::skip_trimmed`] covers the topic.
+    pub fn skips_trimmed(&self, topic: &str) -> bool {
+        matches_any(&self.skip_trimmed, topic)
+    }
+
+    fn selects(&self, topic: &str) -> bool {
+        let is_named = self.topics.is_empty() || self.topics.iter().any(|name| name == topic);
+        is_named && !matches_any(&self.exclude, topic)
+    }
+}
+
+fn matches_any(patterns: &[String], topic: &str) -> bool {
+    patterns.iter().any(|pattern| WildMatch::new(pattern).matches(topic))
 }
 
 /// The progress of a mirror.
@@ -70,6 +95,10 @@ pub struct Progress {
     /// The number of offsets that are still to be copied, as last seen. `None`: not known yet, or the last round
     /// failed.
     pub lag: Option<u64>,
+    /// While there are any, no group offsets are copied.
+    pub failed_topics: FailedTopics,
+    /// When the source had the group offsets that were copied last.
+    pub offsets_read_at: Option<Instant>,
 }
 
 /// An event of a running mirror.
@@ -85,6 +114,12 @@ pub enum MirrorEvent {
     SourceDeleted { topic: String },
     /// The destination does not take the committed offsets of this group. The mirror continues, and tries them again.
     OffsetsRefused { group: String, error: Error },
+    /// No group offsets could be copied. The records continue.
+    OffsetsFailed { error: MirrorError },
+    /// This topic cannot be copied. The mirror continues with the others, and tries it again every few seconds.
+    TopicFailed { topic: String, error: MirrorError },
+    /// A failed topic is being copied again, or the source has deleted it.
+    TopicRecovered { topic: String },
     /// The mirror cannot copy now and will try again.
     Trouble { error: MirrorError },
 }

@@ -9,12 +9,14 @@ use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, GroupTopic, PartitionOffset, TopicOffsets};
+use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 /// The groups of the source at one moment.
 pub(super) struct SourceOffsets {
     groups: Vec<Group>,
+    pub read_at: Instant,
     /// The ends of the partitions by topic id, from the first list of topics after that moment.
     ends: Option<BTreeMap<u32, Vec<u64>>>,
 }
@@ -34,7 +36,7 @@ impl SourceOffsets {
 impl Mirror {
     pub(super) async fn source_offsets(&self) -> Result<SourceOffsets, MirrorError> {
         let groups = self.source.list_groups().await.map_err(MirrorError::at(Side::Source))?;
-        Ok(SourceOffsets { groups, ends: None })
+        Ok(SourceOffsets { groups, read_at: clock::now(), ends: None })
     }
 
     /// `refused` has the groups whose refusal was reported. A refused group stops neither the records nor other groups.

@@ -109,7 +109,10 @@ impl Pair {
         let was_taken_away = claimed == Some(copy.id);
         match &*copy.mirror_of {
             same if same == self.mirror_of => {}
-            "" if was_written(copy) || was_taken_away => return Err(MirrorError::Writable { topic }),
+            // A claim number shows that an operator has taken the topic from a mirror, even if it has no records.
+            "" if was_written(copy) || copy.mirror_claim > 0 || was_taken_away => {
+                return Err(MirrorError::Writable { topic });
+            }
             other if cluster_of(other) == cluster_of(&self.mirror_of) => {
                 return Err(MirrorError::TopicReplaced { topic, mirror_of: other.to_owned() });
             }
@@ -176,6 +179,7 @@ mod tests {
             (topic("", &[0]), None, "Ok"),
             (topic("c/7", &[5, 5]), None, "Ok"),
             (topic("", &[0]), Some(7), "Writable"),
+            (Topic { mirror_claim: 2, ..topic("", &[0]) }, None, "Writable"),
             (topic("", &[0, 1]), None, "Writable"),
             (topic("a/6", &[0]), None, "TopicReplaced"),
             (topic("c/7", &[5]), Some(7), "OtherSource"),

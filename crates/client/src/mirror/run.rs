@@ -1,18 +1,24 @@
 //! Runs a mirror in rounds. Each round asks both clusters for their topics, and gives each partition that lags a turn.
 
+use super::failures::Failures;
 use super::first_ends::FirstEnds;
 use super::offsets::SourceOffsets;
 use super::pair::{Pair, PartitionStatus};
 use super::status::Claimed;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
+use futures_util::TryFutureExt as _;
 use seedlog_api::MAX_MESSAGE_BYTES;
 use seedlog_api::v1::{ConfigChange, MirrorConditions, Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
+/// Calls for group offsets that keep timing out take one part of the time in this many.
+const FAILING_OFFSETS_TIME_PARTS: u32 = 5;
+const RETRY_TOPICS_EVERY: Duration = Duration::from_secs(2);
 /// The settings that a new copy of a compacted topic gets, besides the cleanup policy.
 const COMPACTION_SETTINGS: [&str; 6] = [
     "delete.retention.ms",
@@ -37,7 +43,11 @@ struct Run {
     new_copies: BTreeSet<String>,
     /// The group offsets that wait for their records.
     offsets: Option<SourceOffsets>,
-    offsets_copied: Option<clock::Instant>,
+    /// When to read the group offsets again. `None`: at once.
+    offsets_due_at: Option<clock::Instant>,
+    /// Why a mirror that ends has not copied the group offsets.
+    offsets_error: Option<MirrorError>,
+    topics_retried_at: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
     /// A partition that, in the last round, had not reached its first end because of an open transaction.
     held_back: Option<PartitionStatus>,
@@ -59,13 +69,17 @@ impl Mirror {
     /// next mirror continues where the destination ends.
     ///
     /// # Errors
-    /// If trying again cannot help: see [`MirrorError`].
+    /// If no topic can continue, and trying again cannot help. A mirror that ends also returns the error of a failed
+    /// topic or of the group offsets, after it has copied all other records.
     pub async fn run(&self, mut report: impl FnMut(MirrorEvent) + Send) -> Result<(), MirrorError> {
         let mut pause = BACKOFF_MIN;
         let mut run = Run::default();
+        self.locked().failed_topics.clear();
         loop {
             let before = self.progress().copied;
-            let round = self.round(&mut run, &mut report).await;
+            let failures = self.topics_to_leave_out(&mut run);
+            let round = self.round(&mut run, &failures, &mut report).await;
+            self.publish(&failures, round.is_ok(), &mut report);
             if round.is_ok() || self.progress().copied > before {
                 pause = BACKOFF_MIN;
             }
@@ -74,7 +88,10 @@ impl Mirror {
                 Ok(0) => {
                     match run.held_back.take() {
                         Some(status) => report(MirrorEvent::HeldBack(status)),
-                        None if self.options.ends_at_end => return Ok(()),
+                        None if self.options.ends_at_end => {
+                            let first_failure = self.progress().failed_topics.into_values().next();
+                            return first_failure.or(run.offsets_error).map_or(Ok(()), Err);
+                        }
                         None => {}
                     }
                     clock::sleep(self.options.poll_interval).await;
@@ -83,6 +100,7 @@ impl Mirror {
                 Err(error) if !error.is_transient() => return Err(error),
                 Err(error) => {
                     run.is_compared = false;
+                    run.offsets_due_at = run.offsets_due_at.min(Some(clock::now() + COPY_OFFSETS_EVERY));
                     self.locked().lag = None;
                     report(MirrorEvent::Trouble { error });
                     clock::sleep(next_backoff(&mut pause)).await;
@@ -91,50 +109,124 @@ impl Mirror {
         }
     }
 
-    /// Returns the number of partitions that had records to copy.
-    async fn round(&self, run: &mut Run, report: Report<'_>) -> Result<usize, MirrorError> {
-        let is_due = run.offsets_copied.is_none_or(|at| at + COPY_OFFSETS_EVERY <= clock::now());
-        if is_due && run.offsets.is_none() {
-            run.offsets = Some(self.source_offsets().await?);
+    /// The failed topics, unless it is time to try them again.
+    fn topics_to_leave_out(&self, run: &mut Run) -> Failures {
+        let is_due = run.topics_retried_at.is_none_or(|at| at.elapsed() >= RETRY_TOPICS_EVERY);
+        if is_due && !self.options.ends_at_end {
+            run.topics_retried_at = Some(clock::now());
+            return Failures::default();
         }
-        let mut pairs = self.checked_pairs(run, report).await?;
+        Failures::starting_with(self.progress().failed_topics)
+    }
+
+    /// Returns the number of partitions that had records to copy.
+    async fn round(&self, run: &mut Run, failures: &Failures, report: Report<'_>) -> Result<usize, MirrorError> {
+        self.read_offsets_if_due(run, report).await?;
+        let mut pairs = self.checked_pairs(run, failures, report).await?;
         run.forget_deleted(&pairs, report);
 
         run.held_back = None;
         let mut turns = Vec::new();
-        for pair in &mut pairs {
-            for status in self.prepare(run, pair, report).await? {
-                turns.push((&*pair, status));
+        for pair in pairs.iter_mut().filter(|pair| !failures.contains(&pair.source.name)) {
+            let prepared = self.prepare(run, pair, report).await;
+            let pair = &*pair;
+            match prepared {
+                Ok(lagging) => turns.extend(lagging.into_iter().map(|status| (pair, status))),
+                Err(error) => self.isolate(failures, pair, error)?,
             }
         }
         let first_ends = run.first_ends.as_ref().expect("the topics were listed");
-        self.for_each(&turns, |(pair, status)| self.copy(pair, status, first_ends)).await?;
+        self.for_each(&turns, |(pair, status)| {
+            self.copy(pair, status, first_ends).or_else(|error| ready(self.isolate(failures, pair, error)))
+        })
+        .await?;
         let turn_count = turns.len();
 
-        let Some(offsets) = &mut run.offsets else { return Ok(turn_count) };
-        let are_reached = if self.options.ends_at_end {
-            // The offsets were read before the first ends.
-            turn_count == 0 && run.held_back.is_none()
-        } else {
-            offsets.are_reached(&pairs)
-        };
-        if are_reached {
-            self.copy_offsets(offsets, &pairs, &mut run.refused_groups, report).await?;
-            run.offsets = None;
-            // Many groups take long, and the records must get their turn in between.
-            run.offsets_copied = Some(clock::now());
+        // Any commit may stand for records of a failed topic.
+        if failures.topics().is_empty() {
+            self.copy_offsets_if_reached(run, &pairs, turn_count, report).await?;
         }
         Ok(turn_count)
     }
 
+    async fn read_offsets_if_due(&self, run: &mut Run, report: Report<'_>) -> Result<(), MirrorError> {
+        let began = clock::now();
+        if run.offsets.is_some() || run.offsets_error.is_some() || run.offsets_due_at > Some(began) {
+            return Ok(());
+        }
+        match self.source_offsets().await {
+            Ok(offsets) => run.offsets = Some(offsets),
+            Err(error) => self.postpone_offsets(run, error, began, report)?,
+        }
+        Ok(())
+    }
+
+    async fn copy_offsets_if_reached(
+        &self,
+        run: &mut Run,
+        pairs: &[Pair],
+        turn_count: usize,
+        report: Report<'_>,
+    ) -> Result<(), MirrorError> {
+        let Some(offsets) = &mut run.offsets else { return Ok(()) };
+        let are_reached = if self.options.ends_at_end {
+            // The offsets were read before the first ends.
+            turn_count == 0 && run.held_back.is_none()
+        } else {
+            offsets.are_reached(pairs)
+        };
+        if !are_reached {
+            return Ok(());
+        }
+
+        let began = clock::now();
+        if let Err(error) = self.copy_offsets(offsets, pairs, &mut run.refused_groups, report).await {
+            return self.postpone_offsets(run, error, began, report);
+        }
+        self.locked().offsets_read_at = Some(offsets.read_at);
+        run.offsets = None;
+        // Many groups take long, and the records must get their turn in between.
+        run.offsets_due_at = Some(clock::now() + COPY_OFFSETS_EVERY);
+        Ok(())
+    }
+
+    /// Lets the records continue after a call for the group offsets has failed, which `began` at this time.
+    fn postpone_offsets(
+        &self,
+        run: &mut Run,
+        error: MirrorError,
+        began: clock::Instant,
+        report: Report<'_>,
+    ) -> Result<(), MirrorError> {
+        // A mirror that ends cannot read the offsets later, because they must precede its first ends.
+        if error.stops_the_mirror() || (self.options.ends_at_end && error.is_transient()) {
+            return Err(error);
+        }
+
+        let pause = COPY_OFFSETS_EVERY.max((FAILING_OFFSETS_TIME_PARTS - 1) * began.elapsed());
+        run.offsets_due_at = Some(clock::now() + pause);
+        run.offsets = None;
+        if self.options.ends_at_end {
+            run.offsets_error = Some(error);
+        } else {
+            report(MirrorEvent::OffsetsFailed { error });
+        }
+        Ok(())
+    }
+
     /// Lists the topics to copy, and checks that this run may continue each copy.
-    async fn checked_pairs(&self, run: &mut Run, report: Report<'_>) -> Result<Vec<Pair>, MirrorError> {
+    async fn checked_pairs(
+        &self,
+        run: &mut Run,
+        failures: &Failures,
+        report: Report<'_>,
+    ) -> Result<Vec<Pair>, MirrorError> {
         let first_ends = match &mut run.first_ends {
             Some(first_ends) => first_ends,
             None => run.first_ends.insert(self.first_ends().await?),
         };
-        let (status, pairs) = self.list_pairs(&run.claimed, !run.is_compared).await?;
-        for pair in &pairs {
+        let (status, pairs) = self.list_pairs(&run.claimed, !run.is_compared, failures).await?;
+        for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             pair.check_fence(self.options.fencing_token)?;
         }
 
@@ -144,7 +236,7 @@ impl Mirror {
             report(MirrorEvent::Began(status));
         }
 
-        first_ends.update(&pairs)?;
+        first_ends.update(&pairs, failures)?;
         Ok(pairs)
     }
 
@@ -275,7 +367,7 @@ impl Mirror {
 
         // A new copy begins where the source begins, and has no record to lose, unless another mirror has filled it.
         let loses_nothing = is_new_copy && status.destination.is_empty();
-        if !loses_nothing && !self.options.skip_trimmed {
+        if !loses_nothing && !self.options.skips_trimmed(&topic) {
             return Err(MirrorError::Trimmed { topic, partition, trimmed });
         }
 

@@ -1,12 +1,15 @@
 //! Asks both clusters for their topics, and how far the copies are. This module changes nothing.
 
+use super::failures::{FailedTopics, Failures};
 use super::first_ends::FirstEnds;
 use super::pair::{Pair, PartitionStatus, was_written};
 use super::{Mirror, MirrorError, Side};
 use crate::cluster::Cluster;
 use crate::error::Error;
+use futures_util::TryFutureExt as _;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
+use std::future::ready;
 
 /// The progress of a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,8 +18,8 @@ pub struct MirrorStatus {
     pub destination_id: String,
     /// All partitions that the mirror copies.
     pub partitions: Vec<PartitionStatus>,
-    /// [`MirrorError::Trimmed`] for the first partition whose copy cannot continue without a gap.
-    pub gap: Option<MirrorError>,
+    /// The topics whose copies cannot continue, as far as this shows without a write.
+    pub failed_topics: FailedTopics,
 }
 
 impl MirrorStatus {
@@ -33,11 +36,11 @@ impl Mirror {
     /// Asks both clusters how far the copy is.
     ///
     /// # Errors
-    /// If a cluster does not respond, or if the mirror could not continue this copy: see [`MirrorError`]. Deleted
-    /// records are not an error here: see [`MirrorStatus::gap`].
+    /// If a cluster does not respond, or if the mirror could continue no topic: see [`MirrorError`].
     pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
         self.find_named().await?;
-        Ok(self.list_pairs(&Claimed::new(), true).await?.0)
+        let (status, _) = self.list_pairs(&Claimed::new(), true, &Failures::default()).await?;
+        Ok(status)
     }
 
     /// What a mirror that ends must copy. Asks only the source, because the destination may respond much later.
@@ -47,8 +50,7 @@ impl Mirror {
             topics = list(&self.source, Side::Source).await?.1;
         }
         self.find_named().await?;
-        let named = &self.options.topics;
-        let is_wanted = |topic: &Topic| was_written(topic) && (named.is_empty() || named.contains(&topic.name));
+        let is_wanted = |topic: &Topic| was_written(topic) && self.options.selects(&topic.name);
         Ok(FirstEnds::of(topics.into_values().filter(is_wanted)))
     }
 
@@ -60,11 +62,13 @@ impl Mirror {
         Ok(())
     }
 
-    /// Lists and checks the topics to copy. Compares the last records of copies from another source, or of all.
+    /// Lists and checks the topics to copy. Compares the last records of copies that have failed or are from another
+    /// source, or of all. The result includes the topics that fail.
     pub(super) async fn list_pairs(
         &self,
         claimed: &Claimed,
         compares_all: bool,
+        failures: &Failures,
     ) -> Result<(MirrorStatus, Vec<Pair>), MirrorError> {
         // The destination must be asked first. Otherwise it could seem to have more records than the source.
         let (destination_id, mut copies) = list(&self.destination, Side::Destination).await?;
@@ -73,30 +77,40 @@ impl Mirror {
             return Err(MirrorError::SameCluster { cluster_id: source_id });
         }
 
-        let named = &self.options.topics;
         let mut pairs = Vec::new();
         for (name, topic) in topics {
             let pair = Pair::new(&source_id, topic, copies.remove(&name));
-            let is_wanted = if named.is_empty() { !pair.is_unused_default() } else { named.contains(&name) };
-            if is_wanted {
+            let is_unused = self.options.topics.is_empty() && pair.is_unused_default();
+            if self.options.selects(&name) && !is_unused {
                 pairs.push(pair);
             }
         }
 
         let mut comparisons = Vec::new();
-        for pair in &pairs {
-            pair.check(&destination_id, claimed.get(&pair.source.name).copied())?;
-            if compares_all || pair.foreign_copy().is_some() {
+        for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
+            let name = &pair.source.name;
+            if let Err(error) = pair.check(&destination_id, claimed.get(name).copied()) {
+                self.isolate(failures, pair, error)?;
+            } else if compares_all || pair.foreign_copy().is_some() || self.locked().failed_topics.contains_key(name) {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
-        self.for_each(&comparisons, |(pair, status)| self.compare(pair, status)).await?;
+        self.for_each(&comparisons, |(pair, status)| {
+            self.compare(pair, status).or_else(|error| ready(self.isolate(failures, pair, error)))
+        })
+        .await?;
+
+        // A running mirror judges gaps later, because it knows which copies it has only just begun.
+        let mut failed_topics = failures.topics().clone();
+        let must_be_complete = |pair: &&Pair| !pair.is_new_copy() && !self.options.skips_trimmed(&pair.source.name);
+        for status in pairs.iter().filter(must_be_complete).flat_map(Pair::partitions) {
+            let Some(trimmed) = status.trimmed() else { continue };
+            let PartitionStatus { topic, partition, .. } = status;
+            failed_topics.entry(topic.clone()).or_insert(MirrorError::Trimmed { topic, partition, trimmed });
+        }
 
         let partitions = pairs.iter().flat_map(Pair::partitions).collect();
-        let gap = pairs.iter().filter(|pair| !pair.is_new_copy()).flat_map(Pair::partitions).find_map(|it| {
-            Some(MirrorError::Trimmed { trimmed: it.trimmed()?, topic: it.topic, partition: it.partition })
-        });
-        Ok((MirrorStatus { source_id, destination_id, partitions, gap }, pairs))
+        Ok((MirrorStatus { source_id, destination_id, partitions, failed_topics }, pairs))
     }
 
     /// The clients of one partition at the source and at the destination. The copy must exist.

@@ -1,4 +1,5 @@
-//! Serves the hook's connections, and limits their number, their buffers and their time. axum's own loop does not.
+//! The HTTP server of the commands that are not a node. Unlike axum's own loop, it limits the number of connections,
+//! their buffers and their time.
 
 use axum::Router;
 use hyper::server::conn::http1;
@@ -18,7 +19,7 @@ const CONNECTIONS_MAX: usize = 16;
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// A connection has this long for its only request and the response.
 const CONNECTED_MAX: Duration = Duration::from_secs(10);
-/// How long a stopping hook waits for its connections.
+/// How long a stopping server waits for its connections.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
@@ -49,7 +50,6 @@ pub async fn serve(listener: TcpListener, router: Router, stop: impl Future<Outp
     }
 
     drop(listener);
-    // Metacontroller repeats a request that was cut off.
     let _ = clock::timeout(DRAIN_MAX, async { while tasks.join_next().await.is_some() {} }).await;
 }
 

@@ -1,5 +1,7 @@
 //! `seedlog mirror`: runs the client library's mirror, with a progress line, log lines and a summary.
 
+mod metrics;
+
 use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
 use crate::credentials::Credentials;
 use crate::failure::{Exit, Failure, INTERRUPTED};
@@ -11,12 +13,13 @@ use crate::signals::Signals;
 use clap::{Args, ValueHint};
 use indicatif::ProgressBar;
 use seedlog_client::mirror::{
-    self, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus, PartitionStatus, Progress, Side,
+    self, FailedTopics, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus, PartitionStatus, Progress, Side,
 };
 use seedlog_client::{Cluster, ClusterOptions, Error};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a call may take with all its tries. Then the mirror logs the error and tries again.
@@ -42,6 +45,9 @@ topic gets its compaction settings. The lag includes records that compaction has
 
 Consumer group offsets are copied about once a second, and at the end of --once. Users and ACLs are not copied.
 
+If a topic cannot be copied, the others continue, but group offsets are held back until it recovers or is excluded.
+--status and --once then exit with 1. In a PATTERN, * stands for any text and ? for one character.
+
 Both clusters must run seedlog. To copy from or to Apache Kafka, use Kafka's MirrorMaker 2.
 
 The TLS flags apply to both clusters. --user logs in only at the destination, and --from-user only at the source.
@@ -49,6 +55,7 @@ The TLS flags apply to both clusters. --user logs in only at the destination, an
 Examples:
   seedlog mirror --from eu-1:8400,eu-2:8400 --addr us-1:8400,us-2:8400
   seedlog mirror --from eu-1:8400 --addr us-1:8400 -t orders   copies only this topic
+  seedlog mirror --from eu-1:8400 --addr us-1:8400 --exclude 'test-*' --skip-trimmed='*-repartition'
   seedlog mirror --from old:8400 --addr new:8400 --once        copies the existing records, then exits
   seedlog mirror --from old:8400 --addr new:8400 --status --output json | jq .lag")]
 pub struct Mirror {
@@ -78,7 +85,11 @@ pub struct Mirror {
     #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::topic::name)]
     pub topics: Vec<String>,
 
-    /// Print the mirror's lag without copying anything
+    /// Comma-separated patterns of topics to leave out
+    #[arg(long, value_name = "PATTERN,..", value_delimiter = ',', value_parser = pattern)]
+    pub exclude: Vec<String>,
+
+    /// Print the mirror's lag and failed topics without copying anything
     #[arg(long)]
     pub status: bool,
 
@@ -86,10 +97,11 @@ pub struct Mirror {
     #[arg(long, conflicts_with = "status")]
     pub once: bool,
 
-    /// Skip records that the source deleted before they were copied. This deletes the older records of their partition
-    /// at the destination
-    #[arg(long, conflicts_with = "status")]
-    pub skip_trimmed: bool,
+    /// Skip records that the source deleted before they were copied, in these topics or in all. This deletes the older
+    /// records of their partition at the destination
+    #[arg(long, value_name = "PATTERN,..", value_delimiter = ',', value_parser = pattern, num_args = 0..=1,
+          default_missing_value = "*")]
+    pub skip_trimmed: Vec<String>,
 
     /// Skip the confirmation prompt of --skip-trimmed
     #[arg(long, short, requires = "skip_trimmed")]
@@ -98,6 +110,19 @@ pub struct Mirror {
     /// Stop if the destination's fencing token is higher than this one (see `seedlog topic fence`)
     #[arg(long, value_name = "N")]
     pub fencing_token: Option<u64>,
+
+    /// Serve Prometheus metrics at /metrics on this address, without TLS or a login
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "status")]
+    pub metrics_addr: Option<String>,
+}
+
+/// A regular expression would silently match no topic.
+fn pattern(text: &str) -> Result<String, String> {
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "._-*?".contains(character);
+    if text.is_empty() || !text.chars().all(is_allowed) {
+        return Err("expected a topic name, in which * stands for any text and ? for one character".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 /// Does not wait for the cluster. `flag` has given its addresses.
@@ -136,29 +161,34 @@ async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: O
 
     let options = MirrorOptions {
         topics: args.topics,
+        exclude: args.exclude,
         skip_trimmed: args.skip_trimmed,
         ends_at_end: args.once,
         fencing_token: args.fencing_token,
         ..MirrorOptions::default()
     };
 
-    let mirror = mirror::Mirror::new(source, destination, options);
+    let mirror = Arc::new(mirror::Mirror::new(source, destination, options.clone()));
     if args.status {
         let status = mirror.status().await.map_err(failed)?;
         let shown = output::result(format, &status_json(&status), &status_text(&status))?;
-        return match status.gap {
-            Some(gap) => Err(failed(gap)),
+        return match status.failed_topics.into_values().next() {
+            Some(first) => Err(failed(first)),
             None => Ok(shown),
         };
     }
-    if args.skip_trimmed && !args.yes {
+    if !options.skip_trimmed.is_empty() && !args.yes {
         let deleted = async || {
             let status = mirror.status().await.map_err(failed)?;
-            Ok(Some(deleted_by_skipping(&status)))
+            Ok(Some(deleted_by_skipping(&status, &options)))
         };
         confirm_current(deleted).await?;
     }
 
+    let _metrics_server = match &args.metrics_addr {
+        Some(addr) => Some(metrics::serve(addr, mirror.clone()).await?),
+        None => None,
+    };
     let mut signals = Signals::install()?;
     let bar = crate::progress::bar(None, "{spinner} {msg}");
     let mut log = log();
@@ -193,37 +223,41 @@ async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: O
     summary
 }
 
-fn deleted_by_skipping(status: &MirrorStatus) -> String {
-    let behind = status.partitions.iter().filter(|partition| partition.trimmed().is_some());
+fn deleted_by_skipping(status: &MirrorStatus, options: &MirrorOptions) -> String {
+    let behind = status.partitions.iter().filter(|it| it.trimmed().is_some() && options.skips_trimmed(&it.topic));
     let count = behind.map(|partition| partition.destination.end - partition.destination.start).sum();
     let records = counted(count, "record");
     format!("{records} of the destination now, and all records of each partition that falls behind a trim later")
 }
 
-/// The error, and the flag that helps, if there is one.
 fn failed(error: MirrorError) -> Failure {
-    let hint = match &error {
-        MirrorError::Trimmed { .. } => "; see --skip-trimmed",
+    Failure::new(with_hint(&error))
+}
+
+/// The error, and the flag that helps, if there is one.
+fn with_hint(error: &MirrorError) -> String {
+    let hint = match error {
+        MirrorError::Trimmed { .. } => "; see --skip-trimmed and --exclude",
         MirrorError::SourceIsShorter { .. }
         | MirrorError::Diverged { .. }
         | MirrorError::TopicReplaced { .. }
         | MirrorError::OtherSource { .. }
         | MirrorError::Writable { .. }
         | MirrorError::MorePartitions { .. } => {
-            "; select the other topics with --topic, or use a destination without this topic's records"
+            "; leave the topic out with --exclude, or use a destination without this topic's records"
         }
         MirrorError::MissedDeletions { .. } => {
-            "; run `seedlog topic delete` for it at the destination, and start the mirror again. A higher \
+            "; run `seedlog topic delete` for it at the destination. A higher \
              delete.retention.ms at the source allows longer pauses"
         }
         MirrorError::OnlyCopyCompacted { .. } => {
-            "; run `seedlog topic set NAME --cleanup-policy delete` at the destination, and start the mirror again"
+            "; run `seedlog topic set NAME --cleanup-policy delete` at the destination"
         }
         MirrorError::SourceRolledBack => {
             "; compare the topics of both clusters before you start the mirror again, because it checks only the last \
              copied records"
         }
-        MirrorError::MirroredBack { .. } => "; select the other topics with --topic",
+        MirrorError::MirroredBack { .. } => "; leave the topic out with --exclude",
         MirrorError::Call { side: Side::Source, error } if error.is_login_refused() => "; see --from-user",
         MirrorError::Call { error, .. } if error.is_login_refused() => "; see --user",
         MirrorError::Fenced { .. } => "; see --fencing-token",
@@ -232,7 +266,7 @@ fn failed(error: MirrorError) -> Failure {
         }
         _ => "",
     };
-    Failure::new(format!("{error}{hint}"))
+    format!("{error}{hint}")
 }
 
 /// Logs the mirror's news; the same error only every `TROUBLE_EVERY`.
@@ -240,6 +274,7 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
     let mut last: Option<(MirrorError, Instant)> = None;
     let mut is_announced = false;
     let mut waited_at: Option<Instant> = None;
+    let mut offsets_failed_at: Option<Instant> = None;
     move |news| match news {
         MirrorEvent::Began(status) => {
             let MirrorStatus { source_id, destination_id, partitions, .. } = &status;
@@ -270,6 +305,16 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
         MirrorEvent::OffsetsRefused { group, error } => {
             tracing::warn!(group, "cannot copy the committed offsets: {error}")
         }
+        MirrorEvent::OffsetsFailed { error } => {
+            if offsets_failed_at.is_none_or(|at| at.elapsed() >= TROUBLE_EVERY) {
+                offsets_failed_at = Some(clock::now());
+                tracing::warn!("cannot copy the group offsets: {error}");
+            }
+        }
+        MirrorEvent::TopicFailed { topic, error } => {
+            tracing::error!(topic, "cannot copy this topic, so group offsets are held back: {}", with_hint(&error));
+        }
+        MirrorEvent::TopicRecovered { topic } => tracing::info!(topic, "this topic no longer fails"),
         MirrorEvent::Trouble { error } => {
             let now = clock::now();
             let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);
@@ -292,19 +337,31 @@ async fn show_progress<T>(bar: &ProgressBar, mirror: &mirror::Mirror) -> T {
         bar.tick();
         if bar.is_hidden() && clock::now() >= logged + LOGGED_EVERY {
             logged = clock::now();
-            tracing::info!(lag = progress.lag, copied = progress.copied, "mirroring");
+            tracing::info!(lag = progress.lag, copied = progress.copied, "mirroring{}", failures_text(&progress));
         }
     }
 }
 
 fn progress_text(progress: &Progress) -> String {
     let lag = progress.lag.map_or_else(|| "?".to_owned(), |lag| lag.to_string());
-    format!("{} copied, lag {lag}", counted(progress.copied, "record"))
+    format!("{} copied, lag {lag}{}", counted(progress.copied, "record"), failures_text(progress))
+}
+
+/// Empty if no topic has failed.
+fn failures_text(progress: &Progress) -> String {
+    match progress.failed_topics.len() as u64 {
+        0 => String::new(),
+        count => format!("; group offsets are held back by {}", counted(count, "failed topic")),
+    }
+}
+
+fn failures_json(failed: &FailedTopics) -> Value {
+    failed.iter().map(|(topic, error)| json!({ "topic": topic, "error": error.to_string() })).collect()
 }
 
 /// Null stands for an unknown value.
 fn progress_json(progress: &Progress) -> Value {
-    json!({ "lag": progress.lag, "copied": progress.copied })
+    json!({ "lag": progress.lag, "copied": progress.copied, "failed_topics": failures_json(&progress.failed_topics) })
 }
 
 fn status_json(status: &MirrorStatus) -> Value {
@@ -324,6 +381,7 @@ fn status_json(status: &MirrorStatus) -> Value {
         "source_id": status.source_id,
         "destination_id": status.destination_id,
         "lag": status.lag(),
+        "failed_topics": failures_json(&status.failed_topics),
         "partitions": status.partitions.iter().map(partition).collect::<Vec<_>>(),
     })
 }
@@ -336,6 +394,12 @@ fn status_text(status: &MirrorStatus) -> String {
         ("partitions", status.partitions.len().to_string()),
         ("lag", counted(status.lag(), "record")),
     ];
+    for (topic, error) in &status.failed_topics {
+        rows.push(("failed", format!("{topic}: {}", with_hint(error))));
+    }
+    if !status.failed_topics.is_empty() {
+        rows.push(("groups", "no offsets are copied until the failed topics recover or are excluded".to_owned()));
+    }
     for it in status.partitions.iter().filter(|it| it.destination.end < it.source.end) {
         let name = format!("{}, partition {}", it.topic, it.partition);
         rows.push(("behind", format!("{name}: at offset {} of {}", it.destination.end, it.source.end)));
@@ -357,7 +421,10 @@ mod tests {
 
     #[test]
     fn the_progress_shows_an_unknown_lag_as_a_question_mark() {
-        assert_eq!(progress_text(&Progress { lag: Some(7), copied: 2 }), "2 records copied, lag 7");
+        assert_eq!(
+            progress_text(&Progress { lag: Some(7), copied: 2, ..Progress::default() }),
+            "2 records copied, lag 7"
+        );
         assert_eq!(progress_text(&Progress::default()), "0 records copied, lag ?");
         assert_eq!(progress_json(&Progress::default())["lag"], Value::Null);
     }
@@ -366,7 +433,12 @@ mod tests {
     fn the_standing_names_the_trimmed_offsets() {
         let partitions =
             vec![PartitionStatus { topic: "t".into(), partition: 1, source: 5..9, held_back: 0, destination: 0..2 }];
-        let status = MirrorStatus { source_id: "a".into(), destination_id: "b".into(), partitions, gap: None };
+        let status = MirrorStatus {
+            source_id: "a".into(),
+            destination_id: "b".into(),
+            partitions,
+            failed_topics: FailedTopics::new(),
+        };
         assert!(status_text(&status).contains("t, partition 1: 2..5"), "{}", status_text(&status));
         assert_eq!(status_json(&status)["lag"], 4);
     }

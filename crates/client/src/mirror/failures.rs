@@ -1,0 +1,72 @@
+//! Keeps the failure of one topic from stopping the others.
+
+use super::pair::Pair;
+use super::{Mirror, MirrorError, MirrorEvent};
+use crate::error::Error;
+use seedlog_api::ApiError;
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The topics that a mirror cannot copy, with the first error of each.
+pub type FailedTopics = BTreeMap<String, MirrorError>;
+
+/// The topics that the rest of a round leaves out.
+#[derive(Default)]
+pub(super) struct Failures(Mutex<FailedTopics>);
+
+impl Failures {
+    pub fn starting_with(failed: FailedTopics) -> Failures {
+        Failures(Mutex::new(failed))
+    }
+
+    pub fn topics(&self) -> MutexGuard<'_, FailedTopics> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn contains(&self, topic: &str) -> bool {
+        self.topics().contains_key(topic)
+    }
+
+    pub fn add(&self, topic: &str, error: MirrorError) {
+        self.topics().entry(topic.to_owned()).or_insert(error);
+    }
+}
+
+impl Mirror {
+    /// Adds an error that concerns only the topic of `pair` to `failures`, and returns any other error.
+    pub(super) fn isolate(&self, failures: &Failures, pair: &Pair, error: MirrorError) -> Result<(), MirrorError> {
+        let concerns_only_this_topic = match &error {
+            // If this source has lost records that it once had, any other topic may have lost some unnoticed.
+            MirrorError::SourceIsShorter { .. } | MirrorError::Diverged { .. } => pair.foreign_copy().is_some(),
+            // A damaged batch may stay unreadable for long.
+            MirrorError::Call { error: Error::Server(ApiError::Internal { .. }), .. } => !self.options.ends_at_end,
+            error => !error.is_transient() && !error.stops_the_mirror(),
+        };
+        if !concerns_only_this_topic {
+            return Err(error);
+        }
+        failures.add(&pair.source.name, error);
+        Ok(())
+    }
+
+    /// Makes the failures of a round visible. Only a round that `is_complete` shows that a topic has recovered.
+    pub(super) fn publish(&self, failures: &Failures, is_complete: bool, report: &mut dyn FnMut(MirrorEvent)) {
+        let mut failed = failures.topics().clone();
+        let before = self.progress().failed_topics;
+        for (topic, error) in &failed {
+            if before.get(topic).map(discriminant) != Some(discriminant(error)) {
+                report(MirrorEvent::TopicFailed { topic: topic.clone(), error: error.clone() });
+            }
+        }
+
+        for (topic, error) in before {
+            if !is_complete {
+                failed.entry(topic).or_insert(error);
+            } else if !failed.contains_key(&topic) {
+                report(MirrorEvent::TopicRecovered { topic });
+            }
+        }
+        self.locked().failed_topics = failed;
+    }
+}
