@@ -8,6 +8,7 @@
 //!                         -> probes.rs   (committed entries) -> model/ (what each response must be)
 //!                         -> event.rs, trace.rs (events and their hash) -> story/ (report), timeline/ (HTML, Perfetto)
 //!                         -> rollback/   (another cluster, which goes back to an earlier copy of its data)
+//!                         -> incident/   (another cluster, which recovers from a pause, a full disk or a slow node)
 //! a failing plan -> shrink/ -> a smaller one
 //! command/: the command line `cargo sim`
 //! chaos/: the same plans, clients and checks with real processes, without cfg(madsim)
@@ -31,6 +32,8 @@ pub mod trace;
 #[cfg(madsim)]
 mod access;
 #[cfg(madsim)]
+mod incident;
+#[cfg(madsim)]
 mod levels;
 #[cfg(madsim)]
 mod links;
@@ -50,6 +53,8 @@ mod rollback;
 pub mod run;
 #[cfg(madsim)]
 mod segments;
+#[cfg(madsim)]
+mod side_cluster;
 #[cfg(madsim)]
 mod spawn;
 #[cfg(madsim)]

@@ -17,7 +17,7 @@ use crate::timeline::{self, Recording, Timeline};
 use crate::trace::Trace;
 use crate::workload::restored::RestoredCluster;
 use crate::world::{Inner, World, now_ns, partition};
-use crate::{messages, rollback, versions, workload};
+use crate::{incident, messages, rollback, versions, workload};
 use futures_util::future::try_join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, Runtime};
@@ -146,6 +146,15 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
             timeline = its_timeline;
         }
         report.add(rolled_back, "in the cluster that is rolled back: ");
+    }
+    if let Some(incident) = plan.incident
+        && report.violations.is_empty()
+    {
+        let (recovered, its_timeline) = incident::run(incident, options);
+        if !recovered.violations.is_empty() {
+            timeline = its_timeline;
+        }
+        report.add(recovered, &format!("in {:?}: ", incident.kind));
     }
     (report, timeline)
 }

@@ -35,7 +35,7 @@ use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 33] = [
+pub const ALL: [(&str, Check); 34] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -68,6 +68,7 @@ pub const ALL: [(&str, Check); 33] = [
     ("mirror", noticed),
     ("backup", noticed),
     ("rollback", noticed),
+    ("incident", noticed),
     ("situation", noticed),
 ];
 

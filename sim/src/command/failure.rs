@@ -57,6 +57,9 @@ fn print_faults(plan: &Plan) {
         let points = plan.buggify.iter().map(|it| format!("{} {} of 1,000", it.point, it.per_mille));
         say!("\n  buggify points: {}", points.collect::<Vec<_>>().join(", "));
     }
+    if let Some(incident) = &plan.incident {
+        say!("\n  afterwards, in another cluster: {incident:?}");
+    }
     if let Some(rollback) = &plan.rollback {
         say!("\n  afterwards, in another cluster: {rollback:?}");
     }

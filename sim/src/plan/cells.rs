@@ -126,8 +126,9 @@ const RARE: [&str; 113] = [
     "power_loss_while_slow",
 ];
 
-/// The states of the operator and of the rollback, which do not run beside a mirror.
-const RARE_WITHOUT_A_MIRROR: [&str; 12] = [
+/// The states of the operator and of the side clusters, which do not run beside a mirror.
+const RARE_WITHOUT_A_MIRROR: [&str; 13] = [
+    "incident_survived",
     "rollback_to_a_stopped_copy",
     "rollback_to_a_running_copy",
     "rollback_stopped_a_client",

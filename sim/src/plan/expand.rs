@@ -3,7 +3,8 @@
 use super::draw::{RESERVE_BYTES, draw};
 use super::fault::SCATTERED;
 use super::{
-    Buggified, Config, Fault, Limits, Network, Plan, Planned, Rollback, Target, Way, Workload, buggify, topics, upgrade,
+    Buggified, Config, Fault, Incident, Limits, Network, Plan, Planned, Rollback, Target, Way, Workload, buggify,
+    topics, upgrade,
 };
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
@@ -34,7 +35,11 @@ pub(super) fn largest(nodes: Option<u32>) -> u32 {
 /// cluster.
 pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
     let plan = alone(seed, nodes).sometimes_focused().sometimes_with_users();
-    let plan = if mirror { plan.mirrored() } else { Plan { rollback: Rollback::draw(seed, plan.nodes), ..plan } };
+    let plan = if mirror {
+        plan.mirrored()
+    } else {
+        Plan { rollback: Rollback::draw(seed, plan.nodes), incident: Incident::draw(seed), ..plan }
+    };
     plan.sometimes_compacted().sometimes_transactional()
 }
 
@@ -114,6 +119,7 @@ pub(super) fn alone(seed: u64, nodes: Option<u32>) -> Plan {
         failure: None,
         mirror: None,
         rollback: None,
+        incident: None,
     }
 }
 

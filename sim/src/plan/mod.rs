@@ -10,6 +10,7 @@ mod expand;
 mod failure;
 mod fault;
 mod focus;
+mod incident;
 mod limits;
 mod mirror;
 mod point;
@@ -24,6 +25,7 @@ pub use compaction::Compaction;
 pub use expand::{MESSAGE_OVERHEAD_BYTES, plan};
 pub use failure::Failure;
 pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
+pub use incident::{Incident, IncidentKind};
 pub use limits::Limits;
 pub use mirror::{MirrorCrash, Mirroring};
 pub use point::{Point, Where};
@@ -92,6 +94,9 @@ pub struct Plan {
     /// If set: after the run, another cluster is rolled back to an earlier copy of its data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<Rollback>,
+    /// If set: after the run, another cluster must recover from this incident.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<Incident>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

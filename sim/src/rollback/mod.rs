@@ -5,23 +5,23 @@
 
 mod callers;
 mod clients;
-mod nodes;
 
 use crate::checks::rollback::{Experience, Truth};
-use crate::links::{Links, configure};
+use crate::links::Links;
 use crate::messages;
 use crate::plan::{Plan, Rollback};
 use crate::run::{CONVERGE, Options, Report, conclude};
+use crate::side_cluster::{self, Node, client_machine, wait_until, wait_until_ready};
 use crate::spawn::SpawnBoxed as _;
-use crate::timeline::{Recording, Timeline};
-use crate::trace::Trace;
+use crate::timeline::Timeline;
 use crate::world::{World, now_ns};
 use clients::Role;
-use madsim::runtime::{Handle, NodeHandle, Runtime};
+use madsim::runtime::{Handle, NodeHandle};
+use madsim::task::NodeId;
 use madsim::time::sleep;
-use nodes::{Node, wait_until_ready};
+use seedlog_api::v1;
 use seedlog_client::TopicChange;
-use seedlog_log::{Bookmark, EntryId};
+use seedlog_log::{AppliedUpTo, Bookmark, EntryId, WrittenEntry};
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::{clock, sim};
 use std::collections::BTreeMap;
@@ -44,7 +44,6 @@ const PAUSED: [Role; 6] =
 const WORK: Duration = Duration::from_millis(600);
 const DOWNTIME: Duration = Duration::from_millis(50);
 const POLL_EVERY: Duration = Duration::from_millis(20);
-const STACK_BYTES: usize = 64 << 20;
 
 /// What all tasks of a rollback share.
 #[derive(Clone)]
@@ -75,29 +74,23 @@ impl Stage {
     }
 }
 
-/// Runs the rollback on a new thread, because a simulated world belongs to its thread.
 pub fn run(rollback: &Rollback, options: Options) -> (Report, Option<Timeline>) {
     let rollback = rollback.clone();
-    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || simulate(&rollback, options));
-    thread.expect("a thread starts").join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    side_cluster::on_new_thread(move || simulate(&rollback, options))
 }
 
 fn simulate(rollback: &Rollback, options: Options) -> (Report, Option<Timeline>) {
     let plan = Plan { seed: rollback.seed.into(), nodes: rollback.nodes, ..Plan::default() };
-    let mut config = madsim::Config::default();
-    configure(&plan.network, &mut config.net);
-    let runtime = Runtime::with_seed_and_config(plan.seed, config);
-    sim::set_seed(plan.seed);
-    sim::set_node_message_bytes_max(plan.network.message_bytes_max);
-
-    let world = World::new(Trace::new(options.echo).named("rollback: "), &plan);
-    world.lock().recording = options.record.then(Recording::default);
+    let (runtime, world) = side_cluster::begin(&plan, "rollback: ", options);
     let stage = Stage { plan: Arc::new(plan), world, notes: Arc::default() };
     let observer = stage.clone();
     messages::observe(&stage.world, move |bookmark| observer.notes().truth.may_refuse(bookmark));
 
     let simulated_ns = runtime.block_on(async {
-        let mut nodes: Vec<Node> = (1..=rollback.nodes).map(|number| Node::new(&stage, number)).collect();
+        let mut nodes = Node::all(&stage.plan, &stage.world);
+        for node in &nodes {
+            observe_log(stage.clone(), node.id);
+        }
         match clock::timeout(3 * CONVERGE, live(&stage, rollback, &mut nodes)).await {
             Ok(Ok(())) => {}
             Ok(Err(what)) => stage.complain(what),
@@ -113,7 +106,7 @@ fn simulate(rollback: &Rollback, options: Options) -> (Report, Option<Timeline>)
 
 async fn live(stage: &Stage, rollback: &Rollback, nodes: &mut [Node]) -> Result<(), String> {
     nodes.iter().for_each(Node::start);
-    wait_until_ready(stage).await?;
+    wait_until_ready(nodes).await?;
     let caller = client_machine(CALLER);
     caller.spawn_boxed(create_topic(stage.clone())).await.expect("a client does not panic")?;
 
@@ -154,7 +147,7 @@ async fn create_topic(stage: Stage) -> Result<(), String> {
 
 async fn copy(stage: &Stage, rollback: &Rollback, nodes: &[Node]) -> Result<Vec<SimDisk>, String> {
     if rollback.stops_for_copy {
-        nodes::shut_down(nodes).await;
+        side_cluster::shut_down(nodes).await;
     }
 
     let copies = nodes.iter().map(Node::copy_disk).collect();
@@ -166,7 +159,7 @@ async fn copy(stage: &Stage, rollback: &Rollback, nodes: &[Node]) -> Result<Vec<
         stage.world.fired("rollback_to_a_stopped_copy");
         sleep(DOWNTIME).await;
         nodes.iter().for_each(Node::start);
-        wait_until_ready(stage).await?;
+        wait_until_ready(nodes).await?;
     } else {
         stage.world.fired("rollback_to_a_running_copy");
     }
@@ -184,7 +177,7 @@ async fn work_in_vain(stage: &Stage, rollback: &Rollback, nodes: &[Node]) -> Res
         leader.kill();
         sleep(DOWNTIME).await;
         leader.start();
-        wait_until_ready(stage).await?;
+        wait_until_ready(nodes).await?;
         sleep(lost).await;
     }
     Ok(())
@@ -201,7 +194,7 @@ async fn roll_back(stage: &Stage, nodes: &mut [Node], copies: Vec<SimDisk>) -> R
         node.disk = copy;
         node.start();
     }
-    wait_until_ready(stage).await
+    wait_until_ready(nodes).await
 }
 
 /// Waits until new entries have the indexes of all lost ones.
@@ -240,17 +233,26 @@ async fn let_a_follower_lag(stage: &Stage, nodes: &[Node], caller: &NodeHandle) 
     caller.spawn_boxed(asking).await.expect("a client does not panic");
 }
 
-fn client_machine(client: u32) -> NodeHandle {
-    let ip = format!("10.0.1.{}", 1 + client).parse().expect("an address");
-    Handle::current().create_node().name(format!("client-{client}")).ip(ip).build()
-}
-
-/// Returns whether the condition came true within [`CONVERGE`].
-async fn wait_until(condition: impl Fn() -> bool) -> bool {
-    let polling = async {
-        while !condition() {
-            sleep(POLL_EVERY).await;
+/// Notes what the node writes and applies before the rollback.
+fn observe_log(stage: Stage, machine: NodeId) {
+    sim::observe_probes(machine, move |value| {
+        let Notes { truth, unapplied, .. } = &mut *stage.notes();
+        if truth.at_rollback.is_some() {
+            return;
         }
-    };
-    clock::timeout(CONVERGE, polling).await.is_ok()
+
+        if let Some(WrittenEntry { entry, state, .. }) = value.downcast_ref() {
+            truth.now.written_index = truth.now.written_index.max(entry.id.index);
+            truth.now.written_ms = truth.now.written_ms.max(state.time_ms.cast_signed());
+            unapplied.insert(entry.id, state.history.bookmark());
+        } else if let Some(AppliedUpTo(Some(entry))) = value.downcast_ref() {
+            let bookmark = unapplied.remove(entry).flatten();
+            if let Some(Bookmark { run_id, term, index }) = bookmark
+                && index > truth.now.applied_index
+            {
+                truth.old_bookmarks.push(v1::Bookmark { run_id, term, index });
+            }
+            truth.now.applied_index = truth.now.applied_index.max(entry.index);
+        }
+    });
 }

@@ -5,7 +5,8 @@ use serde_json::Value;
 
 pub type Step = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 11] = [
+pub const STEPS: [Step; 12] = [
+    incident,
     rollback,
     compaction,
     transactions,
@@ -21,6 +22,10 @@ pub const STEPS: [Step; 11] = [
 
 /// Smaller savings are not worth a run.
 const TIME_MS_MIN: u64 = 10;
+
+fn incident(plan: &Plan) -> Vec<Plan> {
+    plan.incident.iter().map(|_| Plan { incident: None, ..plan.clone() }).collect()
+}
 
 /// Removes the rollback, or simplifies it.
 fn rollback(plan: &Plan) -> Vec<Plan> {

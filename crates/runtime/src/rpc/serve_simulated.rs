@@ -310,8 +310,12 @@ impl Connection {
         let request = request.map(|message| {
             if message.is::<()>() {
                 let mut again = Some(again);
-                let late = move |message| async move {
+                let late = move |message: Result<BoxMessage, Status>| async move {
                     sim::dawdle(peer_addr, local_addr).await;
+                    if let Some(time) = message.as_ref().ok().and_then(|it| sim::transfer_time(local_addr.ip(), &**it))
+                    {
+                        sim::sleep_world(time).await;
+                    }
                     message
                 };
                 let requests = messages(rx, tx).then(late).map(move |message| known.of_request(message?));

@@ -25,6 +25,8 @@ type Copier = Rc<dyn Fn(&dyn Any) -> Option<AnyMessage>>;
 /// Flips a bit of a message that the number selects. Returns false if the message has no bytes that may be damaged.
 type Flipper = Rc<dyn Fn(&mut dyn Any, u64) -> bool>;
 
+type TransferTime = Rc<dyn Fn(&dyn Any) -> Duration>;
+
 /// The longest delay of the second arrival.
 const TWIN_LATE_MAX: Duration = Duration::from_secs(2);
 
@@ -36,6 +38,7 @@ pub struct Calls {
     flipped: f64,
     flipper: Option<Flipper>,
     slow: HashMap<(IpAddr, IpAddr), Duration>,
+    transfer_times: HashMap<IpAddr, TransferTime>,
     /// By number: the client, the server, and the signal that ends the connection.
     open: BTreeMap<u64, (IpAddr, IpAddr, Arc<Notify>)>,
     opened: u64,
@@ -80,6 +83,16 @@ pub fn set_slow_link(from: IpAddr, to: IpAddr, by: Duration) {
         Duration::ZERO => _ = world.calls.slow.remove(&(from, to)),
         by => _ = world.calls.slow.insert((from, to), by),
     });
+}
+
+/// Limits the bandwidth of each stream of requests to `server`: a message takes this time after the one before it.
+pub fn set_transfer_time(server: IpAddr, time_of: impl Fn(&dyn Any) -> Duration + 'static) {
+    with(|world| world.calls.transfer_times.insert(server, Rc::new(time_of)));
+}
+
+/// `None` if the bandwidth is unlimited.
+pub fn transfer_time(server: IpAddr, message: &dyn Any) -> Option<Duration> {
+    with(|world| world.calls.transfer_times.get(&server).map(|time_of| time_of(message)))
 }
 
 /// Breaks all connections of `one`, or only those with `other`. Returns how many.

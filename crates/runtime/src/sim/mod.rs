@@ -19,7 +19,7 @@ pub use blocking::{BlockingTimes, Moment, blocking_steps, crash_at_step, set_blo
 pub use buggify::{buggify_fired, set_buggify};
 pub use calls::{
     AnyMessage, break_connections, calls_fired, crash_at_answer, forget_crash_at_answer, oversized, set_doubled_calls,
-    set_flipped_bits, set_late_calls, set_node_message_bytes_max, set_slow_link,
+    set_flipped_bits, set_late_calls, set_node_message_bytes_max, set_slow_link, set_transfer_time,
 };
 pub use identities::{caller, set_identities};
 pub use madsim::task::NodeId;
@@ -34,7 +34,7 @@ pub(crate) use blocking::{blocking_step, wait_for_disk};
 pub(crate) use buggify::buggified;
 pub(crate) use calls::{
     Open, count_large, count_served_late, dawdle, is_served_late, may_serve_late, node_message_bytes_max,
-    note_oversized, perhaps_flipped, responding, twin,
+    note_oversized, perhaps_flipped, responding, transfer_time, twin,
 };
 pub(crate) use messages::message;
 pub(crate) use probes::probe_observer;

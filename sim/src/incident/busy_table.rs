@@ -1,0 +1,58 @@
+//! Compaction must spare the newest records, and short-lived tombstones must not make it rewrite a table all the time.
+
+use super::{Checked, Stage, change_of, expect, record};
+use madsim::time::{Instant, sleep};
+use rand::RngExt as _;
+use seedlog_client::{Cluster, Fetch, Record, Start};
+use std::time::Duration;
+
+const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
+const VALUE_BYTES: usize = 4 << 10;
+/// Longer than a small partition waits for its pass.
+const PASS_WAIT: Duration = Duration::from_secs(40);
+
+pub async fn play(mut stage: Stage) -> Checked {
+    let orders = stage.create("orders", 1, &[COMPACT]).await?;
+    for _ in 0..3 {
+        orders.produce_batch((0..10).map(|key| record(key, 10)).collect()).await?;
+    }
+
+    expire_tombstones(&mut stage).await?;
+    expect("the records of a compacted topic with default settings", count(&orders).await?, 30)?;
+
+    orders.set_topic(change_of(&[("segment.ms", "1000")])).await?;
+    sleep(PASS_WAIT).await;
+    expect("the records that are older than segment.ms", count(&orders).await?, 10)
+}
+
+async fn expire_tombstones(stage: &mut Stage) -> Checked {
+    let table = stage.create("table", 1, &[COMPACT, ("segment.ms", "100"), ("delete.retention.ms", "100")]).await?;
+    let keys = stage.rng.random_range(280..350);
+    let tombstone = |key| Record { tombstone: true, ..record(key, 0) };
+    table.produce_batch(vec![tombstone(keys)]).await?;
+    for key in 0..keys {
+        table.produce_batch(vec![record(key, VALUE_BYTES)]).await?;
+    }
+
+    let began = Instant::now();
+    let mut client_bytes = 0;
+    while began.elapsed() < PASS_WAIT {
+        table.produce_batch(vec![tombstone(stage.rng.random_range(0..keys))]).await?;
+        client_bytes += 200;
+        sleep(Duration::from_millis(200)).await;
+    }
+
+    // The first pass and the last one are not paid for yet.
+    let table_bytes = u64::from(keys) * (VALUE_BYTES as u64 + 200);
+    let bound_bytes = 2 * table_bytes + 9 * client_bytes + (64 << 10) * PASS_WAIT.as_secs();
+    let (rewritten_bytes, _) = stage.leader()?.relocated();
+    if rewritten_bytes > bound_bytes {
+        return Err(format!("compaction has written {rewritten_bytes} bytes; the bound is {bound_bytes}").into());
+    }
+    expect("tombstones have expired", table.info().await?.partitions[0].tombstones_end > 0, true)
+}
+
+async fn count(topic: &Cluster) -> Checked<usize> {
+    let fetch = Fetch { start: Start::Offset(0), records_max: 100, bytes_max: 1 << 20, wait: Duration::ZERO };
+    Ok(topic.fetch(fetch).await?.len())
+}

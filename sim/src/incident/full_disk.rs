@@ -1,0 +1,67 @@
+//! Full disks must accept records again once enough is deleted or overwritten, although their oldest segments are live.
+
+use super::{Checked, Stage, change_of, record};
+use crate::run::CONVERGE;
+use futures_util::future::join_all;
+use madsim::time::{Instant, sleep};
+use rand::RngExt as _;
+use seedlog_client::Cluster;
+use std::time::Duration;
+
+const RECORD_BYTES: usize = 8 << 10;
+/// Each node groups concurrent records into its own write batches, so the segments of the nodes differ.
+const WRITERS: u32 = 4;
+
+pub async fn play(mut stage: Stage) -> Checked {
+    let segment_bytes = stage.plan.config.segment_bytes_max;
+    let live_bytes = stage.rng.random_range(2 * segment_bytes..6 * segment_bytes);
+    let disk_bytes = live_bytes + 8 * segment_bytes;
+    for node in &stage.nodes {
+        node.disk.set_space_bytes(Some(disk_bytes + stage.rng.random_range(0..segment_bytes / 2)));
+    }
+
+    let partitions = stage.rng.random_range(1..=12);
+    let orders = stage.create("orders", partitions, &[]).await?;
+    let runaway = stage.create("runaway", 1, &[]).await?;
+    write(&orders, partitions, live_bytes, CONVERGE).await?;
+    let Err(refusal) = write(&runaway, 1, disk_bytes, Duration::from_secs(3)).await else {
+        return Err("the disks have accepted more than they hold".into());
+    };
+    stage.world.event(format!("the disks are full: {refusal}"));
+
+    let resumed = if stage.rng.random_bool(0.5) {
+        stage.world.event("topic runaway is deleted");
+        runaway.delete_topic().await?;
+        write(&orders, partitions, 2 * segment_bytes, CONVERGE).await
+    } else {
+        // With the default settings, compaction would spare all these records.
+        stage.world.event("topic runaway is compacted from now on");
+        runaway.set_topic(change_of(&[("cleanup.policy", "compact")])).await?;
+        write(&runaway, 1, 8 * segment_bytes, CONVERGE).await
+    };
+    let held_back = stage.leader()?.held_back();
+    resumed.map_err(|error| format!("writes did not resume: {error}; the leader reports {held_back:?}").into())
+}
+
+/// Writes about `bytes` with a few keys. Fails if the cluster accepts no record for `stall_max`.
+async fn write(topic: &Cluster, partitions: u32, bytes: u64, stall_max: Duration) -> Checked {
+    let mut written = 0;
+    let mut progress_at = Instant::now();
+    while u64::from(written) * (RECORD_BYTES as u64) < bytes {
+        let send = |writer| {
+            let partition = topic.partition((written + writer) % partitions);
+            async move { partition.produce_batch(vec![record(writer, RECORD_BYTES)]).await }
+        };
+        for result in join_all((0..WRITERS).map(send)).await {
+            match result {
+                Ok(_) => {
+                    written += 1;
+                    progress_at = Instant::now();
+                }
+                Err(error) if progress_at.elapsed() > stall_max => return Err(error.into()),
+                Err(_) => sleep(Duration::from_millis(50)).await,
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,154 @@
+//! Incidents from which a cluster must recover by itself. Each is a script with seeded sizes and times, which runs in a
+//! [side cluster](crate::side_cluster). A script that returns an error fails the check *incident*.
+
+mod busy_table;
+mod full_disk;
+mod mirror_gap;
+mod paused_node;
+mod slow_nodes;
+
+use crate::machine::address;
+use crate::messages;
+use crate::plan::{Incident, IncidentKind, Plan};
+use crate::run::{Options, Report, conclude};
+use crate::side_cluster::{self, Node, client_machine, wait_until_ready};
+use crate::spawn::SpawnBoxed as _;
+use crate::timeline::Timeline;
+use crate::world::{World, now_ns};
+use futures_util::FutureExt as _;
+use rand::RngExt as _;
+use rand_chacha::ChaCha12Rng;
+use seedlog_api::v1::{ConfigChange, PartitionOffset};
+use seedlog_client::{Cluster, ClusterOptions, Record, TopicChange};
+use seedlog_raft::Monitor;
+use seedlog_runtime::clock;
+use seedlog_runtime::rng::keyed;
+use std::sync::Arc;
+use std::time::Duration;
+
+const DURATION_MAX: Duration = Duration::from_secs(600);
+const GROUP: &str = "readers";
+
+type Checked<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The running cluster of an incident.
+struct Stage {
+    plan: Arc<Plan>,
+    world: World,
+    nodes: Vec<Node>,
+    rng: ChaCha12Rng,
+}
+
+pub fn run(incident: Incident, options: Options) -> (Report, Option<Timeline>) {
+    side_cluster::on_new_thread(move || simulate(incident, options))
+}
+
+fn simulate(incident: Incident, options: Options) -> (Report, Option<Timeline>) {
+    let mut rng = keyed(incident.seed.into(), &["incident".into()]);
+    let plan = Arc::new(cluster_plan(incident, &mut rng));
+    let (runtime, world) = side_cluster::begin(&plan, "incident: ", options);
+    messages::observe(&world, |_| false);
+
+    let simulated_ns = runtime.block_on(async {
+        let nodes = Node::all(&plan, &world);
+        let stage = Stage { plan: plan.clone(), world: world.clone(), nodes: nodes.clone(), rng };
+        let script = client_machine(0).spawn_boxed(clock::timeout(DURATION_MAX, play(incident.kind, stage)));
+        match script.await.expect("a script does not panic") {
+            Ok(Ok(())) => world.fired("incident_survived"),
+            Ok(Err(error)) => world.complain("incident", error.to_string()),
+            Err(late) => world.complain("incident", format!("the script has {late}")),
+        }
+        nodes.iter().for_each(Node::kill);
+        now_ns()
+    });
+
+    let violations = world.lock().history.complaints.clone();
+    conclude(&plan, simulated_ns, &world, violations)
+}
+
+fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
+    let mut plan = Plan { seed: incident.seed.into(), nodes: 3, ..Plan::default() };
+    plan.config.reserve_bytes = 256 << 10;
+    // Like a real message, this one holds only a small part of a segment.
+    plan.network.message_bytes_max = 64 << 10;
+    match incident.kind {
+        IncidentKind::PausedNode => {}
+        IncidentKind::FullDisk => {
+            plan.nodes = if rng.random_bool(0.3) { 1 } else { 3 };
+            // As with the product's defaults.
+            plan.config.segment_bytes_max = plan.config.reserve_bytes;
+        }
+        IncidentKind::SlowFollower | IncidentKind::SlowReplacement => plan.config.segment_bytes_max = 32 << 10,
+        IncidentKind::SlowSnapshots => {
+            plan.network.latency_ms_min = 20;
+            plan.network.latency_ms_max = 25;
+        }
+        IncidentKind::BusyTable | IncidentKind::MirrorGap => {
+            plan.nodes = 1;
+            plan.config.segment_bytes_max = 1 << 20;
+        }
+    }
+    plan
+}
+
+async fn play(kind: IncidentKind, stage: Stage) -> Checked {
+    stage.nodes.iter().for_each(Node::start);
+    wait_until_ready(&stage.nodes).await?;
+    let script = match kind {
+        IncidentKind::PausedNode => paused_node::play(stage).boxed(),
+        IncidentKind::FullDisk => full_disk::play(stage).boxed(),
+        IncidentKind::SlowFollower => slow_nodes::slow_follower(stage).boxed(),
+        IncidentKind::SlowReplacement => slow_nodes::slow_replacement(stage).boxed(),
+        IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(stage).boxed(),
+        IncidentKind::BusyTable => busy_table::play(stage).boxed(),
+        IncidentKind::MirrorGap => mirror_gap::play(stage).boxed(),
+    };
+    script.await
+}
+
+impl Stage {
+    /// Creates a topic with Kafka's `settings`, and returns its client.
+    async fn create(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) -> Checked<Cluster> {
+        let topic = connect(&self.plan).topic(name);
+        topic.create_topic(TopicChange { partitions: Some(partitions), ..change_of(settings) }).await?;
+        self.world.event(format!("topic {name} is created with {partitions} partitions and {settings:?}"));
+        Ok(topic)
+    }
+
+    fn leader(&self) -> Checked<Monitor> {
+        let (_, agent) = self.world.leader().ok_or("the cluster has no leader")?;
+        Ok(agent.node().monitor().clone())
+    }
+
+    fn follower(&self) -> Checked<Node> {
+        let follower = self.nodes.iter().rfind(|node| self.world.is_follower(node.number));
+        Ok(follower.ok_or("the cluster has no leader")?.clone())
+    }
+}
+
+fn connect(plan: &Plan) -> Cluster {
+    let seeds = (1..=plan.nodes).map(|number| address(plan.site, number));
+    let options = ClusterOptions { attempt_timeout: Duration::from_secs(2), ..ClusterOptions::default() };
+    Cluster::connect_with(seeds, options).expect("addresses")
+}
+
+fn change_of(settings: &[(&str, &str)]) -> TopicChange {
+    let config = |&(name, value): &(&str, &str)| ConfigChange { name: name.to_owned(), value: Some(value.to_owned()) };
+    TopicChange { configs: settings.iter().map(config).collect(), ..TopicChange::default() }
+}
+
+fn record(key: u32, value_bytes: usize) -> Record {
+    Record { key: Some(key.to_string().into()), value: vec![7; value_bytes].into(), ..Record::default() }
+}
+
+async fn commit(topic: &Cluster, offset: u64) -> Checked {
+    Ok(topic.commit(GROUP, vec![PartitionOffset { offset, ..PartitionOffset::default() }]).await?)
+}
+
+async fn committed(topic: &Cluster) -> Checked<Option<u64>> {
+    Ok(topic.committed(GROUP).await?.partitions.first().and_then(|partition| partition.offset))
+}
+
+fn expect<T: PartialEq + std::fmt::Debug>(what: &str, found: T, expected: T) -> Checked {
+    if found == expected { Ok(()) } else { Err(format!("{what}: {found:?}, expected {expected:?}").into()) }
+}

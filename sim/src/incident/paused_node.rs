@@ -1,0 +1,99 @@
+//! The commands that clients have abandoned at a paused node must have no effect. Its records must not be lost.
+
+use super::{Checked, GROUP, Stage, commit, committed, expect, record};
+use crate::machine::address;
+use crate::side_cluster::{Node, wait_until, wait_until_ready};
+use madsim::runtime::Handle;
+use madsim::time::sleep;
+use rand::RngExt as _;
+use seedlog_api::v1::PartitionOffset;
+use seedlog_client::kafka::Connection;
+use seedlog_client::kafka::messages::{
+    ByTopic, DeleteRecordsRequest, LATEST, OffsetCommitRequest, OffsetToCommit, ProduceOptions, ProducePartition,
+    ProduceRequest, TrimPoint,
+};
+use seedlog_client::{Client, Compression, Dialer, TopicChange};
+use seedlog_runtime::Task;
+use std::time::Duration;
+
+const ELECTION: Duration = Duration::from_secs(5);
+
+pub async fn play(mut stage: Stage) -> Checked {
+    for round in 0..2 {
+        let follower = stage.follower()?;
+        abandon_commands(&mut stage, &follower, &format!("at-follower-{round}")).await?;
+
+        let leader = stage.nodes.iter().find(|node| !stage.world.is_follower(node.number)).ok_or("no leader")?.clone();
+        abandon_commands(&mut stage, &leader, &format!("at-leader-{round}")).await?;
+    }
+    produce_without_acks(&stage).await
+}
+
+async fn abandon_commands(stage: &mut Stage, node: &Node, name: &str) -> Checked {
+    let topic = stage.create(name, 1, &[]).await?;
+    topic.produce_batch(vec![record(0, 10); 10]).await?;
+    let mut deleting = connect(node).await?;
+    let mut committing = connect(node).await?;
+    let client = Client::connect(&address(0, node.number))?.topic(name);
+
+    // The deletion may arrive before the pause. It must then not reach the later records either.
+    let all = by_topic(name, TrimPoint { partition: 0, offset: LATEST });
+    deleting.send(&DeleteRecordsRequest { topics: all, ..Default::default() }).await?;
+    sleep(Duration::from_millis(stage.rng.random_range(0..10))).await;
+    pause(stage, node);
+    let topics = by_topic(name, OffsetToCommit { offset: 10, ..Default::default() });
+    committing.send(&OffsetCommitRequest { group: GROUP.to_owned(), topics, ..Default::default() }).await?;
+    let limit = TopicChange { bytes_max: Some(1 << 30), ..TopicChange::default() };
+    let limiting = Task::spawn(async move { client.set_topic(limit).await.is_ok() });
+
+    sleep(Duration::from_millis(stage.rng.random_range(1_100..4_000))).await;
+    wait_until(|| stage.world.is_follower(node.number)).await;
+    let (leader, _) = stage.world.leader().ok_or("no leader was elected")?;
+    let at_leader = Client::connect(&address(0, leader))?.topic(name);
+    at_leader.trim(10).await?;
+    at_leader.produce(vec![record(0, 10); 100]).await?;
+    at_leader.commit(GROUP, vec![PartitionOffset { offset: 60, ..Default::default() }]).await?;
+
+    resume(stage, node);
+    sleep(ELECTION).await;
+    wait_until_ready(&stage.nodes).await?;
+    expect("the offsets after an abandoned deletion", topic.offsets().await?, 10..110)?;
+    expect("the group's offset after an abandoned commit", committed(&topic).await?, Some(60))?;
+    expect("an abandoned change of settings succeeded", limiting.await, false)?;
+    commit(&topic, 70).await
+}
+
+/// The pause is so short that the follower keeps its leader and its connections.
+async fn produce_without_acks(stage: &Stage) -> Checked {
+    let topic = stage.create("without-acks", 1, &[]).await?;
+    let follower = stage.follower()?;
+    let mut connection = connect(&follower).await?;
+
+    pause(stage, &follower);
+    let batch = seedlog_api::encode(&[record(0, 10)], 0, Compression::None).expect("it is no tombstone");
+    let topics = by_topic("without-acks", ProducePartition { partition: 0, batch: batch.bytes().clone() });
+    connection.send(&ProduceRequest { options: ProduceOptions { acks: 0, ..Default::default() }, topics }).await?;
+    sleep(Duration::from_millis(1_500)).await;
+    resume(stage, &follower);
+
+    sleep(ELECTION).await;
+    expect("the offsets after a record with acks=0 at a paused node", topic.offsets().await?, 0..1)
+}
+
+async fn connect(node: &Node) -> Checked<Connection> {
+    Ok(Connection::open(&Dialer::default(), &address(0, node.number)).await?)
+}
+
+fn by_topic<P>(name: &str, partition: P) -> Vec<ByTopic<P>> {
+    vec![ByTopic { name: name.to_owned(), partitions: vec![partition] }]
+}
+
+fn pause(stage: &Stage, node: &Node) {
+    stage.world.event(format!("fault on node {}: it is paused", node.number));
+    Handle::current().pause(node.id);
+}
+
+fn resume(stage: &Stage, node: &Node) {
+    stage.world.event(format!("node {} continues", node.number));
+    Handle::current().resume(node.id);
+}

@@ -1,0 +1,41 @@
+//! Draws an incident: a situation that needs more time or more records than the main cluster of a run has.
+
+use serde::{Deserialize, Serialize};
+
+/// The incident has its own cluster, so no other field of the plan affects it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Incident {
+    pub kind: IncidentKind,
+    /// Decides the sizes, speeds and times.
+    pub seed: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum IncidentKind {
+    /// Clients abandon their commands to a paused node.
+    PausedNode,
+    /// A topic fills the disks behind several live segments, and is deleted or compacted.
+    FullDisk,
+    /// A follower copies more slowly than the clients write.
+    SlowFollower,
+    /// A node with a new disk and a slow link joins while compaction is busy.
+    SlowReplacement,
+    /// A snapshot takes longer than the retention keeps entries.
+    SlowSnapshots,
+    /// A large table gets short-lived tombstones, beside a compacted topic with the default settings.
+    BusyTable,
+    /// The source trims a topic while its mirror is stopped.
+    MirrorGap,
+}
+
+impl Incident {
+    /// A third of the seeds have an incident. The kinds take turns, so any 21 seeds in a row have all of them.
+    pub(super) fn draw(seed: u64) -> Option<Incident> {
+        use IncidentKind::*;
+        let kinds = [PausedNode, FullDisk, SlowFollower, SlowReplacement, SlowSnapshots, BusyTable, MirrorGap];
+        let kind = kinds[(seed / 3 % kinds.len() as u64) as usize];
+        seed.is_multiple_of(3).then_some(Incident { kind, seed: seed as u32 })
+    }
+}
