@@ -43,7 +43,6 @@ const PAUSED: [Role; 6] =
 /// How long clients work before the copy, and after all of them have met the new history.
 const WORK: Duration = Duration::from_millis(600);
 const DOWNTIME: Duration = Duration::from_millis(50);
-const POLL_EVERY: Duration = Duration::from_millis(20);
 
 /// What all tasks of a rollback share.
 #[derive(Clone)]
