@@ -44,7 +44,7 @@ def measure_updates(options: argparse.Namespace, name: str = "updates", uncompac
             load = ["--mode=batch", "--in-flight=16", "--size=1024", f"--count={count}", "--warm-up=0"]
             cluster.seedlog("bench", f"--addr={leader.address}", "-t", "large", *load)
 
-        cluster.seedlog("topic", "create", TOPIC, "--cleanup-policy=compact")
+        cluster.seedlog("topic", "create", TOPIC, "--cleanup-policy=compact", "--config=segment.ms=1")
         records.write(cluster, TOPIC)
         time.sleep(options.wait)
 

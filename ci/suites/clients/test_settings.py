@@ -85,10 +85,10 @@ def test_a_request_with_a_refused_setting_changes_nothing(admin, topic, name, va
 
 
 def test_topic_describe_marks_the_settings_without_effect(cluster, admin):
-    topic = admin.create_topic({"segment.ms": "3600000", **LIMIT})
+    topic = admin.create_topic({"segment.jitter.ms": "3600000", **LIMIT})
 
-    assert "3600000" in description_line(cluster, topic, "segment.ms")
-    assert "no effect" in description_line(cluster, topic, "segment.ms")
+    assert "3600000" in description_line(cluster, topic, "segment.jitter.ms")
+    assert "no effect" in description_line(cluster, topic, "segment.jitter.ms")
     assert "no effect" not in description_line(cluster, topic, "max.message.bytes")
 
 

@@ -39,7 +39,7 @@ def expected_updates() -> list[Update]:
 
 
 @pytest.mark.nightly
-def test_a_thousand_partitions_are_compacted_with_default_settings_across_a_leader_change():
+def test_a_thousand_partitions_are_compacted_by_their_dirty_ratio_across_a_leader_change():
     with SeedlogCluster(3, [STABLE_LEADER, "--memory=256MiB"]) as cluster:
         leader = cluster.wait_until_ready()
         cluster.seedlog("topic", "create", TOPIC, f"--partitions={len(PARTITIONS)}")
@@ -47,7 +47,7 @@ def test_a_thousand_partitions_are_compacted_with_default_settings_across_a_lead
             produce(leader, PARTITIONS, batch(*records_of_round(number)))
 
         # A pass between the rounds could leave a partition below its dirty ratio.
-        cluster.seedlog("topic", "set", TOPIC, "--cleanup-policy=compact", "--yes")
+        cluster.seedlog("topic", "set", TOPIC, "--cleanup-policy=compact", "--config=segment.ms=1", "--yes")
         until("compaction begins", lambda: count_dirty_partitions(leader, TOPIC) < len(PARTITIONS), 120, interval=0.5)
         leader.kill()
         killed_at = time.monotonic()

@@ -259,16 +259,18 @@ async fn a_voter_whose_gossip_is_cut_is_removed_only_when_raft_does_not_hear_it_
     let grace = Duration::from_secs(1);
     let first = start(Config { dead_server_grace: grace, ..config("node-0", &[]) }).await;
     let second = start(Config { dead_server_grace: grace, ..config("node-1", &[&first]) }).await;
+    let third = start(Config { dead_server_grace: grace, ..config("node-2", &[&first]) }).await;
     let (keys, gossip_keys) = watch::channel(GossipKeys::default());
-    let third = start(Config { gossip_keys, ..config("node-2", &[&first]) }).await;
-    until("three voters", || voters(&first) == 3).await;
+    let fourth = start(Config { gossip_keys, ..config("node-3", &[&first]) }).await;
+    until("four voters", || voters(&first) == 4).await;
 
     keys.send(GossipKeys::new(vec![[1; 32]]));
-    let gone = || first.gossip()?.members().borrow().get(third.identity().node_id)?.gone();
+    let gone = || first.gossip()?.members().borrow().get(fourth.identity().node_id)?.gone();
     until("the grace period is long over", || gone().is_some_and(|since| since.elapsed() > 3 * grace)).await;
-    assert_eq!(voters(&first), 3);
+    assert_eq!(voters(&first), 4);
+    fourth.shutdown().await;
+    until("three voters", || voters(&first) == 3).await;
     third.shutdown().await;
-    until("two voters", || voters(&first) == 2).await;
     second.shutdown().await;
     first.shutdown().await;
 }

@@ -34,8 +34,8 @@ settings! {
         bootstrap_expect: Option<Set<Names>>;
         /// Gossip addresses of nodes in the cluster to join; retried until one responds
         start_join_addrs: Option<Set<Vec<HostPort>>>;
-        /// Remove a voter that has been unreachable for this long, such as 30m or 7d, if the cluster has a quorum
-        /// without it
+        /// Remove a voter that has been unreachable for this long, such as 30m or 7d, if at least three voters
+        /// remain
         dead_server_grace: Set<Age> = Age(defaults().dead_server_grace.as_millis() as u64), same;
         /// Leave the cluster permanently on SIGTERM; otherwise the cluster expects the node to come back
         leave_on_terminate: Set<bool> = defaults().leave_on_stop;

@@ -19,7 +19,8 @@ A topic name is 1 to 249 characters from a-z, A-Z, 0-9, `.`, `_` and `-`. By def
 unlimited retention. Records are ordered only within a partition.
 
 A compacted topic keeps the last record of each key, and requires keys. Tune it with --config and these settings:
-delete.retention.ms, min.cleanable.dirty.ratio, min.compaction.lag.ms and max.compaction.lag.ms.
+segment.ms, segment.bytes, delete.retention.ms, min.cleanable.dirty.ratio, min.compaction.lag.ms and
+max.compaction.lag.ms.
 
 Examples:
   seedlog topic create events

@@ -2,6 +2,7 @@
 
 use super::groups::{BILLING, NIGHTLY_REPORT, SHIPPING, SampleGroup};
 use super::shop::{self, TICK_MS};
+use seedlog_api::v1::ConfigChange;
 use seedlog_client::{ApiError, Cluster, Error, Record, TopicChange, partition_of_key};
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
@@ -54,7 +55,11 @@ impl SampleTopic {
         let mut settings = TopicChange { partitions: Some(self.partitions), ..TopicChange::default() };
         match self.cleanup {
             Cleanup::AfterHours(hours) => settings.age_ms_max = Some(hours * HOUR_MS),
-            Cleanup::Compact => settings.cleanup_policy = Some("compact".to_owned()),
+            Cleanup::Compact => {
+                settings.cleanup_policy = Some("compact".to_owned());
+                // Otherwise the demo would show no compaction for a week.
+                settings.configs.push(ConfigChange { name: "segment.ms".to_owned(), value: Some("10000".to_owned()) });
+            }
         }
         match topic.create_topic(settings).await {
             Err(Error::Server(ApiError::TopicExists { .. })) => Ok(topic.info().await?.id),
