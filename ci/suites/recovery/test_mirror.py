@@ -56,3 +56,28 @@ def test_a_restarted_mirror_does_not_claim_an_empty_topic_that_was_made_writable
 
         assert destination.try_seedlog(*once).returncode == 1
         destination.seedlog("produce", "-t", "orders", "-m", "own")
+
+
+def test_a_mirror_from_the_wrong_source_changes_nothing():
+    with SeedlogCluster(1) as source, SeedlogCluster(1) as wrong, SeedlogCluster(1) as destination:
+        source.seedlog("produce", "-t", "orders", "-m", "right")
+        source.seedlog("topic", "create", "empty")
+        destination.seedlog("mirror", f"--from={source.brokers}", "--once")
+        for topic in ["orders", "empty"]:
+            wrong.seedlog("produce", "-t", topic, "-m", "wrong")
+
+        assert destination.try_seedlog("mirror", f"--from={wrong.brokers}", "--once").returncode == 1
+        assert destination.seedlog("consume", "-t", "empty") == b""
+
+
+def test_a_mirror_restarts_after_the_source_has_deleted_a_named_topic():
+    with SeedlogCluster(1) as source, SeedlogCluster(1) as destination:
+        mirror = ["mirror", f"--from={source.brokers}", f"--addr={destination.brokers}", "--topic=orders,gone"]
+        for topic in ["orders", "gone"]:
+            source.seedlog("topic", "create", topic)
+        destination.seedlog(*mirror, "--once")
+        source.seedlog("topic", "delete", "gone", "--yes")
+        source.seedlog("produce", "-t", "orders", "-m", "later")
+
+        with running(destination.program, *mirror):
+            until("the other topic is copied", lambda: destination.seedlog("consume", "-t", "orders"), 20)

@@ -34,6 +34,7 @@ fn page(progress: &Progress, started_at: Instant) -> String {
     add("copied_records_total", "counter", "Records that this process has copied", Some(progress.copied));
     add("lag_records", "gauge", "Offsets still to be copied; absent while unknown", progress.lag);
     add("group_offsets_age_seconds", "gauge", "Age of the last copy of the group offsets", Some(offsets_age_s));
+    add("refused_groups", "gauge", "Groups whose offsets the destination rejects", Some(progress.refused_groups));
     add("failed_topics", "gauge", "Topics that cannot be copied", Some(failed_topics));
     add("topic_failed", "gauge", "1 for each topic that cannot be copied", None);
     for topic in progress.failed_topics.keys() {

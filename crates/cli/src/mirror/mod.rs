@@ -119,7 +119,7 @@ pub struct Mirror {
 /// A regular expression would silently match no topic.
 fn pattern(text: &str) -> Result<String, String> {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || "._-*?".contains(character);
-    if text.is_empty() || !text.chars().all(is_allowed) {
+    if text.is_empty() || text.starts_with(".*") || !text.chars().all(is_allowed) {
         return Err("expected a topic name, in which * stands for any text and ? for one character".to_owned());
     }
     Ok(text.to_owned())

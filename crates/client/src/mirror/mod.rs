@@ -99,6 +99,8 @@ pub struct Progress {
     pub failed_topics: FailedTopics,
     /// When the source had the group offsets that were copied last.
     pub offsets_read_at: Option<Instant>,
+    /// The number of groups whose offsets the destination refused in that copy.
+    pub refused_groups: u64,
 }
 
 /// An event of a running mirror.

@@ -72,6 +72,11 @@ impl Pair {
         self.copy.as_ref().filter(|copy| copy.mirror_of != self.mirror_of)
     }
 
+    /// Whether the copy names the source's cluster, perhaps with an earlier topic of this name.
+    pub fn is_copied_from_this_cluster(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| cluster_of(&copy.mirror_of) == cluster_of(&self.mirror_of))
+    }
+
     /// The copy, which must exist.
     pub fn existing_copy(&self) -> &Topic {
         self.copy.as_ref().expect("the copy exists")

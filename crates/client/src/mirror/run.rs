@@ -184,6 +184,7 @@ impl Mirror {
             return self.postpone_offsets(run, error, began, report);
         }
         self.locked().offsets_read_at = Some(offsets.read_at);
+        self.locked().refused_groups = run.refused_groups.len() as u64;
         run.offsets = None;
         // Many groups take long, and the records must get their turn in between.
         run.offsets_due_at = Some(clock::now() + COPY_OFFSETS_EVERY);

@@ -7,6 +7,7 @@ use super::{Mirror, MirrorError, Side};
 use crate::cluster::Cluster;
 use crate::error::Error;
 use futures_util::TryFutureExt as _;
+use seedlog_api::ApiError;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -54,10 +55,18 @@ impl Mirror {
         Ok(FirstEnds::of(topics.into_values().filter(is_wanted)))
     }
 
-    /// Checks that the source has the topics that the options name.
+    /// Checks that the source has the topics that the options name. A mirror that keeps running accepts a topic that the
+    /// source has deleted since it was copied.
     async fn find_named(&self) -> Result<(), MirrorError> {
-        for name in &self.options.topics {
-            self.source.topic(name).info().await.map_err(MirrorError::at(Side::Source))?;
+        for name in self.options.topics.iter().filter(|name| self.options.selects(name)) {
+            let Err(error) = self.source.topic(name).info().await else { continue };
+            if matches!(error, Error::Server(ApiError::UnknownTopic { .. })) && !self.options.ends_at_end {
+                let (_, copies) = list(&self.destination, Side::Destination).await?;
+                if copies.get(name).is_some_and(|copy| !copy.mirror_of.is_empty()) {
+                    continue;
+                }
+            }
+            return Err(MirrorError::at(Side::Source)(error));
         }
         Ok(())
     }
@@ -86,17 +95,20 @@ impl Mirror {
             }
         }
 
+        // Before its first copy, a conflict suggests a wrong address, and the mirror must not change the destination.
+        let is_established = !claimed.is_empty() || pairs.iter().any(Pair::is_copied_from_this_cluster);
+        let fail = |pair, error| if is_established { self.isolate(failures, pair, error) } else { Err(error) };
         let mut comparisons = Vec::new();
         for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             let name = &pair.source.name;
             if let Err(error) = pair.check(&destination_id, claimed.get(name).copied()) {
-                self.isolate(failures, pair, error)?;
+                fail(pair, error)?;
             } else if compares_all || pair.foreign_copy().is_some() || self.locked().failed_topics.contains_key(name) {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
         self.for_each(&comparisons, |(pair, status)| {
-            self.compare(pair, status).or_else(|error| ready(self.isolate(failures, pair, error)))
+            self.compare(pair, status).or_else(move |error| ready(fail(pair, error)))
         })
         .await?;
 

@@ -133,7 +133,7 @@ fn only_the_mirror_writes_to_a_copy_and_it_writes_to_no_other_topic() {
 }
 
 #[test]
-fn a_running_mirror_copies_new_topics_and_partitions_and_stops_at_a_topic_that_was_created_again() {
+fn a_running_mirror_copies_new_topics_and_partitions_and_waits_at_a_topic_that_was_created_again() {
     let a = Node::start_with(&[]);
     let b = Node::start_with(&[]);
     let mut running = Mirror::start(&a.rpc, &b.rpc);
@@ -146,11 +146,11 @@ fn a_running_mirror_copies_new_topics_and_partitions_and_stops_at_a_topic_that_w
     at(&a, "topic delete orders --yes");
     within(SOON, "the mirror warns", || running.0.log.read().contains("the destination keeps its copy"));
     at(&a, "produce -t orders -m other -m records");
-    within(SOON, "the mirror ends", || running.0.child.try_wait().unwrap().is_some());
-    has(&running.0.log.read(), "created it again");
+    within(SOON, "the topic fails", || running.0.log.read().contains("created it again"));
     assert_eq!(at(&b, "consume -t orders"), "first\nsecond\n");
     at(&b, "topic delete orders --yes");
-    once(&a, &b, &[]);
+    within(SOON, "the topic recovers", || running.0.log.read().contains("no longer fails"));
+    running.kill();
     assert_eq!(at(&b, "consume -t orders"), "other\nrecords\n");
 }
 
@@ -318,7 +318,10 @@ async fn a_copy_that_another_mirror_has_filled_is_no_new_copy() {
     let to = b.rpc.clone();
     let destination = b.pid().to_string();
     let mut is_first = true;
+    let mirror = hasty(&a, &b, MirrorOptions::default());
+    let (failed, mut failures) = tokio::sync::mpsc::unbounded_channel();
     let overtake = |news| match news {
+        MirrorEvent::TopicFailed { error, .. } => failed.send(error).unwrap(),
         MirrorEvent::Began(_) if std::mem::take(&mut is_first) => {
             must(&["mirror", "--once", "--from", &from, "--addr", &to], b"");
             must(&["produce", "-t", "orders", "-m", "missed", "-m", "kept", "--addr", &from], b"");
@@ -328,8 +331,14 @@ async fn a_copy_that_another_mirror_has_filled_is_no_new_copy() {
         }
         _ => signal("-CONT", &destination),
     };
-    let ended = tokio::time::timeout(SOON, hasty(&a, &b, MirrorOptions::default()).run(overtake)).await;
-    assert!(matches!(ended, Ok(Err(MirrorError::Trimmed { .. }))), "{ended:?}");
+    let ended = tokio::time::timeout(SOON, async {
+        seedlog_runtime::select! {
+            ended = mirror.run(overtake) => panic!("{ended:?}"),
+            error = failures.recv() => error,
+        }
+    })
+    .await;
+    assert!(matches!(ended, Ok(Some(MirrorError::Trimmed { .. }))), "{ended:?}");
     assert_eq!(at(&b, "consume -t orders"), "copied\n");
 }
 
