@@ -4,6 +4,7 @@ use super::{Checked, Stage, change_of, expect, record};
 use madsim::time::{Instant, sleep};
 use rand::RngExt as _;
 use seedlog_client::{Cluster, Fetch, Record, Start};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
@@ -22,7 +23,21 @@ pub async fn play(mut stage: Stage) -> Checked {
 
     orders.set_topic(change_of(&[("segment.ms", "1000")])).await?;
     sleep(PASS_WAIT).await;
-    expect("the records that are older than segment.ms", count(&orders).await?, 10)
+    expect("the records that are older than segment.ms", count(&orders).await?, 10)?;
+    keep_maximum_lag(&stage).await
+}
+
+/// The spared records must not become overdue one after the other, with a pass for each.
+async fn keep_maximum_lag(stage: &Stage) -> Checked {
+    let topic = stage.create("lagged", 1, &[COMPACT, ("max.compaction.lag.ms", "20000")]).await?;
+    let mut clean_ends = BTreeSet::new();
+    for _ in 0..50 {
+        topic.produce_batch(vec![record(0, 10)]).await?;
+        clean_ends.insert(topic.info().await?.partitions[0].clean_end);
+        sleep(Duration::from_secs(1)).await;
+    }
+    let passes = clean_ends.len() - 1;
+    if (2..=5).contains(&passes) { Ok(()) } else { Err(format!("{passes} passes in 2.5 maximum lags").into()) }
 }
 
 async fn expire_tombstones(stage: &mut Stage) -> Checked {

@@ -1,11 +1,12 @@
 //! Full disks must accept records again once enough is deleted or overwritten, although their oldest segments are live.
 
 use super::{Checked, Stage, change_of, record};
+use crate::machine::address;
 use crate::run::CONVERGE;
 use futures_util::future::join_all;
 use madsim::time::{Instant, sleep};
 use rand::RngExt as _;
-use seedlog_client::Cluster;
+use seedlog_client::{Client, Cluster};
 use std::time::Duration;
 
 const RECORD_BYTES: usize = 8 << 10;
@@ -29,14 +30,17 @@ pub async fn play(mut stage: Stage) -> Checked {
     };
     stage.world.event(format!("the disks are full: {refusal}"));
 
+    // A full follower cannot resolve the topic's name, so the guide sends the operator to the leader.
+    let (leader, _) = stage.world.leader().ok_or("the cluster has no leader")?;
+    let at_leader = Client::connect(&address(0, leader))?.topic("runaway");
     let resumed = if stage.rng.random_bool(0.5) {
         stage.world.event("topic runaway is deleted");
-        runaway.delete_topic().await?;
+        at_leader.delete_topic().await?;
         write(&orders, partitions, 2 * segment_bytes, CONVERGE).await
     } else {
         // With the default settings, compaction would spare all these records.
         stage.world.event("topic runaway is compacted from now on");
-        runaway.set_topic(change_of(&[("cleanup.policy", "compact")])).await?;
+        at_leader.set_topic(change_of(&[("cleanup.policy", "compact")])).await?;
         write(&runaway, 1, 8 * segment_bytes, CONVERGE).await
     };
     let held_back = stage.leader()?.held_back();

@@ -66,8 +66,14 @@ pub async fn slow_replacement(mut stage: Stage) -> Checked {
     expect("the status named the member for which compaction waited", was_named, true)?;
 
     let passes = stage.leader()?.compaction().passes;
-    sleep(Duration::from_secs(15)).await;
-    expect("compaction resumed", stage.leader()?.compaction().passes > passes, true)
+    // A node is promoted when it lacks only a few entries, but these may be large.
+    for _ in 0..90 {
+        if stage.leader()?.compaction().passes > passes {
+            return Ok(());
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    Err("compaction has not resumed".into())
 }
 
 pub async fn slow_snapshots(mut stage: Stage) -> Checked {

@@ -137,7 +137,7 @@ fn compaction_text(topic: &Topic) -> String {
     }
 
     let bytes = DecimalBytes(topic.partitions.iter().map(|it| it.dirty_bytes).sum());
-    format!("pending for {} ({bytes})", counted(offsets, "offset"))
+    format!("pending for {} ({bytes}); the newest wait for segment.ms or segment.bytes", counted(offsets, "offset"))
 }
 
 fn config_json(config: &TopicConfig) -> Value {

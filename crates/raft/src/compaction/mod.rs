@@ -170,11 +170,14 @@ impl Compactor {
         Some(Survey { reader, state, now: clock::now(), patience, ranges_max, spared_bytes_max })
     }
 
-    /// Half of the free space. Followers report theirs only when none is left.
+    /// Half of the free space. A follower reports its space only when none is left, and must then get a part of its log
+    /// back. Small partitions keep their records in any case, because compacting them would free next to nothing.
     fn spared_bytes_max(&self) -> u64 {
-        let full = self.node.peers().contact().full();
-        let has_full_follower = full.keys().any(|node_id| self.node.monitor().is_reachable(*node_id));
-        if has_full_follower { 0 } else { Disks::of(&self.node).room_bytes / 2 }
+        let mut full = self.node.peers().contact().full();
+        full.retain(|node_id, _| self.node.monitor().is_reachable(*node_id));
+        let by_followers = full.values().map(|follower| follower.log_bytes / 4);
+        let bytes_max = by_followers.fold(Disks::of(&self.node).room_bytes / 2, u64::min);
+        bytes_max.max(self.node.config().reserve_bytes / 4)
     }
 
     async fn plan_round(&mut self) {

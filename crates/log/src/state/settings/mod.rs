@@ -64,7 +64,8 @@ pub struct CompactionSettings {
 pub struct SparedRecords {
     /// `segment.bytes`, counted from the end of the partition.
     pub bytes_max: u64,
-    /// The lower of `segment.ms` and `max.compaction.lag.ms`.
+    /// The lower of `segment.ms` and half of `max.compaction.lag.ms`. With the whole lag, the next record would be
+    /// overdue right after each pass.
     pub age_ms_max: u64,
 }
 
@@ -148,7 +149,7 @@ impl Settings {
         let limit = |key| self.value(key).parse::<u64>().unwrap_or(0);
         SparedRecords {
             bytes_max: limit(ConfigKey::SegmentBytes),
-            age_ms_max: limit(ConfigKey::SegmentMs).min(limit(ConfigKey::MaxCompactionLagMs)),
+            age_ms_max: limit(ConfigKey::SegmentMs).min(limit(ConfigKey::MaxCompactionLagMs) / 2),
         }
     }
 
