@@ -100,3 +100,25 @@ def test_a_command_behind_a_slow_request_is_refused_and_its_repetition_succeeds(
 
             assert deletion_error() == NOT_LEADER_OR_FOLLOWER
             until("the repeated deletion succeeds", repeat_deletion, 10)
+
+
+def test_a_pipelined_http_command_behind_a_slow_request_is_not_carried_out():
+    with SeedlogCluster(1) as cluster:
+        [node] = cluster.nodes
+        cluster.seedlog("produce", "-t", TOPIC, "-m", "old")
+        head = f"HTTP/1.1\r\nHost: {node.http_address}\r\n"
+        waiting = f"GET /v1/topics/{TOPIC}/records?offset=1&wait_ms=2000 {head}\r\n"
+        deleting = f"DELETE /v1/topics/{TOPIC} {head}Connection: close\r\n\r\n"
+
+        with socket.create_connection(("127.0.0.1", node.http_port)) as web, web.makefile("rb") as responses:
+            with paused(node):
+                web.sendall((waiting + deleting).encode())
+            assert responses.read().startswith(b"HTTP/1.1 200")
+        assert cluster.seedlog("consume", "-t", TOPIC) == b"old\n"
+
+
+def test_the_command_line_works_right_after_a_pause():
+    with SeedlogCluster(1) as cluster:
+        with paused(cluster.nodes[0]):
+            pass
+        cluster.seedlog("topic", "create", TOPIC)

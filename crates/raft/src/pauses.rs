@@ -6,6 +6,7 @@
 //! at which the node received it.
 
 use crate::error::ProduceError;
+use crate::monitor::Monitor;
 use crate::node::Node;
 use seedlog_runtime::clock::{self, Instant};
 use std::sync::Mutex;
@@ -49,6 +50,11 @@ impl PauseDetector {
         PauseDetector(Mutex::new(Ticks { last_at: clock::now(), last_pause: None }))
     }
 
+    fn pause_affecting(&self, received_at: Instant) -> Option<Pause> {
+        // After a pause, the request's task may run before the one that ticks.
+        self.tick().filter(|pause| received_at < pause.ended_at + BACKLOG_READ_MAX)
+    }
+
     /// Notes that the process is running, and returns its last pause.
     fn tick(&self) -> Option<Pause> {
         let mut ticks = self.0.lock().expect("no holder panics");
@@ -81,12 +87,21 @@ impl Node {
     /// Call this after names and relative offsets are resolved, right before a command is appended or forwarded.
     pub(crate) fn check_request_is_fresh(&self) -> Result<(), StaleRequest> {
         let Some(received_at) = self.request_received_at else { return Ok(()) };
-        // After a pause, the request's task may run before the one that ticks.
-        match self.group.process.pauses.tick() {
-            Some(pause) if received_at < pause.ended_at + BACKLOG_READ_MAX => {
-                Err(StaleRequest { paused_for: pause.length })
-            }
-            _ => Ok(()),
+        let pause = self.group.process.pauses.pause_affecting(received_at);
+        pause.map_or(Ok(()), |pause| Err(StaleRequest { paused_for: pause.length }))
+    }
+}
+
+impl Monitor {
+    /// Whether a request that this node received at this time may have waited through a pause.
+    pub fn may_be_stale(&self, received_at: Instant) -> bool {
+        self.node.group.process.pauses.pause_affecting(received_at).is_some()
+    }
+
+    /// Returns when this node accepts new commands again after a pause: at once, or within a second.
+    pub async fn recovered_from_pause(&self) {
+        if let Some(pause) = self.node.group.process.pauses.pause_affecting(clock::now()) {
+            clock::sleep_until(pause.ended_at + BACKLOG_READ_MAX).await;
         }
     }
 }

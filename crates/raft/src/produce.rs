@@ -171,7 +171,12 @@ impl Node {
     pub(crate) fn commit_command(&self, command: Command) -> BoxFuture<'_, Applied> {
         Box::pin(async move {
             let draft = Draft::from(command);
-            let applied = self.persist(None, &draft).await?;
+            let applied = self.persist(None, &draft).await;
+            if applied.is_err() && self.check_fresh(&draft).is_err() {
+                // Some clients retry only a few times. Their next attempt must not look stale, too.
+                self.monitor().recovered_from_pause().await;
+            }
+            let applied = applied?;
             match applied.outcome {
                 Outcome::Refused(refusal) => Err(refusal.into()),
                 _ => Ok(applied),

@@ -18,6 +18,8 @@ impl Service {
     /// If the caller may do nothing with any topic.
     pub async fn get_servers(&self) -> Result<GetServersResponse, ApiError> {
         self.open_status()?;
+        // The command line begins with this call, and sends its command only once.
+        self.monitor().recovered_from_pause().await;
         let is_lasting = self.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
         let ready = seedlog_runtime::clock::timeout(READY_MAX, self.monitor().ready());
         if is_lasting || !matches!(ready.await, Ok(Ok(()))) {

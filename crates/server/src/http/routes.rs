@@ -15,13 +15,14 @@ use crate::service::Service;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, header};
+use axum::http::{HeaderValue, Method, Version, header};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use seedlog_api::ApiError;
 use seedlog_raft::RepairCounters;
 use seedlog_runtime::clock;
+use seedlog_runtime::rpc::Caller;
 use std::time::Duration;
 use tracing::Instrument as _;
 
@@ -185,7 +186,17 @@ pub fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> BoxFuture<'_
             *request.method_mut() = Method::GET;
         }
 
-        let mut response = route(stage, hosts, request).await.unwrap_or_else(Failure::into_response);
+        let may_be_pipelined = request.version() < Version::HTTP_2;
+        let received_at = request.extensions().get::<Caller>().and_then(|caller| caller.received_at);
+        let mut response = route(&stage, hosts, request).await.unwrap_or_else(Failure::into_response);
+
+        // The requests that were pipelined behind this one may have waited through the same pause, but would look new.
+        if may_be_pipelined
+            && let Stage::Serving(service) = &stage
+            && received_at.is_some_and(|at| service.monitor().may_be_stale(at))
+        {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
 
         if is_head {
             let body = std::mem::take(response.body_mut());
@@ -197,7 +208,7 @@ pub fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> BoxFuture<'_
     })
 }
 
-async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {
+async fn route(stage: &Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {
     let (mut parts, body) = request.into_parts();
     let content_type = parts.headers.get(header::CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     if content_type.starts_with(b"application/grpc") {
@@ -206,7 +217,7 @@ async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response
 
     hosts.check(&parts)?;
     if hosts.has_tls() {
-        login::authenticate(&stage, &mut parts).await?;
+        login::authenticate(stage, &mut parts).await?;
     }
     if let Some(file) = web_ui::requested_file(&parts, &body) {
         return Ok(file.response());
@@ -215,7 +226,7 @@ async fn route(stage: Stage, hosts: &Hosts, request: Request) -> Result<Response
     let endpoint = find(parts.uri.path(), &parts.method)?;
     let mut service = match stage {
         Stage::Serving(service) => service.called_by(parts.extensions.get()),
-        Stage::Starting { reason, counters, .. } => return starting(endpoint, reason, &counters, &parts),
+        Stage::Starting { reason, counters, .. } => return starting(endpoint, reason.clone(), counters, &parts),
     };
 
     let header = |name| parts.headers.get(name)?.to_str().ok();
