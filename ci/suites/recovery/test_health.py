@@ -32,6 +32,7 @@ def test_a_node_whose_certificate_cannot_call_its_peers_is_never_ready():
                 return False
             raise AssertionError("the node is ready")
 
+        until("the status warns", lambda: b"would not work after a restart" in cluster.try_seedlog("status").stdout, 20)
         node.kill()
         node.start()
         until("the node says why it is not ready", knows_the_cause)

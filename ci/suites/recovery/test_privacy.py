@@ -52,4 +52,6 @@ def test_a_refused_backup_names_the_policy_file(tmp_path):
         cluster.seedlog("acl", "allow", "admin", "--admin", "--cluster")
 
         login = ["--user=admin", f"--password-file={password}"]
-        assert b"the policy file does not allow" in cluster.try_seedlog("backup", "create", tmp_path / "b", *login).stderr
+        assert (
+            b"the policy file does not allow" in cluster.try_seedlog("backup", "create", tmp_path / "b", *login).stderr
+        )

@@ -41,12 +41,15 @@ pub fn without_peer_rule(cert: &Path, acl: &Acl) -> Option<Finding> {
     })
 }
 
+/// The reason of a finding about a certificate that other nodes would not accept.
+pub const REFUSED: &str = "CERTIFICATE_REFUSED";
+
 fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Finding> {
     let cert = cert.display();
     match fault {
         Ok(None) => None,
         Ok(Some(fault)) => Some(finding(
-            "CERTIFICATE_REFUSED",
+            REFUSED,
             Certainty::Certain,
             format!("other nodes refuse a node that uses this file: the certificate {cert} {fault}"),
             "create a new one with `seedlog certs issue --node`, with the node's host names and the nodes' CA",

@@ -10,14 +10,17 @@ use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(3);
 
+type FileCheck = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+
 /// The damage that the last check has found.
 #[derive(Debug, Default)]
 pub struct SmallFiles(Mutex<Option<String>>);
 
 impl SmallFiles {
-    /// Checks the data directory `dir` of a started node until this value is dropped.
-    pub fn watch(self: &Arc<SmallFiles>, dir: &Path) {
-        drop(seedlog_runtime::spawn(check(Arc::downgrade(self), dir.to_owned())));
+    /// Checks the data directory `dir` of a started node until this value is dropped. `unusable_file` checks the files
+    /// of its configuration, and may block.
+    pub fn watch(self: &Arc<SmallFiles>, dir: &Path, unusable_file: FileCheck) {
+        drop(seedlog_runtime::spawn(check(Arc::downgrade(self), dir.to_owned(), unusable_file)));
     }
 
     pub fn damage(&self) -> Option<String> {
@@ -25,10 +28,12 @@ impl SmallFiles {
     }
 }
 
-async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
+async fn check(files: Weak<SmallFiles>, dir: PathBuf, unusable_file: FileCheck) {
     loop {
         let dir = dir.clone();
         let checked = blocking(move || check_small_files(Arc::new(RealDisk), &dir)).await;
+        let unusable_file = unusable_file.clone();
+        let unusable = blocking(move || unusable_file()).await;
         let Some(files) = files.upgrade() else { return };
         let damage = match checked {
             Err(OpenError::DamagedFile { path, what }) => {
@@ -38,7 +43,7 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf) {
                 Some(format!("the node cannot start again, because its disk is failing: {error}"))
             }
             // A lack of file descriptors, for example, is not damage.
-            _ => None,
+            _ => unusable.map(|why| format!("the node would not work after a restart: {why}")),
         };
         let before = std::mem::replace(&mut *files.0.lock().expect("no holder panics"), damage.clone());
         if let Some(damage) = damage.filter(|damage| Some(damage) != before.as_ref()) {

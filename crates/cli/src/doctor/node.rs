@@ -51,6 +51,17 @@ impl Node {
         })
     }
 
+    /// What is wrong with a changed file of the configuration, if the running node still uses its old version. Blocks.
+    fn unusable_file(&self) -> Option<String> {
+        if let Some(rejected) = watched_files::rejected().pop() {
+            return Some(rejected);
+        }
+        let files = self.certificates.as_ref().filter(|_| self.cluster_acl.is_some())?;
+        let refused =
+            certificates::of_node(files, &self.host).into_iter().find(|it| it.reason == certificates::REFUSED);
+        refused.map(|finding| finding.what)
+    }
+
     /// Blocks. `history` is there if the node runs.
     pub fn findings(&self, reserve_bytes: u64, history: Option<&History>) -> Vec<Finding> {
         let certificates = self.certificates.iter().flat_map(|files| certificates::of_node(files, &self.host));
@@ -71,7 +82,7 @@ impl Node {
 /// What this program adds to the diagnosis of the node that it runs.
 #[derive(Debug)]
 pub struct Running {
-    node: Node,
+    node: Arc<Node>,
     settings: Vec<Setting>,
     logs: Logs,
     history: Arc<History>,
@@ -81,12 +92,13 @@ pub struct Running {
 impl Running {
     pub fn start(node: Node, settings: Vec<Setting>, logs: Logs) -> Arc<Running> {
         let history = History::start(&node.data_dir);
-        Arc::new(Running { node, settings, logs, history, small_files: Arc::default() })
+        Arc::new(Running { node: Arc::new(node), settings, logs, history, small_files: Arc::default() })
     }
 
     /// Call this when the node has started: the files of a new node do not exist before.
     pub fn watch_files(&self) {
-        self.small_files.watch(&self.node.data_dir);
+        let node = self.node.clone();
+        self.small_files.watch(&self.node.data_dir, Arc::new(move || node.unusable_file()));
     }
 }
 
