@@ -543,10 +543,12 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     #[test]
     fn the_verdict_names_the_leader_and_each_problem() {
         let members = cluster();
-        let wanted = "The cluster is healthy: node-1 (1) is the leader, 2 of 2 nodes ready.";
-        assert_eq!(verdict(&members[..2]), Verdict { is_healthy: true, summary: wanted.to_owned() });
+        let wanted = "The cluster is healthy: node-1 (1) is the leader, 1 of 1 node ready.";
+        assert_eq!(verdict(&members[..1]), Verdict { is_healthy: true, summary: wanted.to_owned() });
+        assert!(!verdict(&members[..2]).is_healthy);
         let wanted = "The cluster has a problem: node-1 (1) is the leader, 2 of 3 nodes ready. node-3 (3): \
-                      unreachable (gossip: dead for 2h).";
+                      unreachable (gossip: dead for 2h). There are only two voters, so writes stop when either of them \
+                      does; add a third node.";
         assert_eq!(verdict(&members), Verdict { is_healthy: false, summary: wanted.to_owned() });
         let wanted = "The cluster has a problem: no leader, 1 of 1 node ready.";
         assert_eq!(verdict(&members[1..2]), Verdict { is_healthy: false, summary: wanted.to_owned() });
@@ -597,7 +599,7 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     #[test]
     fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_responds() {
         let judged = |is_out_of_reach, liveness| {
-            let servers = vec![with_gossip(listed("1", Role::Leader), liveness, 0), own("2", Role::Voter, 2, 9)];
+            let servers = vec![with_gossip(listed("1", Role::Leader), liveness, 0), own("2", Role::Learner, 2, 9)];
             let mut members = combine(&[response(servers, vec![])], &BTreeMap::new());
             members[0].is_out_of_reach = is_out_of_reach;
             verdict(&members)
