@@ -3,6 +3,7 @@
 //! A member must also copy all that relocation and compaction append, and a purge makes it start over with a snapshot.
 //! So the leader postpones both while a member is catching up. A member that is too slow to catch up delays nothing.
 
+use crate::held_back::AwaitedMember;
 use crate::node::Node;
 use crate::status::Role;
 use seedlog_runtime::clock;
@@ -19,14 +20,6 @@ const SETTLE_CHECKS: u32 = 3;
 const GRACE_CHECKS: u32 = 20;
 /// The measured bytes are halved this often, so that they stand for about the last minute.
 const HALF_LIFE_CHECKS: u32 = 30;
-
-/// A member that is catching up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct AwaitedMember {
-    pub node_id: u64,
-    /// The first entry that it lacks.
-    pub next_index: u64,
-}
 
 /// The measurements since a member began to lag.
 #[derive(Default)]

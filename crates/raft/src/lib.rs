@@ -60,6 +60,7 @@ mod monitor;
 mod node;
 mod observe;
 mod partition;
+mod pause_detector;
 mod pauses;
 mod peer;
 mod pending_growth;

@@ -2,9 +2,8 @@
 
 use crate::backlog::Backlog;
 use crate::compaction::CompactionStatus;
-use crate::held_back::HeldBack;
+use crate::held_back::{AwaitedMember, HeldBack};
 use crate::journal::Journal;
-use crate::lagging::AwaitedMember;
 use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::peer::addresses::Addresses;

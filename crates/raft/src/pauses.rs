@@ -1,4 +1,4 @@
-//! Detects pauses of this process, and refuses the commands that may have waited through one.
+//! Refuses the commands that may have waited through a pause of this process.
 //!
 //! While a process is frozen, requests collect in its sockets. Their clients time out, repeat them at another node and
 //! move on. If the node then carried out "delete all records", it would delete records that were written since. A term
@@ -8,28 +8,9 @@
 use crate::error::ProduceError;
 use crate::monitor::Monitor;
 use crate::node::Node;
+use crate::pause_detector::{BACKLOG_READ_MAX, TICK};
 use seedlog_runtime::clock::{self, Instant};
-use std::sync::Mutex;
 use std::time::Duration;
-
-const TICK: Duration = Duration::from_millis(250);
-/// A longer gap between two ticks is a pause.
-const GAP_MAX: Duration = Duration::from_secs(1);
-/// How long the node may need after a pause to accept the waiting connections and read their requests.
-const BACKLOG_READ_MAX: Duration = Duration::from_secs(1);
-
-pub(crate) struct PauseDetector(Mutex<Ticks>);
-
-struct Ticks {
-    last_at: Instant,
-    last_pause: Option<Pause>,
-}
-
-#[derive(Clone, Copy)]
-struct Pause {
-    ended_at: Instant,
-    length: Duration,
-}
 
 /// The request may have been sent before the end of a pause. It has had no effect.
 #[derive(Debug, thiserror::Error)]
@@ -42,29 +23,6 @@ impl From<StaleRequest> for ProduceError {
     /// Only the client knows whether it still wants the command, so this must be an error that no node retries.
     fn from(stale: StaleRequest) -> ProduceError {
         ProduceError::Busy { reason: stale.to_string() }
-    }
-}
-
-impl PauseDetector {
-    pub fn new() -> PauseDetector {
-        PauseDetector(Mutex::new(Ticks { last_at: clock::now(), last_pause: None }))
-    }
-
-    fn pause_affecting(&self, received_at: Instant) -> Option<Pause> {
-        // After a pause, the request's task may run before the one that ticks.
-        self.tick().filter(|pause| received_at < pause.ended_at + BACKLOG_READ_MAX)
-    }
-
-    /// Notes that the process is running, and returns its last pause.
-    fn tick(&self) -> Option<Pause> {
-        let mut ticks = self.0.lock().expect("no holder panics");
-        let now = clock::now();
-        let gap = now - std::mem::replace(&mut ticks.last_at, now);
-        if gap > GAP_MAX {
-            ticks.last_pause = Some(Pause { ended_at: now, length: gap });
-            tracing::warn!("this process was paused for {gap:.1?}; clients must repeat the commands that were waiting");
-        }
-        ticks.last_pause
     }
 }
 

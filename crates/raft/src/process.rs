@@ -1,7 +1,7 @@
 //! [`Process`]: the parts of a node that do not belong to its Raft group. Several groups would share them.
 
 use crate::journal::EndedCalls;
-use crate::pauses::PauseDetector;
+use crate::pause_detector::PauseDetector;
 use crate::peer::addresses::Addresses;
 use crate::repair::counters::RepairCounters;
 use crate::settings::NodeConfig;
