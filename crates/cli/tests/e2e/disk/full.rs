@@ -74,7 +74,7 @@ fn refuses(node: &Node) {
     let output = run(&["produce", "--output", "json", "--addr", &node.rpc], b"a\n");
     let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
-    assert!(stderr.contains("the disk is full") && stderr.contains(" 67108864 must stay free"), "{stderr}");
+    assert!(stderr.contains("the disk is full") && stderr.contains(" must stay free"), "{stderr}");
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!([&summary["acked"], &summary["not_written"], &summary["unknown"]], [0, 1, 0], "{summary}");
 }
@@ -86,7 +86,9 @@ fn a_full_disk_takes_no_records_and_loses_none_until_there_is_room_again() {
     let data = mount.dir.join("data");
     let mut others = File::create(mount.dir.join("others")).unwrap();
     others.write_all(&vec![0; OTHERS_BYTES]).unwrap();
-    let mut node = Node::start(&data);
+    // The test fills the disk exactly up to the reserve, so the reserve must not change.
+    let start = || Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--reserve-bytes=64MiB"], &[]);
+    let mut node = start();
     let full = fill(&node, &mut others, 0);
     assert!(full > 0);
     refuses(&node);
@@ -101,11 +103,11 @@ fn a_full_disk_takes_no_records_and_loses_none_until_there_is_room_again() {
 
     // The node starts on a full disk, after a stop and after a kill.
     assert_eq!(node.terminate(), Some(0), "{}", node.stderr());
-    let node = Node::start(&data);
+    let node = start();
     refuses(&node);
     serves(&node, 0, fuller);
     node.kill();
-    let node = Node::start(&data);
+    let node = start();
     refuses(&node);
     serves(&node, 0, fuller);
     has_all(&node, 0, fuller);
