@@ -62,8 +62,12 @@ pub async fn slow_replacement(mut stage: Stage) -> Checked {
     limit_bandwidth(&stage, &node, speed, record_bytes);
     node.start();
 
+    let began = Instant::now();
     let was_named = catch_up(&stage, &node, Duration::from_secs(150)).await?;
-    expect("the status named the member for which compaction waited", was_named, true)?;
+    // The leader does not wait for a node that catches up within a few seconds.
+    if began.elapsed() > Duration::from_secs(10) {
+        expect("the status named the member for which compaction waited", was_named, true)?;
+    }
 
     let passes = stage.leader()?.compaction().passes;
     // A node is promoted when it lacks only a few entries, but these may be large.
