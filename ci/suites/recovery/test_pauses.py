@@ -10,7 +10,7 @@ import time
 import pytest
 
 from fixtures import Node, SeedlogCluster, until
-from fixtures.wire import Api, after, array, string
+from fixtures.wire import Api, after, array, frame, string
 
 TOPIC = "orders"
 NOT_LEADER_OR_FOLLOWER = 6
@@ -18,11 +18,6 @@ LATEST = -1
 DELETE_ALL = array(string(TOPIC) + array(struct.pack(">iq", 0, LATEST))) + struct.pack(">i", 3000)
 # Longer than the shortest pause that a node notices.
 PAUSE_SECONDS = 1.5
-
-
-def frame(api: Api, version: int, body: bytes) -> bytes:
-    request = struct.pack(">hhi", api, version, 0) + string("test") + body
-    return struct.pack(">i", len(request)) + request
 
 
 def join_request(rebalance_timeout_ms: int) -> bytes:
@@ -100,6 +95,29 @@ def test_a_command_behind_a_slow_request_is_refused_and_its_repetition_succeeds(
 
             assert deletion_error() == NOT_LEADER_OR_FOLLOWER
             until("the repeated deletion succeeds", repeat_deletion, 10)
+
+
+def test_a_join_that_a_follower_has_forwarded_to_a_paused_leader_is_not_carried_out():
+    # With two voters, the paused node remains the leader.
+    with SeedlogCluster(2, ["--heartbeat-ms=400"]) as cluster:
+        leader = cluster.wait_until_ready()
+        [follower] = [node for node in cluster.nodes if node is not leader]
+
+        with connect(follower) as abandoned, paused(leader):
+            abandoned.sendall(join_request(1000))
+            read_response(abandoned)
+
+        generations = []
+
+        def join() -> bool:
+            with connect(leader) as member:
+                member.sendall(join_request(1000))
+                error, generation = struct.unpack_from(">hi", read_response(member), 8)
+            generations.append(generation)
+            return error == 0
+
+        until("a new member has joined", join)
+        assert generations[-1] == 1
 
 
 def test_a_pipelined_http_command_behind_a_slow_request_is_not_carried_out():

@@ -33,6 +33,7 @@ impl Node {
     /// # Errors
     /// If this node does not lead, or stops leading before the response.
     pub(crate) async fn coordinate_here(&self, request: Request) -> Result<Response, ReadError> {
+        self.check_join_is_fresh(&request)?;
         let pending = self.group.coordinator.push(request)?;
         let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
         if response.makes_the_member_join() {
@@ -40,6 +41,14 @@ impl Node {
             self.read_log_id_here().await?;
         }
         Ok(response)
+    }
+
+    /// A stale join would start a rebalance, or fence the next instance of a static member.
+    pub(crate) fn check_join_is_fresh(&self, request: &Request) -> Result<(), ReadError> {
+        if matches!(request, Request::Join(..)) && self.check_request_is_fresh().is_err() {
+            return Err(ReadError::NotLeader { leader: None });
+        }
+        Ok(())
     }
 
     /// The term, if this node leads and has applied all entries of earlier leaders.

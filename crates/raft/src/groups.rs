@@ -35,10 +35,7 @@ impl Group<'_> {
         let deadline = clock::now() + node.config().leader_wait_max;
         loop {
             let leading = node.next_leader(tried.as_ref(), deadline).await;
-            // A stale join would start a rebalance, or fence the next instance of a static member.
-            if matches!(request, Request::Join(..)) && node.check_request_is_fresh().is_err() {
-                return Err(ReadError::NotLeader { leader: None });
-            }
+            node.check_join_is_fresh(&request)?;
             let result = match &leading {
                 Leading::ThisNode => node.coordinate_here(request.clone()).await,
                 Leading::OtherNode(leader) => select! {

@@ -5,7 +5,7 @@
 //! cannot identify these requests, because a follower can pause without an election. So each request carries the time
 //! at which the node received it.
 
-use crate::error::ProduceError;
+use crate::error::{ChangeError, ProduceError};
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::pause_detector::{BACKLOG_READ_MAX, TICK};
@@ -23,6 +23,12 @@ impl From<StaleRequest> for ProduceError {
     /// Only the client knows whether it still wants the command, so this must be an error that no node retries.
     fn from(stale: StaleRequest) -> ProduceError {
         ProduceError::Busy { reason: stale.to_string() }
+    }
+}
+
+impl From<StaleRequest> for ChangeError {
+    fn from(_: StaleRequest) -> ChangeError {
+        ChangeError::NotLeader { leader: None }
     }
 }
 

@@ -106,7 +106,7 @@ impl Membership {
             let mut tried = None;
             loop {
                 let leading = self.node.next_leader(tried.as_ref(), deadline).await;
-                self.node.check_request_is_fresh().map_err(|_| ChangeError::NotLeader { leader: None })?;
+                self.node.check_request_is_fresh()?;
                 let done = match &leading {
                     Leading::ThisNode => self.change_here(change.clone()).await,
                     Leading::OtherNode(leader) => self.node.peers().change(leader, change.clone()).await,
@@ -123,6 +123,7 @@ impl Membership {
 
     /// Makes the change on this node, which must be the leader.
     pub(crate) async fn change_here(&self, change: Change) -> Result<(), ChangeError> {
+        self.node.check_request_is_fresh()?;
         match change {
             Change::Remove(node_id) => self.remove_locked(&self.lock_changes().await?, node_id).await,
             Change::Transfer(node_id) => self.transfer_here(Some(node_id)).await,

@@ -226,7 +226,7 @@ impl Raft for Service {
         request: Request<v1::CoordinateRequest>,
     ) -> Result<Response<v1::CoordinateResponse>, Status> {
         let v1::CoordinateRequest { route, request } = received(request)?;
-        let node = self.node(route.as_ref())?;
+        let node = self.node(route.as_ref())?.for_request(clock::now());
         let forwarded = node.group.coordinator.forwarded.clone().try_acquire_owned();
         let _turn =
             forwarded.map_err(|_| Status::unavailable("the leader has too many pending consumer group requests"))?;
@@ -265,7 +265,7 @@ impl Raft for Service {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let change = request.change.ok_or_else(|| Status::invalid_argument("the request has no change"))?;
-        let changed = node.membership().change_here(change).await;
+        let changed = node.for_request(clock::now()).membership().change_here(change).await;
         respond(v1::ChangeResponse { failure: changed.err().map(|error| error.to_failure()) })
     }
 
