@@ -138,23 +138,22 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
         report.add(destination, "in the destination: ");
     }
 
-    if let Some(rollback) = &plan.rollback
-        && report.violations.is_empty()
-    {
-        let (rolled_back, its_timeline) = rollback::run(rollback, options);
-        if !rolled_back.violations.is_empty() {
-            timeline = its_timeline;
+    // The timeline shows the cluster that has failed.
+    let mut run_side_cluster = |prefix: &str, run: &dyn Fn() -> (Report, Option<Timeline>)| {
+        if !report.violations.is_empty() {
+            return;
         }
-        report.add(rolled_back, "in the cluster that is rolled back: ");
+        let (side_report, side_timeline) = run();
+        if !side_report.violations.is_empty() {
+            timeline = side_timeline;
+        }
+        report.add(side_report, prefix);
+    };
+    if let Some(rollback) = &plan.rollback {
+        run_side_cluster("in the cluster that is rolled back: ", &|| rollback::run(rollback, options));
     }
-    if let Some(incident) = plan.incident
-        && report.violations.is_empty()
-    {
-        let (recovered, its_timeline) = incident::run(incident, options);
-        if !recovered.violations.is_empty() {
-            timeline = its_timeline;
-        }
-        report.add(recovered, &format!("in {:?}: ", incident.kind));
+    if let Some(incident) = plan.incident {
+        run_side_cluster(&format!("in {:?}: ", incident.kind), &|| incident::run(incident, options));
     }
     (report, timeline)
 }

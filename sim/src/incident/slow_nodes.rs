@@ -1,7 +1,7 @@
 //! A slow node must harm only itself, and one that is twice as fast as the clients must catch up.
 
 use super::{Checked, Stage, expect, record};
-use crate::side_cluster::Node;
+use crate::side_cluster::{Node, wait_until};
 use madsim::time::{Instant, sleep};
 use prost::Message as _;
 use rand::RngExt as _;
@@ -13,23 +13,30 @@ use seedlog_runtime::{Task, sim};
 use std::time::Duration;
 
 const RECORDS_PER_S: u32 = 10;
-const KEYS: u32 = 200;
+const KEYS: u32 = 300;
+/// In this time, the clients write several times the bound of the log.
+const OBSERVATION: Duration = Duration::from_secs(30);
+/// A node has caught up when it is at most this far behind the leader.
+const LAG_MAX: Duration = Duration::from_millis(500);
 
 pub async fn slow_follower(mut stage: Stage) -> Checked {
     let record_bytes = 12 << 10;
     let topic = stage.create("events", 1, &[("retention.bytes", "65536")]).await?;
-    if stage.rng.random_bool(0.5) {
-        // Now each purge needs a relocation.
-        stage.create("old", 1, &[]).await?.produce_batch(vec![record(0, 10)]).await?;
-    }
-
     let slow = stage.follower()?;
     let speed = stage.rng.random_range(0.15..0.4);
     limit_bandwidth(&stage, &slow, speed, record_bytes);
     let _writer = Task::spawn(write_steadily(topic, record_bytes));
-    // The leader gives the follower some time to show its speed.
-    sleep(Duration::from_secs(35)).await;
+    sleep(OBSERVATION).await;
+    check_disk_usage(&stage, &slow)?;
 
+    // Now each purge needs a relocation, and the follower acknowledges so often that it counts as reachable.
+    stage.create("old", 1, &[]).await?.produce_batch(vec![record(0, 10)]).await?;
+    sim::set_buggify("few_entries", 1.0);
+    sleep(OBSERVATION).await;
+    check_disk_usage(&stage, &slow)
+}
+
+fn check_disk_usage(stage: &Stage, slow: &Node) -> Checked {
     let bound_bytes = stage.leader()?.live_bytes() / 2 * 5 + 19 * stage.plan.config.segment_bytes_max;
     for healthy in stage.nodes.iter().filter(|node| node.number != slow.number) {
         // The other files of such small segments take a good part of the disk.
@@ -62,22 +69,12 @@ pub async fn slow_replacement(mut stage: Stage) -> Checked {
     limit_bandwidth(&stage, &node, speed, record_bytes);
     node.start();
 
-    let began = Instant::now();
-    let was_named = catch_up(&stage, &node, Duration::from_secs(150)).await?;
-    // The leader does not wait for a node that catches up within a few seconds.
-    if began.elapsed() > Duration::from_secs(10) {
-        expect("the status named the member for which compaction waited", was_named, true)?;
-    }
+    let was_named = catch_up(&stage, &node, Duration::from_secs(200)).await?;
+    expect("the status named the member for which compaction waited", was_named, true)?;
 
-    let passes = stage.leader()?.compaction().passes;
-    // A node is promoted when it lacks only a few entries, but these may be large.
-    for _ in 0..90 {
-        if stage.leader()?.compaction().passes > passes {
-            return Ok(());
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
-    Err("compaction has not resumed".into())
+    let leader = stage.leader()?;
+    let passes = leader.compaction().passes;
+    expect("compaction has resumed", wait_until(|| leader.compaction().passes > passes).await, true)
 }
 
 pub async fn slow_snapshots(mut stage: Stage) -> Checked {
@@ -94,21 +91,26 @@ pub async fn slow_snapshots(mut stage: Stage) -> Checked {
     catch_up(&stage, &node, Duration::from_secs(30)).await.map(drop)
 }
 
-/// Waits until the node is ready. Returns whether the leader has reported meanwhile that it waits for a member.
+/// Waits until the node is ready and has caught up. Returns whether the leader has reported meanwhile that it waits for
+/// a member.
 async fn catch_up(stage: &Stage, node: &Node, wait_max: Duration) -> Checked<bool> {
+    let number = node.number;
     let began = Instant::now();
     let mut was_named = false;
-    while !node.is_ready() {
-        if began.elapsed() > wait_max {
-            return Err(
-                format!("node {} is faster than the clients, but not ready after {wait_max:?}", node.number).into()
-            );
+    while began.elapsed() < wait_max {
+        let leader = stage.leader()?;
+        let wanted_index = leader.status().applied_index;
+        sleep(LAG_MAX).await;
+        was_named |= leader.held_back().is_some_and(|it| matches!(it.obstacle, Obstacle::Member { .. }));
+
+        // Readiness is not enough: it tolerates a number of missing entries, however old or large they are.
+        let members = leader.status().members;
+        if node.is_ready() && members.iter().all(|member| member.matched_index >= wanted_index) {
+            stage.world.event(format!("node {number} has caught up"));
+            return Ok(was_named);
         }
-        was_named |= stage.leader()?.held_back().is_some_and(|it| matches!(it.obstacle, Obstacle::Member { .. }));
-        sleep(Duration::from_millis(100)).await;
     }
-    stage.world.event(format!("node {} is ready", node.number));
-    Ok(was_named)
+    Err(format!("node {number} is faster than the clients, but has not caught up after {wait_max:?}").into())
 }
 
 /// Lets the node receive entries `speed` times as fast as [`write_steadily`] writes them.
