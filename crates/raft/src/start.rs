@@ -126,10 +126,13 @@ impl Node {
 
         spawn_until_stopped(&node.group.process.stop, purge::run(node.clone(), snapshot));
         spawn_tasks(&node);
-        spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         if node.config().tracer.is_on() {
             drop(spawn(journal::run(node.clone(), traced_calls)));
         }
+
+        drop(spawn(retention::run(node.clone())));
+        spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
+        spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         Ok(node)
     }
 }
@@ -234,8 +237,6 @@ fn spawn_tasks(node: &Node) {
     spawn_until_stopped(&node.group.process.stop, pauses::detect(node.clone()));
     spawn_until_stopped(&node.group.process.stop, reserve_size::run(node.clone()));
     spawn_until_stopped(&node.group.process.stop, lagging::run(node.clone()));
-    drop(spawn(retention::run(node.clone())));
-    spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));
     drop(spawn(transfer::on_damage(node.clone())));
     drop(spawn(transfer::on_stall_or_firewall(node.clone())));
