@@ -3,7 +3,9 @@
 
 use prost::bytes::Bytes;
 use seedlog_api::raft_v1 as raft;
-use seedlog_log::{Decoded, FeatureLevel, Kind, Pieces};
+use seedlog_state::FeatureLevel;
+use seedlog_state::checkpoint::Pieces;
+use seedlog_state::entry::{Decoded, Kind};
 use std::any::Any;
 
 /// The level that a node needs to read the message.
@@ -36,7 +38,8 @@ fn of(kind: raft::Kind, payload: &[u8]) -> FeatureLevel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_log::{Checkpoint, Command};
+    use seedlog_state::Command;
+    use seedlog_state::checkpoint::Checkpoint;
 
     #[test]
     fn an_entry_a_forwarded_command_and_a_snapshot_of_the_next_version_are_noticed() {

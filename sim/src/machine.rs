@@ -12,11 +12,11 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use rand::Rng as _;
 use seedlog_agent::{Agent, GossipKeys, Passwords, StartError, StopReason};
-use seedlog_log::{Command, FeatureLevel};
 use seedlog_raft::ProduceError;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::{sim, watch};
+use seedlog_state::{Command, FeatureLevel};
 use seedlog_trace::{Ratio, Sampling, Tracer};
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -318,7 +318,7 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     config
 }
 
-fn lower_limits(limits: &mut seedlog_log::StateLimits, plan: &Plan) {
+fn lower_limits(limits: &mut seedlog_state::limits::StateLimits, plan: &Plan) {
     let Limits { producer_bytes, producer_idle_ms, groups, exact_topics, extents, ranges, transaction_bytes } =
         plan.limits;
     if producer_bytes > 0 {

@@ -1,8 +1,8 @@
 //! The files of the access control list on each machine.
 
 use seedlog_auth::{Acl, Files, MODEL};
-use seedlog_log::access::{Binding, Operation, Principal, ResourceType};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
+use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
 use std::path::Path;
 use std::sync::Arc;
 

@@ -18,8 +18,10 @@ use crate::plan::{Limits, Plan, is_counted};
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
-use seedlog_log::{EntryId, FeatureLevel, PRODUCER_BYTES, PRODUCER_ROW_BYTES};
 use seedlog_raft::{Observation, Partition, Unready};
+use seedlog_state::FeatureLevel;
+use seedlog_state::entry::EntryId;
+use seedlog_state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 

@@ -8,10 +8,10 @@
 use crate::names::{check_new_name, live_nodes};
 use crate::reports::Reports;
 use seedlog_gossip::{Member, Members, State};
-use seedlog_log::FeatureLevel;
 use seedlog_raft::{ChangeError, Node, Peer, Role, Status, VOTERS_MAX};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{buggify, select, watch};
+use seedlog_state::FeatureLevel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;

@@ -2,13 +2,13 @@
 
 use seedlog_auth::Acl;
 use seedlog_gossip::Keys as GossipKeys;
-use seedlog_log::FeatureLevel;
 use seedlog_raft::{HEARTBEAT_MS, NodeConfig};
 use seedlog_runtime::disk::open_files_max;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_runtime::tls::ServerTls;
 use seedlog_runtime::watch;
 use seedlog_server::{AutoCreate, BadLimit, ClientAddrs, Limits, Passwords, Program};
+use seedlog_state::FeatureLevel;
 use seedlog_trace::Tracer;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -73,7 +73,7 @@ pub struct Config {
     /// While this node is the leader, it deletes the groups that have had neither a member nor a commit for this long.
     pub group_retention: Duration,
     /// The limits on topics, producers and groups that the node enforces as leader. They are derived from its memory.
-    pub state_limits: seedlog_log::StateLimits,
+    pub state_limits: seedlog_state::limits::StateLimits,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
     pub log: seedlog_log::Config,
@@ -262,7 +262,12 @@ impl Config {
         check_range("index_rows_max", self.log.index_rows_max.into(), 1, 1 << 24)?;
         check_range("prewrite_bytes", self.log.prewrite_bytes, 0, 64 << 20)?;
         check_range("heartbeat_ms", self.heartbeat.as_millis() as u64, *HEARTBEAT_MS.start(), *HEARTBEAT_MS.end())?;
-        check_range("kafka_partitions", self.kafka_partitions.into(), 1, seedlog_log::TOPIC_PARTITIONS_MAX.into())?;
+        check_range(
+            "kafka_partitions",
+            self.kafka_partitions.into(),
+            1,
+            seedlog_state::topics::TOPIC_PARTITIONS_MAX.into(),
+        )?;
         check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
 
         self.limits.check()?;

@@ -4,9 +4,10 @@
 use crate::error::StartError;
 use crate::names;
 use seedlog_gossip::{Gossip, Members};
-use seedlog_log::{DataDir, FeatureLevel};
+use seedlog_log::DataDir;
 use seedlog_raft::{Addresses, Node};
 use seedlog_runtime::{blocking, member_ips, select, watch};
+use seedlog_state::FeatureLevel;
 use std::sync::{Arc, Mutex};
 
 /// Passes the peer addresses that gossip reports to Raft, and to the gRPC listener, which recognizes peers by their IP

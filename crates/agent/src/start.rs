@@ -1,7 +1,6 @@
 //! Node startup. [`start`] binds the ports, and [`start_node`] brings up gossip, Raft and the API behind them. Until
 //! then, the ports respond with the reason why the node is not ready.
 
-use crate::autopilot;
 use crate::config::{BATCH_OVERHEAD_BYTES, Config};
 use crate::data_dir::{open_data_dir, open_if_exists};
 use crate::error::StartError;
@@ -12,15 +11,16 @@ use crate::listeners::{Bound, Listeners};
 use crate::membership::{
     note_member, publish_level, stop_if_name_taken, update_addresses, watch_cluster_level, watch_for_copies,
 };
-use crate::names;
+use crate::{autopilot, names};
 use futures_util::future::BoxFuture;
 use seedlog_gossip::{Gossip, Member};
-use seedlog_log::{DataDir, FeatureLevel, Identity, OpenError};
+use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{blocking, clock, select, spawn, watch};
 use seedlog_server::{Endpoints, GossipView, Service, Stopping};
+use seedlog_state::FeatureLevel;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 

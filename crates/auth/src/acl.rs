@@ -6,7 +6,7 @@ use crate::identity::Identity;
 use crate::object::shown;
 use crate::permission::Permission;
 use crate::rules::{BadPolicy, Rules};
-use seedlog_log::access::Access;
+use seedlog_state::access::Access;
 use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
@@ -219,7 +219,7 @@ mod tests {
     use crate::model::MODEL;
     use crate::object::CLUSTER;
     use crate::rules::tests::POLICY;
-    use seedlog_log::access::{AccessChange, AccessUpdate, Binding, Operation, ResourceType};
+    use seedlog_state::access::{AccessChange, AccessUpdate, Binding, Operation, ResourceType};
 
     #[test]
     fn a_new_policy_replaces_remembered_decisions_and_a_broken_one_changes_nothing() {

@@ -3,7 +3,7 @@
 use crate::scram::{self, Challenge, ClientFirst};
 use crate::{BadLogin, Password};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use seedlog_log::access::{Credential, Mechanism, Secret};
+use seedlog_state::access::{Credential, Mechanism, Secret};
 
 const USER: &str = "billing";
 const PASSWORD: &str = "pencil";

@@ -1,6 +1,6 @@
 //! [`Identity`]: who calls.
 
-use seedlog_log::access::Principal;
+use seedlog_state::access::Principal;
 use std::fmt;
 use std::sync::Arc;
 

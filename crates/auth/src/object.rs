@@ -1,6 +1,6 @@
 //! The object of a call: the name of a topic, or a text that no topic can have as its name.
 
-use seedlog_log::access::{CLUSTER_NAME, ResourceType};
+use seedlog_state::access::{CLUSTER_NAME, ResourceType};
 
 /// The object of calls that concern the whole cluster. Only a rule for all objects, such as `*`, applies to it.
 pub const CLUSTER: &str = "";

@@ -3,7 +3,7 @@
 use crate::scram;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ring::hmac;
-use seedlog_log::access::{Credential, Mechanism};
+use seedlog_state::access::{Credential, Mechanism};
 use subtle::ConstantTimeEq as _;
 
 const PASSWORD_BYTES_MAX: usize = 1024;

@@ -3,7 +3,7 @@
 use crate::action::Action::{self, Admin, Consume, Peer, Produce};
 use crate::identity::Identity;
 use crate::object::{ANY_TOPIC, CLUSTER, resource_of};
-use seedlog_log::access::{Access, Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
+use seedlog_state::access::{Access, Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
 
 const ANY_ACTION: &[Action] = &[Consume, Produce, Admin];
 

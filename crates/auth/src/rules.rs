@@ -7,7 +7,7 @@ use crate::functions::add_pattern;
 use crate::model::{Model, enforcer};
 use crate::object::{ANY_TOPIC, CLUSTER, resource_of};
 use casbin::{CoreApi as _, Enforcer, Model as _};
-use seedlog_log::access::ResourceType;
+use seedlog_state::access::ResourceType;
 use std::collections::BTreeMap;
 
 /// Why a model or a policy cannot be used.

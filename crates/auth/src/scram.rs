@@ -12,7 +12,7 @@
 use crate::password::BadLogin;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ring::{digest, hmac, pbkdf2};
-use seedlog_log::access::{Credential, Mechanism, Secret};
+use seedlog_state::access::{Credential, Mechanism, Secret};
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq as _;
 

@@ -10,7 +10,10 @@ use crate::manifest::{CHUNK_SUFFIX, ChunkInfo, Position};
 use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_log::format::crc32c;
-use seedlog_log::{CHECKPOINTS_PER_SEGMENT, Checkpoint, Entry, FeatureLevel, Outcome, put_frame, take_frames};
+use seedlog_log::{CHECKPOINTS_PER_SEGMENT, put_frame, take_frames};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::Entry;
+use seedlog_state::{FeatureLevel, Outcome};
 
 const MAGIC: [u8; 8] = *b"SLCHUNK2";
 /// The usual size of a chunk. The next backup reads the last chunk again, to continue from its state.

@@ -1,7 +1,9 @@
 //! The records of the segments that the log removed before a backup had them. The live ones come later, in relocations.
 
 use crate::offsets::{Offsets, next_offset};
-use seedlog_log::{Checkpoint, Outcome, PartitionId};
+use seedlog_state::Outcome;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
 /// Offsets that no entry has contained so far.

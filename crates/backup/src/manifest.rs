@@ -3,7 +3,8 @@
 use crate::error::Error;
 use crate::target::{MANIFEST, Target};
 use bytes::Bytes;
-use seedlog_log::{Checkpoint, atomic_file};
+use seedlog_log::atomic_file;
+use seedlog_state::checkpoint::Checkpoint;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: [u8; 8] = *b"SLBACKU8";

@@ -1,6 +1,7 @@
 //! Names the records that a backup lacks.
 
-use seedlog_log::{PartitionId, PartitionState, State};
+use seedlog_state::State;
+use seedlog_state::topics::{PartitionId, PartitionState};
 use std::fmt;
 use std::ops::Range;
 

@@ -7,14 +7,16 @@ use crate::offsets::Offsets;
 use crate::target::Target;
 use crate::until::Until;
 use rand::Rng as _;
-use seedlog_log::{
-    Checkpoint, Command, Config, ConfigKey, Entry, EntryId, Kind, PartitionId, TopicChange, TopicInfo, WriteError,
-    Writer,
-};
+use seedlog_log::{Config, WriteError, Writer};
 use seedlog_runtime::blocking;
 use seedlog_runtime::clock::shown;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
+use seedlog_state::Command;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::settings::{ConfigKey, TopicChange};
+use seedlog_state::topics::{PartitionId, TopicInfo};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;

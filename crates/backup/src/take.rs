@@ -8,8 +8,11 @@ use crate::offsets::Offsets;
 use crate::target::Target;
 use futures_util::StreamExt as _;
 use seedlog_client::{BackupResponse, Client};
-use seedlog_log::{CheckedBytes, Checkpoint, Entry, RAFT_GROUP, ReceivedPieces, TopicInfo, take_frames};
+use seedlog_log::{RAFT_GROUP, take_frames};
 use seedlog_runtime::clock;
+use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};
+use seedlog_state::entry::{CheckedBytes, Entry};
+use seedlog_state::topics::TopicInfo;
 
 /// A finished backup.
 #[derive(Debug, Clone, PartialEq, Eq)]

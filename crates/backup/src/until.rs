@@ -5,8 +5,11 @@ use crate::error::Error;
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
-use seedlog_log::{Checkpoint, Command, Entry, Kind, Outcome, PartitionId, TopicInfo, Topics};
 use seedlog_runtime::clock::shown;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Entry, Kind};
+use seedlog_state::topics::{PartitionId, TopicInfo, Topics};
+use seedlog_state::{Command, Outcome};
 use std::fmt;
 use std::sync::Arc;
 

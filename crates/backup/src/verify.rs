@@ -5,7 +5,10 @@ use crate::error::Error;
 use crate::gaps::Gaps;
 use crate::manifest::Manifest;
 use crate::target::Target;
-use seedlog_log::{Append, Checkpoint, Outcome, PartitionId, State, TopicId, TopicInfo};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::Append;
+use seedlog_state::topics::{PartitionId, TopicId, TopicInfo};
+use seedlog_state::{Outcome, State};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

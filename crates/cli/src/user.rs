@@ -9,7 +9,7 @@ use crate::table::table;
 use clap::Args;
 use rand::distr::{Alphanumeric, SampleString as _};
 use seedlog_client::{ApiError, Error, GetServersResponse, Outcome, User};
-use seedlog_log::access::{Principal, check_user_name};
+use seedlog_state::access::{Principal, check_user_name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -2,7 +2,10 @@
 //! request.
 
 use crate::message::{Request, Response};
-use seedlog_log::{BadGroup, GroupChange, Groups, Growth, StateLimits, Topics};
+use seedlog_state::groups::{GroupChange, Groups};
+use seedlog_state::limits::{Growth, StateLimits};
+use seedlog_state::refusal::BadGroup;
+use seedlog_state::topics::Topics;
 use std::time::Duration;
 
 #[derive(Debug)]

@@ -6,7 +6,8 @@ use crate::message::{Client, Response, code_of};
 use crate::session::Session;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{JoinGroupRequest, JoinGroupResponse};
-use seedlog_log::{BadGroup, GroupMember};
+use seedlog_state::groups::GroupMember;
+use seedlog_state::refusal::BadGroup;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

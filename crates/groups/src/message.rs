@@ -12,7 +12,7 @@ use seedlog_kafka::messages::{
     SyncGroupRequest, SyncGroupResponse,
 };
 use seedlog_kafka::{Decoder, ErrorCode, Version, Wire};
-use seedlog_log::BadGroup;
+use seedlog_state::refusal::BadGroup;
 
 const JOIN: u8 = 0;
 const SYNC: u8 = 1;

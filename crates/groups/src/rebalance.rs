@@ -8,7 +8,8 @@ use bytes::Bytes;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Assignment, Subscription};
 use seedlog_kafka::messages::{JoinGroupResponse, JoinedMember, SyncGroupResponse};
-use seedlog_log::{Generation, GroupChange, GroupMember, Topics};
+use seedlog_state::groups::{Generation, GroupChange, GroupMember};
+use seedlog_state::topics::Topics;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use seedlog_kafka::consumer::{self, Subscription};
-use seedlog_log::{Generation, GroupMember};
+use seedlog_state::groups::{Generation, GroupMember};
 use std::time::Duration;
 
 pub(crate) struct Session<R> {

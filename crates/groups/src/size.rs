@@ -7,7 +7,8 @@
 use crate::action::Context;
 use crate::session::Session;
 use seedlog_kafka::consumer::{self, Subscription};
-use seedlog_log::{OFFSET_BYTES, TopicId, Topics};
+use seedlog_state::groups::OFFSET_BYTES;
+use seedlog_state::topics::{TopicId, Topics};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -3,7 +3,11 @@ use crate::{Action, Client, Coordinator, Event, Proposed, Request, Response};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_kafka::messages::*;
-use seedlog_log::{Command, Entry, EntryId, GroupChange, Kind, Outcome, Refusal, State, StateLimits};
+use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::groups::GroupChange;
+use seedlog_state::limits::StateLimits;
+use seedlog_state::refusal::Refusal;
+use seedlog_state::{Command, Outcome, State};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -6,8 +6,8 @@
 use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segments::first_without;
-use crate::state::extents::Location;
-use crate::state::partition::PartitionState;
+use seedlog_state::cleaner::Location;
+use seedlog_state::topics::PartitionState;
 use std::ops::Range;
 
 /// The records of a partition in one segment or extent.

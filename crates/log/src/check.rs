@@ -8,10 +8,10 @@ use crate::segment::files::{StoreStart, no_longer_readable, read_state, read_sto
 use crate::segment::name::{parse_name, path};
 use crate::segment::scan::{Scan, read_store, scan};
 use crate::segments::SegmentInfo;
-use crate::state::checkpoint::Checkpoint;
 use bytes::Bytes;
 use derive_more::Display;
 use seedlog_runtime::disk::Disk;
+use seedlog_state::checkpoint::Checkpoint;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -372,8 +372,9 @@ pub struct Torn {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Config, Entry, EntryId, Kind, open};
+    use crate::{Config, open};
     use seedlog_runtime::disk::RealDisk;
+    use seedlog_state::entry::{Entry, EntryId, Kind};
     use std::sync::Arc;
 
     #[test]

@@ -4,9 +4,9 @@ use crate::error::{Damage, ReadError};
 use crate::segment::files::Segment;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader, STORE_HEADER_BYTES};
 use crate::segments::Segments;
-use crate::state::batch::Append;
-use crate::state::partition::PartitionId;
 use bytes::{Bytes, BytesMut};
+use seedlog_state::entry::Append;
+use seedlog_state::topics::PartitionId;
 use std::sync::Arc;
 
 /// A part of a store, read with one call.

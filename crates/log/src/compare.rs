@@ -3,8 +3,8 @@
 use crate::config::Config;
 use crate::error::OpenError;
 use crate::repair::survey::EntrySource;
-use crate::state::entry::{Entry, EntryId};
 use seedlog_runtime::disk::Disk;
+use seedlog_state::entry::{Entry, EntryId};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;

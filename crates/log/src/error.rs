@@ -1,9 +1,8 @@
 use crate::identity::Identity;
-use crate::state::entry::{BadPayload, EntryId};
-use crate::state::level::FeatureLevel;
-use std::fmt;
-use std::io;
+use seedlog_state::FeatureLevel;
+use seedlog_state::entry::{BadPayload, EntryId};
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 /// Damage in a store: synced bytes have changed.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,11 +10,11 @@ use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::format::{Frame, FrameHeader};
 use crate::segments::first_without;
-use crate::state::batch::Append;
-use crate::state::extents::Location;
-use crate::state::partition::PartitionId;
 use bytes::Bytes;
 use seedlog_records::Batch;
+use seedlog_state::cleaner::Location;
+use seedlog_state::entry::Append;
+use seedlog_state::topics::PartitionId;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -35,7 +35,7 @@ mod repair;
 mod retention;
 mod segment;
 mod segments;
-mod state;
+mod state_limits;
 mod truncate;
 mod values;
 mod verify;
@@ -61,46 +61,9 @@ pub use repair::offline::{RepairPlan, repair};
 pub use repair::online::{DamagedSegment, Examined, RepairedSegment, SegmentRepairer};
 pub use repair::scrub::{Scrub, Scrubbed};
 pub use repair::survey::{DamageReport, EntrySource, Missing, diagnose};
-pub use seedlog_records::{DEFAULT_TOPIC, ProducerSequence};
 pub use segment::format;
 pub use segment::frames::{put_frame, take_frames};
-pub use state::access;
-pub use state::ages::Ages;
-pub use state::batch::{Append, AppendHeader, Conditions};
-pub use state::checked::CheckedBytes;
-pub use state::checkpoint::Checkpoint;
-pub use state::command::Command;
-pub use state::compaction::{Compacted, CompactionState, PassEnd, WaitingTombstones};
-pub use state::entry::{BadPayload, Entry, EntryId, Kind};
-pub use state::extents::Location;
-pub use state::generation::{Generation, GroupMember};
-pub use state::groups::{
-    Committed, Committer, Group, GroupChange, Groups, METADATA_BYTES_MAX, OFFSET_BYTES, REBALANCES_KEPT,
-    TransactionOffsets,
-};
-pub use state::history::{Bookmark, History};
-pub use state::level::FeatureLevel;
-pub use state::limits::{GROUP_BYTES_MAX, Growth, StateLimits};
-pub use state::partition::{
-    BytePosition, DEFAULT_PARTITION, Isolation, PartitionId, PartitionState, Placement, TopicId,
-};
-pub use state::payload::{Decoded, Unreadable};
-pub use state::pieces::{BadPiece, Pieces, ReceivedPieces};
-pub use state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES, Producers};
-pub use state::ranges::{Ranges, Start};
-pub use state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
-pub use state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
-pub use state::settings::{
-    CONFIG_BYTES_MAX, CleanupPolicy, CompactionSettings, ConfigChange, ConfigDefinition, ConfigKey, Fence,
-    MirrorConditions, Retention, Settings, SparedRecords, Support, TopicChange, ValueType, WriteLimits,
-};
-pub use state::state_machine::{Outcome, State, Step};
-pub use state::topics::{TOPIC_PARTITIONS_MAX, Topic, TopicInfo, Topics, is_reserved};
-pub use state::transactions::{
-    Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionProgress, TransactionStatus, Transactional,
-    Transactions, Turns,
-};
-pub use state::usage::{Limit, Usage, User};
+pub use state_limits::state_limits;
 pub use values::{Value, values};
 pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir, verify_small_files};
 pub use writer::Writer;

@@ -14,11 +14,11 @@ use crate::segment::files::{Segment, mark_closed, no_longer_readable, read_state
 use crate::segment::name::path;
 use crate::segment::scan::{Scan, read_store, scan};
 use crate::segments::{SegmentInfo, Segments, Table};
-use crate::state::checkpoint::Checkpoint;
-use crate::state::entry::EntryId;
 use crate::writer::Writer;
 use bytes::Bytes;
 use seedlog_runtime::disk::Disk;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::EntryId;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

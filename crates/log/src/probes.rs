@@ -1,7 +1,7 @@
 //! What the simulation's reference model learns about the log, through [`seedlog_runtime::probe`].
 
-use crate::state::entry::{Entry, EntryId};
-use crate::state::state_machine::{Outcome, State};
+use seedlog_state::entry::{Entry, EntryId};
+use seedlog_state::{Outcome, State};
 
 /// A node writes an entry, which may never be committed.
 #[derive(Debug, Clone)]

@@ -8,9 +8,9 @@ use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::name::{parse_name, path};
 use crate::segments::SegmentInfo;
-use crate::state::checkpoint::Checkpoint;
 use crate::writer::{Writer, io_at};
 use seedlog_runtime::disk::Disk;
+use seedlog_state::checkpoint::Checkpoint;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -245,8 +245,8 @@ impl Writer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::entry::EntryId;
     use seedlog_runtime::disk::SimDisk;
+    use seedlog_state::entry::EntryId;
 
     #[test]
     fn a_start_file_reads_back_as_written_and_anything_else_is_refused() {

@@ -4,9 +4,9 @@ use crate::chunk::Chunk;
 use crate::error::ReadError;
 use crate::segment::format::Frame;
 use crate::segments::Segments;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::entry::Entry;
-use crate::state::partition::PartitionId;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::Entry;
+use seedlog_state::topics::PartitionId;
 use std::sync::Arc;
 
 /// Reads all written entries, synced or not. The caller decides up to which entry it reads. All methods may read the

@@ -8,13 +8,10 @@ use crate::find::FoundFrame;
 use crate::offset_table::row::{End, OffsetTable};
 use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
-use crate::state::batch::Append;
-use crate::state::command::Command;
-use crate::state::extents::{Extents, Location, Span};
-use crate::state::partition::{BytePosition, PartitionId, PartitionState, length};
-use crate::state::relocation::Relocation;
-use crate::state::topics::Topics;
 use bytes::{BufMut as _, Bytes, BytesMut};
+use seedlog_state::cleaner::{Extents, Location, Relocation, Span};
+use seedlog_state::entry::Append;
+use seedlog_state::topics::{BytePosition, PartitionId, PartitionState, Topics, length};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -225,7 +222,7 @@ impl Reader {
             fitting += 1;
         }
 
-        let (relocation, body) = Relocation::of(&frames[..fitting.max(1)], bytes_before);
+        let (relocation, body) = encode_relocation(&frames[..fitting.max(1)], bytes_before);
         let revision = topics.partition(partition).map_or(0, |partition| partition.compaction.revision);
         Ok((Relocation { revision, ..relocation }, body))
     }
@@ -271,31 +268,24 @@ impl Reader {
     }
 }
 
-impl Relocation {
-    /// Returns the relocation of consecutive frames of one partition, and its body. There must be a frame.
-    pub(crate) fn of(frames: &[Frame], bytes_before: BytePosition) -> (Relocation, Bytes) {
-        let first = frames[0].header.placement;
-        let mut new =
-            Relocation { partition: first.partition, from: first.first_offset, bytes_before, ..Default::default() };
-        let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
+/// Returns the relocation of consecutive frames of one partition, and its body. There must be a frame.
+pub(crate) fn encode_relocation(frames: &[Frame], bytes_before: BytePosition) -> (Relocation, Bytes) {
+    let first = frames[0].header.placement;
+    let mut new =
+        Relocation { partition: first.partition, from: first.first_offset, bytes_before, ..Default::default() };
+    let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
 
-        for Frame { header, payload } in frames {
-            if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_EVERY_BYTES) {
-                new.rows.push((header.placement.first_offset, body.len() as u64));
-            }
-            body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));
-            body.put_slice(payload);
-            body.put_bytes(0, padded(payload.len()) - payload.len());
-
-            let timestamp_ms = Append::inspect(payload).map_or(0, |append| append.timestamp_ms_max);
-            new.to = header.placement.next_offset();
-            new.timestamp_ms_max = timestamp_ms.max(new.timestamp_ms_max);
+    for Frame { header, payload } in frames {
+        if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_EVERY_BYTES) {
+            new.rows.push((header.placement.first_offset, body.len() as u64));
         }
-        (Relocation { bytes: body.len() as u64, ..new }, body.freeze())
-    }
+        body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));
+        body.put_slice(payload);
+        body.put_bytes(0, padded(payload.len()) - payload.len());
 
-    /// The payload of the entry.
-    pub fn payload(self, body: &[u8]) -> Bytes {
-        [&Command::Relocate(self).encode()[..], body].concat().into()
+        let timestamp_ms = Append::inspect(payload).map_or(0, |append| append.timestamp_ms_max);
+        new.to = header.placement.next_offset();
+        new.timestamp_ms_max = timestamp_ms.max(new.timestamp_ms_max);
     }
+    (Relocation { bytes: body.len() as u64, ..new }, body.freeze())
 }

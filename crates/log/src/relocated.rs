@@ -8,12 +8,9 @@ use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader};
-use crate::state::codec;
-use crate::state::command::Command;
-use crate::state::extents::{Extent, Extents};
-use crate::state::partition::{BytePosition, PartitionId};
-use crate::state::relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 use bytes::Bytes;
+use seedlog_state::cleaner::{Extent, Extents, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
+use seedlog_state::topics::{BytePosition, PartitionId};
 use std::ops::Range;
 
 /// Consecutive frames of an extent.
@@ -85,17 +82,9 @@ impl Reader {
         }
 
         let payload = Chunk::default().frame(&self.segments, &segment, index, index + 1, usize::MAX)?.payload;
-        let (relocation, head_bytes) = head(&payload).ok_or_else(|| lacks_record(&segment))?;
+        let (relocation, head_bytes) = Relocation::decode_head(&payload).ok_or_else(|| lacks_record(&segment))?;
         let body = payload.slice(head_bytes..);
         frames_of(body, relocation.bytes_before, partition, &offsets).ok_or_else(|| lacks_record(&segment))
-    }
-}
-
-/// The relocation at the start of a payload, and its length.
-fn head(payload: &[u8]) -> Option<(Relocation, usize)> {
-    match codec::decode_start(payload)? {
-        (Command::Relocate(relocation), rest) => Some((relocation, payload.len() - rest.len())),
-        _ => None,
     }
 }
 
@@ -110,7 +99,9 @@ fn read_part(
     let Some(header) = Chunk::header(segment, row)? else { return Ok(None) };
     let payload_at = segment.index.get(row).position + FRAME_HEADER_BYTES as u64;
     let first_bytes = Chunk::unchecked(segment, payload_at, RELOCATION_HEAD_BYTES_MAX)?;
-    let Some((Relocation { rows, bytes_before, .. }, head_bytes)) = head(&first_bytes) else { return Ok(None) };
+    let Some((Relocation { rows, bytes_before, .. }, head_bytes)) = Relocation::decode_head(&first_bytes) else {
+        return Ok(None);
+    };
 
     let (earlier, later) = rows.split_at(rows.partition_point(|(offset, _)| *offset <= offsets.start));
     let start = earlier.last().map_or(0, |(_, position)| *position as usize);

@@ -8,10 +8,9 @@ use crate::error::ReadError;
 use crate::offset_table::row::End;
 use crate::reader::Reader;
 use crate::segments::first_without;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::extents::Location;
-use crate::state::partition::{BytePosition, PartitionState};
-use crate::state::topics::Topics;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::cleaner::Location;
+use seedlog_state::topics::{BytePosition, PartitionState, Topics};
 use std::ops::Range;
 
 /// A place where a size limit can cut a partition.

@@ -1,7 +1,8 @@
 //! Writes and reads plain values, for tests and for the checks of the simulation. A node does not use this module.
 
-use crate::{Append, Conditions, DEFAULT_PARTITION, Location, PartitionState, ReadError, Reader, State, StoredBatch};
+use crate::{ReadError, Reader, StoredBatch};
 use bytes::Bytes;
+use seedlog_state::cleaner::Location;
 
 /// The value of a record, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,18 +11,6 @@ pub struct Value {
     pub term: u64,
     pub append_time_ms: u64,
     pub bytes: Bytes,
-}
-
-/// Records with these values for the topic `default`, without conditions.
-impl From<Vec<Bytes>> for Append {
-    fn from(values: Vec<Bytes>) -> Append {
-        Append {
-            partition: DEFAULT_PARTITION,
-            conditions: Conditions::default(),
-            gap: 0,
-            batch: values.iter().collect(),
-        }
-    }
 }
 
 /// The values of the batches from the offset `from` on. Records that do not decode are missing.
@@ -35,13 +24,6 @@ pub fn values(batches: &[StoredBatch], from: u64) -> Vec<Value> {
         }
     }
     values
-}
-
-impl State {
-    /// The only partition of the topic `default`.
-    pub fn default_partition(&self) -> &PartitionState {
-        self.topics.partition(DEFAULT_PARTITION).expect("the topic cannot be deleted")
-    }
 }
 
 impl Reader {

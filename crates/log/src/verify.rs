@@ -7,10 +7,10 @@ use crate::error::{Damage, OpenError};
 use crate::segment::files::read_store_header;
 use crate::segment::name::path;
 use crate::segment::scan::{read_store, scan};
-use crate::state::entry::EntryId;
-use crate::state::topics::TopicInfo;
 use bytes::Bytes;
 use seedlog_runtime::disk::Disk;
+use seedlog_state::entry::EntryId;
+use seedlog_state::topics::TopicInfo;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

@@ -11,9 +11,9 @@ use crate::segment::encode::{self, Encoded, Place};
 use crate::segment::files::{Segment, mark_closed, state_body, write_state_body};
 use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, STORE_HEADER_BYTES, padded};
 use crate::segments::Segments;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::entry::{Entry, EntryId};
 use seedlog_runtime::disk::{Disk, File};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Entry, EntryId};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -137,7 +137,7 @@ impl Writer {
     }
 
     /// The state after the last entry written.
-    pub fn state(&self) -> &crate::state::state_machine::State {
+    pub fn state(&self) -> &seedlog_state::State {
         &self.checkpoint.state
     }
 

@@ -3,9 +3,9 @@
 use crate::error::{ProduceError, ReadError};
 use crate::node::Node;
 use rand::RngExt as _;
-use seedlog_log::Command;
-use seedlog_log::access::{Access, AccessChange, AccessUpdate, Secret};
 use seedlog_runtime::watch;
+use seedlog_state::Command;
+use seedlog_state::access::{Access, AccessChange, AccessUpdate, Secret};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -53,7 +53,7 @@ impl AccessStore<'_> {
     /// Commits `changes`, if the cluster still has the state `planned_for`.
     ///
     /// # Errors
-    /// [`Refusal::Access`](seedlog_log::Refusal::Access), and those of
+    /// [`Refusal::Access`](seedlog_state::refusal::Refusal::Access), and those of
     /// [`Partition::produce`](crate::Partition::produce).
     pub async fn update(self, planned_for: &Access, changes: Vec<AccessChange>) -> Result<(), ProduceError> {
         let random: [u8; 32] = seedlog_runtime::rng("decoy key").random();

@@ -1,7 +1,8 @@
 //! What an entry needs before a node proposes, forwards or stores it. A payload is decoded once for all these checks.
 
 use crate::storage::reserve::Purpose;
-use seedlog_log::{CheckedBytes, Command, Decoded, FeatureLevel, Kind, Unreadable};
+use seedlog_state::entry::{CheckedBytes, Decoded, Kind, Unreadable};
+use seedlog_state::{Command, FeatureLevel};
 
 /// The payload of an entry that is not proposed yet.
 pub(crate) struct Draft {

@@ -3,8 +3,9 @@
 use crate::error::ReadError;
 use crate::node::Node;
 use crate::peer::budget::{self, entries_bytes_max};
-use seedlog_log::{Entry, Pieces};
 use seedlog_runtime::{select, spawn};
+use seedlog_state::checkpoint::Pieces;
+use seedlog_state::entry::Entry;
 use std::ops::Range;
 
 /// What a backup gets next.

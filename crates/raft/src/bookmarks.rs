@@ -1,10 +1,10 @@
-//! Checks the bookmarks of clients against the history of the cluster. See [`seedlog_log::History`].
+//! Checks the bookmarks of clients against the history of the cluster. See [`seedlog_state::history::History`].
 
 use crate::error::ReadError;
 use crate::monitor::Monitor;
 use crate::storage::applied::Applied;
-use seedlog_log::Bookmark;
 use seedlog_runtime::clock;
+use seedlog_state::history::Bookmark;
 use std::time::Duration;
 
 /// How long a node waits for the entry of a bookmark before it asks the leader. The bookmark of a write is often a

@@ -8,9 +8,11 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
-use seedlog_log::{Command, GroupChange, Outcome, Refusal};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
+use seedlog_state::groups::GroupChange;
+use seedlog_state::refusal::Refusal;
+use seedlog_state::{Command, Outcome};
 use std::time::Duration;
 use tokio::sync::mpsc;
 

@@ -1,6 +1,9 @@
 use crate::stop::StopReason;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{FeatureLevel, OpenError, Outcome, Refusal, Unreadable};
+use seedlog_log::OpenError;
+use seedlog_state::entry::Unreadable;
+use seedlog_state::refusal::Refusal;
+use seedlog_state::{FeatureLevel, Outcome};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

@@ -3,9 +3,11 @@
 use crate::storage::vote::VoteFile;
 use crate::types::{Membership, Peer, Vote, encode_membership};
 use rand::Rng as _;
-use seedlog_log::{Command, Generation, Group, GroupChange, State};
-use seedlog_log::{Config, Entry, EntryId, FeatureLevel, Identity, Kind, OpenError, WriteError, change_owner};
+use seedlog_log::{Config, Identity, OpenError, WriteError, change_owner};
 use seedlog_runtime::disk::Disk;
+use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::groups::{Generation, Group, GroupChange};
+use seedlog_state::{Command, FeatureLevel, State};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;

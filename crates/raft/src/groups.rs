@@ -6,8 +6,12 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::peer::status_reason;
 use seedlog_groups::{Request, Response};
-use seedlog_log::{Bookmark, Command, Committed, Committer, GroupChange, Groups, PartitionId, Refusal, Topics};
 use seedlog_runtime::{clock, select};
+use seedlog_state::Command;
+use seedlog_state::groups::{Committed, Committer, GroupChange, Groups};
+use seedlog_state::history::Bookmark;
+use seedlog_state::refusal::Refusal;
+use seedlog_state::topics::{PartitionId, Topics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

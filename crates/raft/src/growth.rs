@@ -4,8 +4,12 @@ use crate::error::ProduceError;
 use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::pending_growth::Admitted;
-use seedlog_log::{Checkpoint, Decoded, Growth, Refusal, State, StateLimits};
 use seedlog_runtime::clock;
+use seedlog_state::State;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::Decoded;
+use seedlog_state::limits::{Growth, StateLimits};
+use seedlog_state::refusal::Refusal;
 
 impl Node {
     /// `None` if the entry adds nothing to the state.

@@ -17,7 +17,7 @@ pub enum Obstacle {
     NoRoom { needed_bytes: u64, room_bytes: u64 },
     /// A live record of the oldest segment is damaged, and not repaired yet.
     Damage,
-    /// The log has as many extents as [`seedlog_log::StateLimits`] allow.
+    /// The log has as many extents as [`seedlog_state::limits::StateLimits`] allow.
     Extents,
     /// Relocation and compaction wait for this member, which is catching up.
     Member { node_id: u64 },

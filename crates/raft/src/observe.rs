@@ -5,7 +5,7 @@ use crate::monitor::Monitor;
 use crate::storage::state_machine::Raft;
 use crate::types::entry_id;
 use openraft::ServerState;
-use seedlog_log::EntryId;
+use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 

@@ -2,8 +2,10 @@
 
 use crate::error::ReadError;
 use crate::node::Node;
-use seedlog_log::{DEFAULT_PARTITION, Isolation, PartitionId, PartitionState, ProducerSequence, WriteLimits};
 use seedlog_runtime::select;
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::settings::WriteLimits;
+use seedlog_state::topics::{DEFAULT_PARTITION, Isolation, PartitionId, PartitionState};
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
 ///
@@ -38,7 +40,7 @@ impl Partition {
     }
 
     /// Whether the applied state of this node has no next sequence for the producer with this id. See
-    /// [`seedlog_log::Conditions::any_start`].
+    /// [`seedlog_state::entry::Conditions::any_start`].
     pub fn is_untracked(&self, producer: u64) -> bool {
         self.node.applied().state.sequences_of(producer).is_untracked(producer, self.id)
     }
@@ -48,13 +50,13 @@ impl Partition {
         self.node.applied().state.sequences_of(producer).position(producer, self.id)
     }
 
-    /// [`seedlog_log::Settings::shows_append_time`] in the applied state of this node.
+    /// [`seedlog_state::settings::Settings::shows_append_time`] in the applied state of this node.
     pub fn shows_append_time(&self) -> bool {
         let topics = &self.node.applied().state.topics;
         topics.with_settings(self.id).is_some_and(|(_, settings)| settings.shows_append_time())
     }
 
-    /// [`seedlog_log::Settings::write_limits`] in the applied state of this node.
+    /// [`seedlog_state::settings::Settings::write_limits`] in the applied state of this node.
     pub fn write_limits(&self) -> WriteLimits {
         let topics = &self.node.applied().state.topics;
         topics.with_settings(self.id).map(|(_, settings)| settings.write_limits()).unwrap_or_default()

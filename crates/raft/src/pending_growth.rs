@@ -1,7 +1,8 @@
 //! What the entries that a leader has proposed and not applied yet will add to the state.
 
-use seedlog_log::{Growth, Refusal};
 use seedlog_runtime::watch;
+use seedlog_state::limits::Growth;
+use seedlog_state::refusal::Refusal;
 use std::sync::{Arc, Mutex};
 
 pub(crate) struct PendingGrowth {

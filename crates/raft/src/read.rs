@@ -11,8 +11,11 @@ use crate::storage::applied::Applied;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
-use seedlog_log::{self as log, EntryId, Isolation, Location, PartitionState, Reader, StoredBatch, Stretch};
+use seedlog_log::{self as log, Reader, StoredBatch, Stretch};
 use seedlog_runtime::{buggify, clock, select};
+use seedlog_state::cleaner::Location;
+use seedlog_state::entry::EntryId;
+use seedlog_state::topics::{Isolation, PartitionState};
 use std::ops::Range;
 use std::time::Duration;
 

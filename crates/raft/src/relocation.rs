@@ -14,12 +14,13 @@ use crate::produce::Pending;
 use crate::rewriting::{Disks, entry_bytes, step_bytes_max, wait_for_repair};
 use bytes::Bytes;
 use futures_util::future::try_join;
-use seedlog_log::{
-    Command, EntryId, Kind, MERGED_BYTES_MAX, Need, Outcome, PartitionId, ReadError, Reader, Relocation, Space, State,
-    TrimmedBytes,
-};
+use seedlog_log::{MERGED_BYTES_MAX, Need, ReadError, Reader, Space, TrimmedBytes};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
+use seedlog_state::cleaner::Relocation;
+use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::topics::PartitionId;
+use seedlog_state::{Command, Outcome, State};
 use std::collections::BTreeMap;
 use std::error::Error;
 use tokio::sync::mpsc;

@@ -10,9 +10,9 @@ use crate::storage::applied::Applied;
 use crate::transaction_expiry::TransactionExpiry;
 use crate::trim_points::TrimPoints;
 use crate::types::Proposal;
-use seedlog_log::{Command, Outcome};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, select};
+use seedlog_state::{Command, Outcome};
 use std::error::Error;
 use std::time::Duration;
 

@@ -4,8 +4,9 @@ use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
 use crate::settings::NodeConfig;
 use crate::storage::reserve::Purpose;
-use seedlog_log::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, ReadError};
+use seedlog_log::ReadError;
 use seedlog_runtime::{buggify, clock};
+use seedlog_state::cleaner::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX};
 
 /// Small entries delay the producers less. They grow with the live bytes, so that the extents suffice.
 pub(crate) const ENTRY_BYTES_MIN: u64 = 256 << 10;

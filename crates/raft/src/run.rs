@@ -1,13 +1,13 @@
 //! A process commits a random run id when it leads for the first time, and proposes no change before that. See
-//! [`seedlog_log::History`] for the reason.
+//! [`seedlog_state::history::History`] for the reason.
 
 use crate::error::ProduceError;
 use crate::leader::Leading;
 use crate::node::Node;
 use crate::types::Proposal;
 use rand::Rng as _;
-use seedlog_log::Command;
 use seedlog_runtime::{clock, select};
+use seedlog_state::Command;
 
 /// Returns when the run id is committed and applied.
 pub(crate) async fn begin(node: Node) {

@@ -1,8 +1,9 @@
 //! The settings of a node, and the configuration of openraft that follows from them.
 
-use seedlog_log::{FeatureLevel, StateLimits};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Dialer;
+use seedlog_state::FeatureLevel;
+use seedlog_state::limits::StateLimits;
 use seedlog_trace::Tracer;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
@@ -74,7 +75,7 @@ impl NodeConfig {
             dialer: Dialer::default(),
             level: FeatureLevel::SUPPORTED,
             log: seedlog_log::Config::default(),
-            limits: StateLimits::of(Budget::current()),
+            limits: seedlog_log::state_limits(Budget::current()),
             heartbeat: Duration::from_millis(150),
             bootstrap: true,
             founders: Vec::new(),

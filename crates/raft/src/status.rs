@@ -3,7 +3,7 @@
 use crate::node::Node;
 use crate::types::TypeConfig;
 use openraft::{RaftMetrics, ServerState};
-use seedlog_log::FeatureLevel;
+use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,10 +6,13 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::partition::Partition;
 use rand::Rng as _;
-use seedlog_log::{
-    Command, Growth, Outcome, PartitionId, ProducerSequence, Refusal, Settings, TopicChange, TopicId, TopicInfo,
-};
 use seedlog_runtime::clock;
+use seedlog_state::limits::Growth;
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::refusal::Refusal;
+use seedlog_state::settings::{Settings, TopicChange};
+use seedlog_state::topics::{PartitionId, TopicId, TopicInfo};
+use seedlog_state::{Command, Outcome};
 use std::sync::Arc;
 
 /// How many topic changes a node runs at once. The outcome of each has all partitions of its topic: up to 1.5 MB.

@@ -6,8 +6,9 @@
 use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
 use futures_util::future::join_all;
-use seedlog_log::{Command, TransactionChange, Transactions};
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_state::Command;
+use seedlog_state::transactions::{TransactionChange, Transactions};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

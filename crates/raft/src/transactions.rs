@@ -3,7 +3,8 @@
 use crate::error::ProduceError;
 use crate::node::Node;
 use crate::topics::random_producer_id;
-use seedlog_log::{Command, Outcome, ProducerEpoch, TransactionChange, TransactionProgress};
+use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionProgress};
+use seedlog_state::{Command, Outcome};
 
 /// The transactional id need not exist.
 pub struct Transaction<'a> {
@@ -39,7 +40,7 @@ impl Transaction<'_> {
     /// Returns when the change is committed, and the leader has applied it to all partitions and groups.
     ///
     /// # Errors
-    /// [`Refusal::Transaction`](seedlog_log::Refusal::Transaction), those of [`Group::commit`](crate::Group::commit)
+    /// [`Refusal::Transaction`](seedlog_state::refusal::Refusal::Transaction), those of [`Group::commit`](crate::Group::commit)
     /// for offsets, and those of [`Partition::produce`](crate::Partition::produce).
     pub async fn change(&self, change: TransactionChange) -> Result<TransactionProgress, ProduceError> {
         match self.node.submit_command(Command::Transaction { name: self.name.to_owned(), change }).await? {

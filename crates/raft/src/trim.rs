@@ -3,8 +3,9 @@
 
 use crate::error::{ProduceError, TrimError};
 use crate::partition::Partition;
-use seedlog_log::{Command, Outcome, Refusal};
 use seedlog_runtime::select;
+use seedlog_state::refusal::Refusal;
+use seedlog_state::{Command, Outcome};
 
 impl Partition {
     /// Deletes the records before `first_offset`, and returns the new first offset. It can be smaller than

@@ -1,6 +1,11 @@
 //! Finds the partitions that exceed the limits of their topics. A partition causes a read only if it may need a trim.
 
-use seedlog_log::{Checkpoint, EntryId, Location, PartitionId, PartitionState, ReadError, Reader, Retention};
+use seedlog_log::{ReadError, Reader};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::cleaner::Location;
+use seedlog_state::entry::EntryId;
+use seedlog_state::settings::Retention;
+use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::BTreeMap;
 
 /// Remembers what earlier searches have found.
@@ -32,7 +37,7 @@ struct SizeFacts {
 
 #[derive(Default)]
 pub struct Found {
-    /// For [`seedlog_log::Command::ApplyRetention`].
+    /// For [`seedlog_state::Command::ApplyRetention`].
     pub points: Vec<(PartitionId, u64, Retention)>,
     /// Damage in one partition does not stop the retention of the others.
     pub unreadable: Option<ReadError>,

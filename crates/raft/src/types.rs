@@ -6,7 +6,9 @@ use bytes::Bytes;
 use derive_more::Display;
 use openraft::entry::RaftEntry as _;
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
-use seedlog_log::{BadPayload, CheckedBytes, Checkpoint, Entry, EntryId, FeatureLevel, Kind, Outcome};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{BadPayload, CheckedBytes, Entry, EntryId, Kind};
+use seedlog_state::{FeatureLevel, Outcome};
 use serde::{Deserialize, Serialize};
 
 /// Standard Raft: a log id is (term, index), so that at most one leader exists per term.

@@ -5,7 +5,9 @@ use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::format::crc32c;
-use seedlog_log::{Bookmark, CheckedBytes, Entry, EntryId, Identity, Kind, RAFT_GROUP};
+use seedlog_log::{Identity, RAFT_GROUP};
+use seedlog_state::entry::{CheckedBytes, Entry, EntryId, Kind};
+use seedlog_state::history::Bookmark;
 use tonic::Status;
 
 /// A peer's message that lacks a field, or has an invalid one.

@@ -7,8 +7,8 @@ use seedlog_api::v1::{
     Liveness, RaiseFeatureLevelRequest, RaiseFeatureLevelResponse, RemoveServerRequest, RemoveServerResponse,
     ReplaceServerRequest, ReplaceServerResponse, Server, TransferLeaderRequest, TransferLeaderResponse,
 };
-use seedlog_log::FeatureLevel;
 use seedlog_raft::Peer;
+use seedlog_state::FeatureLevel;
 
 impl Service {
     /// # Errors

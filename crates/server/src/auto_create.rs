@@ -1,6 +1,6 @@
 //! [`AutoCreate`]: whether a first write creates its topic, and with which retention.
 
-use seedlog_log::{ConfigChange, ConfigKey, TopicChange};
+use seedlog_state::settings::{ConfigChange, ConfigKey, TopicChange};
 
 /// Applies to the clients of all protocols. A topic that a client creates explicitly gets none of these limits.
 #[derive(Debug, Clone, Copy)]

@@ -7,7 +7,7 @@
 use crate::error::malformed;
 use crate::service::Service;
 use seedlog_api::{ApiError, BOOKMARKS_MAX, v1};
-use seedlog_log::Bookmark;
+use seedlog_state::history::Bookmark;
 
 impl Service {
     /// The bookmark for a response. Call this after the read, so that it covers what was read.

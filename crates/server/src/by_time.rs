@@ -6,8 +6,8 @@
 use crate::read::Reader;
 use crate::scan::{Scan, Scanned};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
-use seedlog_log::PartitionState;
 use seedlog_records::Batch;
+use seedlog_state::topics::PartitionState;
 use std::ops::Range;
 
 /// A record that [`Reader::first_since`] has found.

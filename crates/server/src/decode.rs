@@ -5,10 +5,10 @@ use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::{Record, StoredBatch};
-use seedlog_log::PartitionId;
 use seedlog_records::{BadBatch, Batch, Compression, Records};
 use seedlog_runtime::blocking;
 use seedlog_runtime::memory::Budget;
+use seedlog_state::topics::PartitionId;
 use std::collections::VecDeque;
 use std::sync::Mutex;
 

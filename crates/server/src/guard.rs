@@ -16,11 +16,11 @@ pub use login::{Passwords, ScramLogin};
 
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Identity, Permission};
-use seedlog_log::access::Access;
 use seedlog_raft::{Monitor, Node};
 use seedlog_runtime::clock::Instant;
 use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{self, Caller};
+use seedlog_state::access::Access;
 use std::future::pending;
 
 /// A node of which other modules see only the status, unless their caller has a permission.

@@ -1,9 +1,10 @@
 //! Warns operators before the state reaches one of its limits, and names the largest users.
 
 use seedlog_api::v1::LimitWarning;
-use seedlog_log::{Limit, Refusal, Usage, User};
 use seedlog_raft::Monitor;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_state::limits::{Limit, Usage, User};
+use seedlog_state::refusal::Refusal;
 use std::sync::Mutex;
 use std::time::Duration;
 

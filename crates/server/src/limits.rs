@@ -1,10 +1,10 @@
 //! Limits for the size of a request and its response.
 
-use seedlog_log::StateLimits;
-use seedlog_log::WriteLimits;
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Budget;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
+use seedlog_state::limits::StateLimits;
+use seedlog_state::settings::WriteLimits;
 
 /// The most records in one response. Each needs at most 64 bytes of framing, so a response with [`READ_BYTES_MAX`] and
 /// one more record stays below [`MESSAGE_BYTES_MAX`].
@@ -100,7 +100,7 @@ pub const LIST_BYTES: usize = 1 << 20;
 
 /// The most bytes of a join, or of a commit over gRPC: what one group may have with the memory of this node.
 pub fn group_request_bytes_max() -> usize {
-    StateLimits::of(Budget::current()).one_group_bytes()
+    seedlog_log::state_limits(Budget::current()).one_group_bytes()
 }
 
 #[cfg(test)]

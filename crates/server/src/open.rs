@@ -10,9 +10,11 @@ use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, CLUSTER, Permission};
-use seedlog_log::{TopicChange, TopicId, TopicInfo, User, is_reserved};
 use seedlog_raft::{Group, Monitor, Node, Partition, Topic, Transaction};
 use seedlog_records::check_transactional_id;
+use seedlog_state::limits::User;
+use seedlog_state::settings::TopicChange;
+use seedlog_state::topics::{TopicId, TopicInfo, is_reserved};
 
 impl Service {
     /// Opens the name `topic` for a caller with this permission.

@@ -1,8 +1,8 @@
 //! Chooses the partition for a write that names none: by the keys of its records, or one partition after the other.
 
 use seedlog_api::{ApiError, partition_of_key};
-use seedlog_log::TopicId;
 use seedlog_records::Batch;
+use seedlog_state::topics::TopicId;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The partition of the keys in `batch`. None if no record has a key. `bytes_max` limits the decompression.

@@ -11,11 +11,12 @@ use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC, encode};
 use seedlog_auth::Permission;
-use seedlog_log::{Append, Conditions, TopicId};
 use seedlog_raft::{Produced, Topic};
 use seedlog_records::{Batch, Compression, ProducerSequence};
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::Charge;
+use seedlog_state::entry::{Append, Conditions};
+use seedlog_state::topics::TopicId;
 
 /// With this limit, a gap and the span of a batch fit into 32 bits together.
 const GAP_MAX: u32 = i32::MAX as u32;

@@ -21,7 +21,7 @@ use futures_util::{Stream, StreamExt as _};
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
 use seedlog_auth::Permission;
-use seedlog_log::TopicId;
+use seedlog_state::topics::TopicId;
 use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;

@@ -4,8 +4,8 @@ use crate::call::code_name;
 use crate::kafka::error::KafkaError;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
-use seedlog_log::{ConfigDefinition, ConfigKey, Support, ValueType};
 use seedlog_reference::{Markdown, code, sentence};
+use seedlog_state::settings::{ConfigDefinition, ConfigKey, Support, ValueType};
 use std::collections::BTreeMap;
 use tonic::Code;
 

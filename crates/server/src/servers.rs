@@ -157,8 +157,8 @@ fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_log::FeatureLevel;
     use seedlog_raft::Member;
+    use seedlog_state::FeatureLevel;
 
     const PROMOTED: u64 = 4;
 

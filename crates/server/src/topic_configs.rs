@@ -4,8 +4,8 @@ use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::ApiError;
 use seedlog_api::v1::TopicConfig;
-use seedlog_log::{CONFIG_BYTES_MAX, ConfigChange, ConfigKey, Settings, Support};
 use seedlog_records::HEADER_BYTES;
+use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigChange, ConfigKey, Settings, Support};
 
 fn invalid(what: String) -> ApiError {
     ApiError::InvalidConfig { what }

@@ -14,7 +14,8 @@ use seedlog_api::v1::{
     TrimResponse,
 };
 use seedlog_auth::Permission;
-use seedlog_log::{CleanupPolicy, ConfigChange, ConfigKey, MirrorConditions, Settings, TopicInfo};
+use seedlog_state::settings::{CleanupPolicy, ConfigChange, ConfigKey, MirrorConditions, Settings};
+use seedlog_state::topics::TopicInfo;
 
 /// The API's name for Kafka's empty cleanup policy.
 const NO_CLEANUP: &str = "none";
@@ -189,7 +190,7 @@ impl Service {
     }
 }
 
-fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_log::TopicChange, ApiError> {
+fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_state::settings::TopicChange, ApiError> {
     let TopicChange {
         partitions,
         bytes_max,
@@ -206,7 +207,7 @@ fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_log::
         fencing_token: given.fencing_token,
         end_offset_sum: given.end_offset_sum,
     });
-    let mut change = seedlog_log::TopicChange {
+    let mut change = seedlog_state::settings::TopicChange {
         partitions,
         fencing_token,
         token_required,

@@ -1,7 +1,8 @@
 //! [`Traffic`]: the records that clients write and read through one node, and its open tails.
 
-use seedlog_log::{Append, PartitionId};
 use seedlog_runtime::histogram::Histogram;
+use seedlog_state::entry::Append;
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

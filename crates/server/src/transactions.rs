@@ -9,9 +9,12 @@ use seedlog_api::v1::{
     ListTransactionsResponse, Transaction, TransactionTopic,
 };
 use seedlog_auth::Permission;
-use seedlog_log::{BadTransaction, OpenTransaction, Refusal, State, TopicId, TransactionChange};
 use seedlog_raft::ProduceError;
 use seedlog_runtime::clock;
+use seedlog_state::State;
+use seedlog_state::refusal::{BadTransaction, Refusal};
+use seedlog_state::topics::TopicId;
+use seedlog_state::transactions::{OpenTransaction, TransactionChange};
 use std::collections::BTreeMap;
 
 impl Service {

@@ -5,9 +5,9 @@
 
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_log::Append;
 use seedlog_raft::{Partition, Pending, ProduceError, Produced};
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_state::entry::Append;
 use seedlog_trace::Call;
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 //! This file does not depend on the simulation: [`Attempt`] gets the states of the model and returns what is wrong.
 
 use crate::model::access::{Access, Key, Login, Need, grants};
-use seedlog_log::access::Binding;
+use seedlog_state::access::Binding;
 
 /// What a node has decided. An error after which a client tries again is no decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ mod tests {
     use super::Decision::{Allowed, Denied, LoginFailed};
     use super::*;
     use seedlog_auth::Password;
-    use seedlog_log::access::{Mechanism, Operation, Principal, ResourceType};
+    use seedlog_state::access::{Mechanism, Operation, Principal, ResourceType};
 
     const READ: Need = Need { operation: Operation::Read, resource_type: ResourceType::Topic, name: "orders" };
 

@@ -3,7 +3,7 @@
 
 use crate::histories::Place;
 use seedlog_client::kafka::consumer::{self, Assignment};
-use seedlog_log::Generation;
+use seedlog_state::groups::Generation;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
@@ -53,7 +53,7 @@ pub fn check_owners(group: &str, generation: &Generation) -> Result<(), String> 
 mod tests {
     use super::*;
     use seedlog_client::kafka::messages::ByTopic;
-    use seedlog_log::GroupMember;
+    use seedlog_state::groups::GroupMember;
 
     #[test]
     fn canary_two_owners() {

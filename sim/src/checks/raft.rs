@@ -9,8 +9,8 @@
 //!
 //! This file does not depend on the simulation: [`Raft::see`] gets the observed states and returns what is wrong.
 
-use seedlog_log::EntryId;
 use seedlog_raft::{Observation, ObservedVote};
+use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

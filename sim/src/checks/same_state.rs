@@ -1,7 +1,9 @@
 //! All nodes have the same state after the same entry, whether they have applied the whole log, restarted from a
 //! checkpoint, or installed a snapshot.
 
-use seedlog_log::{Checkpoint, EntryId, State};
+use seedlog_state::State;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 /// The check remembers the states after so many entries.
@@ -50,7 +52,7 @@ impl SameState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_log::Command;
+    use seedlog_state::Command;
 
     #[test]
     fn canary_a_node_that_lacks_a_producer() {

@@ -84,7 +84,7 @@ fn long(since: Option<u64>, now_ns: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_log::EntryId;
+    use seedlog_state::entry::EntryId;
 
     fn node(node_id: u64, leads: Option<u64>, unsynced_bytes: usize) -> Observation {
         Observation {

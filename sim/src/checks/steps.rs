@@ -4,8 +4,8 @@
 //!
 //! A node considers an entry durable only if it has synced the entry, even after a truncation of its log.
 
-use seedlog_log::EntryId;
 use seedlog_raft::{Action, Observation, Step};
+use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 
 use super::Model;
 use seedlog_auth::Password;
-use seedlog_log::access::{self, AccessChange, Binding, Credential, Mechanism, Operation, Principal, ResourceType};
+use seedlog_state::access::{self, AccessChange, Binding, Credential, Mechanism, Operation, Principal, ResourceType};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

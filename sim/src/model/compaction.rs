@@ -5,8 +5,12 @@
 use super::{Committed, Mismatch, Model, Partition, Topic};
 use seedlog_api::v1::StoredBatch;
 use seedlog_client::Record;
+use seedlog_log::WrittenEntry;
 use seedlog_log::format::{FRAME_HEADER_BYTES, Frame, FrameHeader, padded};
-use seedlog_log::{Append, Entry, PartitionId, PartitionState, Relocation, Retention, WrittenEntry};
+use seedlog_state::cleaner::Relocation;
+use seedlog_state::entry::{Append, Entry};
+use seedlog_state::settings::Retention;
+use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The entry that has removed a record, and its counted time.

@@ -1,7 +1,7 @@
 //! What a healthy cluster must have deleted by now: records beyond the limits of their topic, and idle groups.
 
 use super::{Mismatch, Model, Partition, Topic};
-use seedlog_log::Retention;
+use seedlog_state::settings::Retention;
 
 const MS: u64 = 1_000_000;
 /// The leader applies the limits once a second.

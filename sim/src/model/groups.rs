@@ -2,7 +2,8 @@
 
 use super::{Cause, Mismatch, Model, Versions};
 use crate::histories::Place;
-use seedlog_log::{Committer, GroupChange, Groups, PartitionId, TransactionOffsets};
+use seedlog_state::groups::{Committer, GroupChange, Groups, TransactionOffsets};
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -29,7 +29,11 @@ pub use transactions::{Cause, Ended, Fate};
 pub use versions::Versions;
 
 use crate::histories::Place;
-use seedlog_log::{BadGroup, Command, EntryId, Kind, Outcome, PartitionId, Refusal, TopicId, WrittenEntry};
+use seedlog_log::WrittenEntry;
+use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::refusal::{BadGroup, Refusal};
+use seedlog_state::topics::{PartitionId, TopicId};
+use seedlog_state::{Command, Outcome};
 use std::collections::BTreeMap;
 
 #[derive(Default)]

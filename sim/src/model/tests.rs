@@ -1,7 +1,9 @@
 use super::*;
 use crate::history::Said;
 use seedlog_client::Record;
-use seedlog_log::{Append, Checkpoint, ConfigKey, Entry, TopicChange};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Append, Entry};
+use seedlog_state::settings::{ConfigKey, TopicChange};
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -3,10 +3,13 @@
 use super::{Committed, Fate, Mismatch, Model, Partition, Versions};
 use crate::histories::Place;
 use seedlog_api::v1::StoredBatch;
-use seedlog_log::{
-    Append, ConfigChange, MirrorConditions, Outcome, PartitionId, ProducerSequence, Relocation, Retention, TopicChange,
-    TopicId, Topics, WrittenEntry,
-};
+use seedlog_log::WrittenEntry;
+use seedlog_state::Outcome;
+use seedlog_state::cleaner::Relocation;
+use seedlog_state::entry::Append;
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::settings::{ConfigChange, MirrorConditions, Retention, TopicChange};
+use seedlog_state::topics::{PartitionId, TopicId, Topics};
 use std::collections::BTreeMap;
 
 /// More than a batch takes in a segment beside the payload of its entry.

@@ -1,9 +1,10 @@
 //! The transactions of the model. Each record knows its own fate, so the model needs no ranges.
 
 use super::{Committed, Mismatch, Model, Partition};
-use seedlog_log::{
-    Ending, Outcome, PartitionId, ProducerEpoch, ProducerSequence, Ranges, State, TransactionChange, Transactions,
-};
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::topics::PartitionId;
+use seedlog_state::transactions::{Ending, ProducerEpoch, Ranges, TransactionChange, Transactions};
+use seedlog_state::{Outcome, State};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether a reader of committed records may get a record.

@@ -1,8 +1,8 @@
 //! Tiny limits for the state of the log, so that a run of a few seconds reaches them.
 
 use rand::RngExt;
-use seedlog_log::State;
 use seedlog_runtime::rng::keyed;
+use seedlog_state::State;
 use serde::{Deserialize, Serialize};
 
 /// Each 0 stands for the limit of a real node, which no run reaches.

@@ -12,9 +12,9 @@ use crate::machine::Machine;
 use crate::plan::Damage;
 use crate::world::now_ns;
 use rand::RngExt as _;
-use seedlog_log::EntryId;
 use seedlog_runtime::disk::sim::{FaultKind, SimDisk};
 use seedlog_runtime::rng::keyed;
+use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

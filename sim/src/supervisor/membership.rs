@@ -4,7 +4,7 @@ use super::{Action, Supervisor};
 use crate::spawn::SpawnBoxed as _;
 use crate::world::now_ns;
 use madsim::runtime::Handle;
-use seedlog_log::EntryId;
+use seedlog_state::entry::EntryId;
 
 /// A leaving node transfers leadership, asks for its removal, waits for the response, and stops.
 const LEAVE_MAX_MS: u64 = 45_000;

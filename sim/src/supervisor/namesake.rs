@@ -5,8 +5,8 @@ use crate::machine::agent_config;
 use crate::spawn::SpawnBoxed as _;
 use madsim::runtime::Handle;
 use seedlog_agent::Agent;
-use seedlog_log::FeatureLevel;
 use seedlog_runtime::disk::SimDisk;
+use seedlog_state::FeatureLevel;
 use std::sync::Arc;
 
 /// No machine moves so often, so the address is free.

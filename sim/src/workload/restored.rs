@@ -80,7 +80,7 @@ async fn register(plan: Plan) -> Vec<u64> {
 /// A producer writes across the last sequence, and a second run of it sends the same records and some more.
 async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     let topics = agent.node().topics();
-    topics.create(WRAPPING, seedlog_log::TopicChange::default()).await?;
+    topics.create(WRAPPING, seedlog_state::settings::TopicChange::default()).await?;
     topics.confirm().await?;
     let topic = topics.local(WRAPPING).ok_or("the new topic is missing")?;
     let partition = topic.partition(0).ok_or("the new partition is missing")?;
@@ -88,7 +88,12 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     let before = ProducerSequence::SEQUENCE_MAX - (plan.seed % 4) as u32;
     let batch = claiming(before)?.with_producer(Some(ProducerSequence { id, epoch: 0, sequence: 0 }));
     partition
-        .produce(seedlog_log::Append { partition: partition.id(), conditions: Default::default(), gap: 0, batch })
+        .produce(seedlog_state::entry::Append {
+            partition: partition.id(),
+            conditions: Default::default(),
+            gap: 0,
+            batch,
+        })
         .await?;
 
     let cluster = cluster::find(BACKUP, &plan).topic(WRAPPING);

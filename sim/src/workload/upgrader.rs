@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::plan::Fault;
-use seedlog_log::FeatureLevel;
 use seedlog_runtime::rng::keyed;
+use seedlog_state::FeatureLevel;
 
 /// Tries to raise the level again and again.
 pub async fn raise(plan: Plan, world: World) {

@@ -8,11 +8,11 @@ use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, Header, ProduceRequest, ProduceResponse, Record, Role, Start,
 };
-use seedlog_log::Command;
 use seedlog_raft::ProduceError;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
+use seedlog_state::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -3,7 +3,7 @@
 use crate::connect::{self, Connection, Found};
 use crate::failure::Failure;
 use seedlog_client::{Acl, CheckAccessRequest, Client};
-use seedlog_log::access::{Binding, Operation, Principal, ResourceType};
+use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
 
 /// The node that a command asks.
 pub struct Node {

@@ -8,7 +8,7 @@ use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_client::{DEFAULT_TOPIC, check_topic_name};
-use seedlog_log::access::{Binding, Principal, ResourceType};
+use seedlog_state::access::{Binding, Principal, ResourceType};
 use serde_json::json;
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! How the commands read and print the parts of an ACL.
 
 use crate::table::table;
-use seedlog_log::access::{Binding, Operation, Principal, ResourceType};
+use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
 use serde_json::{Value, json};
 
 /// Reads `NAME`, `CN=NAME` or `*`, also after the prefix that Kafka or the policy file uses.

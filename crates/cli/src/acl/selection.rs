@@ -4,9 +4,10 @@ use super::notation;
 use crate::failure::Failure;
 use clap::Args;
 use seedlog_client::check_topic_name;
-use seedlog_log::access::Operation::{self, *};
-use seedlog_log::access::ResourceType::{self, Cluster, Group, Topic, TransactionalId};
-use seedlog_log::access::{Binding, CLUSTER_NAME, Principal};
+use seedlog_state::access::Operation;
+use seedlog_state::access::Operation::*;
+use seedlog_state::access::ResourceType::{self, Cluster, Group, Topic, TransactionalId};
+use seedlog_state::access::{Binding, CLUSTER_NAME, Principal};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]

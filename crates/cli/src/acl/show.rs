@@ -7,7 +7,7 @@ use crate::connect::Connection;
 use crate::failure::{Exit, FAILED, Failure};
 use crate::output::{self, Output};
 use clap::Args;
-use seedlog_log::access::{Binding, Principal};
+use seedlog_state::access::{Binding, Principal};
 use serde_json::json;
 use std::process::ExitCode;
 

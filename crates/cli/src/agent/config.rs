@@ -7,11 +7,11 @@ use super::source::Source;
 use crate::host_port::HostPort;
 use crate::size::Size;
 use seedlog_agent::{ClientAddrs, Config};
-use seedlog_log::StateLimits;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::file_bytes_max;
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
+use seedlog_state::limits::StateLimits;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ impl Settings {
         config.limits.transaction_timeout_ms_max = self.transaction_timeout_max.value.0.try_into().unwrap_or(u32::MAX);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
         config.log.memory_bytes = self.memory.value.0;
-        config.state_limits = StateLimits::of(self.budget()?);
+        config.state_limits = seedlog_log::state_limits(self.budget()?);
         config.log.grown_segment_bytes_max = self.grown_segment_bytes_max()?;
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;

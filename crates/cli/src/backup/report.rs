@@ -3,7 +3,7 @@
 use crate::logs::print_message;
 use crate::table::table;
 use seedlog_backup::Offsets;
-use seedlog_log::{PartitionState, TopicInfo};
+use seedlog_state::topics::{PartitionState, TopicInfo};
 use serde_json::{Value, json};
 use std::ops::Range;
 

@@ -10,7 +10,7 @@ use crate::question::confirm_current;
 use crate::size::Size;
 use clap::{ArgGroup, Args};
 use seedlog_client::{ApiError, ConfigChange, DEFAULT_TOPIC, Error, Retention, Topic, TopicChange};
-use seedlog_log::ConfigKey;
+use seedlog_state::settings::ConfigKey;
 use std::str::FromStr;
 
 #[derive(Debug, Args)]

@@ -3,9 +3,8 @@
 //! A range stays in the state until its batches are gone. A topic that keeps its records would so collect ranges for
 //! ever.
 
-use crate::state::partition::PartitionState;
-use crate::state::ranges::Ranges;
-use crate::state::topics::Topics;
+use seedlog_state::topics::{PartitionState, Topics};
+use seedlog_state::transactions::Ranges;
 use std::ops::Range;
 
 /// What each pass costs besides its records. With it, a partition collects some ranges before it gets a pass.

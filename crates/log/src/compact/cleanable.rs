@@ -2,8 +2,8 @@
 
 use crate::error::ReadError;
 use crate::reader::Reader;
-use crate::state::extents::Location;
-use crate::state::partition::PartitionState;
+use seedlog_state::cleaner::Location;
+use seedlog_state::topics::PartitionState;
 use std::ops::Range;
 
 /// The dirty records of a partition before `end`.

@@ -3,14 +3,13 @@
 //! Records have gaps, but frames have none: a frame also covers the removed offsets before its batch. An empty frame
 //! covers those that no record follows in the entry.
 
+use crate::relocate::encode_relocation;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader, crc32c};
-use crate::state::batch::{Append, Conditions};
-use crate::state::compaction::{Compacted, PassEnd};
-use crate::state::extents::Location;
-use crate::state::partition::{BytePosition, Placement};
-use crate::state::relocation::Relocation;
 use bytes::Bytes;
 use seedlog_records::{Batch, HEADER_BYTES};
+use seedlog_state::cleaner::{Compacted, Location, PassEnd, Relocation};
+use seedlog_state::entry::{Append, Conditions};
+use seedlog_state::topics::{BytePosition, Placement};
 
 /// The most bytes that a frame has besides its batch.
 const FRAME_OVERHEAD_BYTES: usize = FRAME_HEADER_BYTES + 12;
@@ -102,7 +101,7 @@ impl Output {
     /// `aborted_end` and `pass_end` are those of [`Compacted`].
     pub fn finish(mut self, revision: u64, aborted_end: u64, pass_end: Option<PassEnd>) -> CompactionEntry {
         self.close_gap();
-        let (mut relocation, body) = Relocation::of(&self.frames, self.bytes_before);
+        let (mut relocation, body) = encode_relocation(&self.frames, self.bytes_before);
         let replaced = self.from..self.last.placement.next_offset();
         assert_eq!(relocation.from..relocation.to, replaced, "an entry must replace whole frames");
 

@@ -10,11 +10,9 @@ use crate::error::ReadError;
 use crate::find::StoredBatch;
 use crate::reader::Reader;
 use crate::segment::format::{Frame, PAYLOAD_BYTES_MAX};
-use crate::state::compaction::PassEnd;
-use crate::state::extents::Location;
-use crate::state::partition::{BytePosition, PartitionId, PartitionState};
-use crate::state::topics::Topics;
 use seedlog_records::{BadBatch, Batch, Record};
+use seedlog_state::cleaner::{Location, PassEnd};
+use seedlog_state::topics::{BytePosition, PartitionId, PartitionState, Topics};
 use std::ops::Range;
 
 /// The least and the most bytes that one step reads.
@@ -28,7 +26,7 @@ const STEP_SEGMENTS_MAX: usize = 64;
 pub struct PassPlan {
     /// The pass ends at this offset, or earlier if its key map is full. It must not exceed the stable end.
     pub cleanable_end: u64,
-    /// Tombstones before this offset are removed. See [`CompactionState::expired_end`](crate::CompactionState::expired_end).
+    /// Tombstones before this offset are removed. See [`CompactionState::expired_end`](seedlog_state::cleaner::CompactionState::expired_end).
     pub expired_end: u64,
     /// The map takes at least one batch, and further ones up to this many keys.
     pub keys_max: usize,

@@ -5,11 +5,10 @@ use super::reopen::{check_opens, dir, disk_of, files, tiny};
 use crate::Value;
 use crate::config::Config;
 use crate::open::open;
-use crate::state::batch::Append;
-use crate::state::command::Command;
-use crate::state::entry::{Entry, EntryId, Kind};
 use bytes::Bytes;
 use seedlog_runtime::disk::{Disk, SimDisk};
+use seedlog_state::Command;
+use seedlog_state::entry::{Append, Entry, EntryId, Kind};
 use std::sync::{Arc, OnceLock};
 
 /// Two sound logs. The second one was also truncated and purged.

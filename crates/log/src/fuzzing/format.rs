@@ -5,8 +5,9 @@ use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader, STORE_HEADER_BYTES,
     StoreHeader, crc_in_place, crc32c, padded,
 };
-use crate::{Entry, EntryId, Identity, Kind, put_frame, take_frames};
+use crate::{Identity, put_frame, take_frames};
 use bytes::{Bytes, BytesMut};
+use seedlog_state::entry::{Entry, EntryId, Kind};
 
 /// Decodes the bytes as headers and frames: as they are, with corrected magics and checksums, and as the payload of a
 /// frame. Whatever decodes must encode to the same bytes, and a truncation or a flipped bit must be noticed.
@@ -127,7 +128,7 @@ const BLANK: FrameHeader = FrameHeader {
     kind: Kind::Blank,
     payload_length: 0,
     id: EntryId { term: 0, index: 0 },
-    placement: crate::Placement::NONE,
+    placement: seedlog_state::topics::Placement::NONE,
     time_ms: 0,
     batch: 0,
     payload_crc: 0,

@@ -1,15 +1,18 @@
 //! A short log that has each command, and fills each section of the checkpoint.
 
-use crate::access::{
-    AccessChange, AccessUpdate, Binding, Credential, Mechanism, Operation, Principal, ResourceType, Secret,
-};
-use crate::{
-    Append, Checkpoint, Command, Committed, Committer, Compacted, Conditions, ConfigKey, Ending, Entry, EntryId,
-    FeatureLevel, Generation, GroupChange, GroupMember, Kind, Outcome, PartitionId, PassEnd, ProducerEpoch, Relocation,
-    Retention, TopicChange, TransactionChange, TransactionOffsets, TransactionProgress,
-};
 use bytes::Bytes;
 use seedlog_records::{Batch, ProducerSequence};
+use seedlog_state::access::{
+    AccessChange, AccessUpdate, Binding, Credential, Mechanism, Operation, Principal, ResourceType, Secret,
+};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::cleaner::{Compacted, PassEnd, Relocation};
+use seedlog_state::entry::{Append, Conditions, Entry, EntryId, Kind};
+use seedlog_state::groups::{Committed, Committer, Generation, GroupChange, GroupMember, TransactionOffsets};
+use seedlog_state::settings::{ConfigKey, Retention, TopicChange};
+use seedlog_state::topics::PartitionId;
+use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange, TransactionProgress};
+use seedlog_state::{Command, FeatureLevel, Outcome};
 
 /// The id of the compacted topic, and of its only partition.
 const COMPACTED: PartitionId = 3;

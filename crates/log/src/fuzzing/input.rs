@@ -1,6 +1,6 @@
 //! Reads the fuzzer's input as numbers and byte strings.
 
-use crate::state::entry::Kind;
+use seedlog_state::entry::Kind;
 
 /// At the end of the input, all numbers are 0 and all byte strings are empty.
 pub struct Input<'a>(&'a [u8]);

@@ -22,13 +22,11 @@ pub use input::Input;
 pub use store::store;
 
 use crate::segment::format::NUMBER_MAX;
-use crate::state::batch::Append;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::command::Command;
-use crate::state::entry::{Entry, EntryId, Kind};
-use crate::state::level::FeatureLevel;
-use crate::state::settings::{CONFIG_BYTES_MAX, ConfigKey, Settings, TopicChange};
 use bytes::Bytes;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Append, Entry, EntryId, Kind};
+use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigKey, Settings, TopicChange};
+use seedlog_state::{Command, FeatureLevel};
 
 /// More entries and records than any input contains.
 const FOLDED_MAX: u64 = 1 << 40;

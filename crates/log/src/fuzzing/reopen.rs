@@ -1,17 +1,16 @@
 //! Opens a log several times and checks what must hold each time.
 
-use crate::Value;
 use crate::check::Torn;
 use crate::config::Config;
 use crate::error::{OpenError, ReadError};
 use crate::open::{Opened, open};
 use crate::segment::format::NUMBER_MAX;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::entry::{Entry, EntryId, Kind};
 use crate::verify::verify;
-use crate::{Append, Identity, Recovered};
+use crate::{Identity, Recovered, Value};
 use bytes::Bytes;
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Append, Entry, EntryId, Kind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -3,7 +3,9 @@
 use super::history::{History, Step};
 use super::reopen::{OWNER, SALT};
 use crate::segment::format::{BatchHeader, FrameHeader, StoreHeader, crc32c};
-use crate::{Checkpoint, EntryId, Kind, Placement};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::topics::Placement;
 
 /// Pairs of fuzz target and input.
 pub fn samples() -> Vec<(&'static str, Vec<u8>)> {

@@ -1,10 +1,10 @@
 use super::history::History;
 use super::samples::samples;
 use super::{checkpoint, damage, format, payloads, store};
-use crate::Kind;
-use crate::state::command::unknown_tag;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
+use seedlog_state::entry::Kind;
+use seedlog_state::unknown_tag;
 
 fn run(target: &str, bytes: &[u8]) {
     match target {

@@ -12,10 +12,10 @@
 
 use super::row::{End, OffsetTable};
 use crate::atomic_file::HEADER_BYTES as TABLE_POSITION;
-use crate::state::checked::crc32c;
-use crate::state::partition::PartitionId;
 use bytes::{Buf as _, BufMut as _};
 use seedlog_runtime::disk::File;
+use seedlog_state::entry::crc32c;
+use seedlog_state::topics::PartitionId;
 
 const FIXED_BYTES: usize = 28;
 const CRC_BYTES: usize = 4;

@@ -3,8 +3,8 @@
 use super::cache::Cache;
 use super::format::{Block, Directory};
 use super::row::{End, OffsetTable};
-use crate::state::partition::PartitionId;
 use seedlog_runtime::disk::File;
+use seedlog_state::topics::PartitionId;
 use std::cell::LazyCell;
 use std::sync::{Arc, Mutex, MutexGuard};
 

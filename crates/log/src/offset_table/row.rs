@@ -1,8 +1,7 @@
 //! The rows of an offset table, and a table in memory.
 
-use crate::state::batch::Append;
-use crate::state::partition::{PartitionId, PartitionState, Placement};
-use crate::state::topics::Topics;
+use seedlog_state::entry::Append;
+use seedlog_state::topics::{PartitionId, PartitionState, Placement, Topics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

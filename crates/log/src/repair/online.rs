@@ -14,10 +14,10 @@ use crate::segment::files::{Segment, read_state, read_store_header, write_state}
 use crate::segment::format::StoreHeader;
 use crate::segment::name::path;
 use crate::segments::SegmentInfo;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::entry::{Entry, EntryId};
 use crate::writer::{Writer, io_at};
 use seedlog_runtime::disk::Disk;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Entry, EntryId};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;

@@ -4,9 +4,9 @@
 use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameHeader, STORE_HEADER_BYTES,
 };
-use crate::state::entry::{EntryId, Kind};
 use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::File;
+use seedlog_state::entry::{EntryId, Kind};
 use std::collections::BTreeMap;
 use std::io;
 

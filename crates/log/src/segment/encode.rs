@@ -6,10 +6,10 @@ use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, FrameHeader, PAYLOAD_BYTES_MAX, padded,
 };
 use crate::segment::index::Row;
-use crate::state::checkpoint::Checkpoint;
-use crate::state::entry::Entry;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use seedlog_runtime::probe;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::Entry;
 
 /// From this length on, a payload is a part of its own. A copy of a shorter one costs less than a further part.
 const SHARED_FROM_BYTES: usize = 4 << 10;

@@ -29,16 +29,17 @@
 //!   batch then stands where the next frame would start.
 
 use crate::identity::{Identity, RAFT_GROUP};
-use crate::state::checked::CheckedBytes;
-pub use crate::state::checked::crc32c;
-use crate::state::entry::{Entry, EntryId, Kind};
-pub(crate) use crate::state::partition::NUMBER_MAX;
-use crate::state::partition::Placement;
 use bytes::Bytes;
+use seedlog_state::entry::CheckedBytes;
+pub use seedlog_state::entry::crc32c;
+use seedlog_state::entry::{Entry, EntryId, Kind};
+pub(crate) use seedlog_state::topics::NUMBER_MAX;
+use seedlog_state::topics::Placement;
+
+pub use seedlog_state::entry::{FRAME_HEADER_BYTES, padded};
 
 pub const STORE_HEADER_BYTES: u64 = 64;
 pub const BATCH_HEADER_BYTES: usize = 40;
-pub const FRAME_HEADER_BYTES: usize = 64;
 /// Largest payload of an entry. The records of one call take 4 MiB by default.
 pub const PAYLOAD_BYTES_MAX: usize = 16 << 20;
 
@@ -61,10 +62,6 @@ fn u32_at(bytes: &[u8], at: usize) -> u32 {
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
-}
-
-pub fn padded(length: usize) -> usize {
-    length.next_multiple_of(8)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 //! of a file with salt 0.
 
 use crate::segment::format::{Frame, FrameFault, FrameHeader, padded};
-use crate::state::entry::Entry;
-use crate::state::partition::Placement;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use seedlog_state::entry::Entry;
+use seedlog_state::topics::Placement;
 
 /// Adds the frame of `entry` to `out`.
 pub fn put_frame(out: &mut BytesMut, entry: &Entry) {
@@ -43,7 +43,7 @@ pub fn take_frames(mut frames: Bytes) -> Result<Vec<Entry>, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::entry::{EntryId, Kind};
+    use seedlog_state::entry::{EntryId, Kind};
 
     #[test]
     fn entries_come_back_as_they_were_and_a_cut_or_changed_frame_is_refused() {

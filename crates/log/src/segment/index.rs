@@ -5,9 +5,9 @@
 //! row: | position in the store / 8 u32 | partition id u32 | first offset u64 |   little endian
 //! ```
 
-use crate::state::partition::{PartitionId, Placement};
 use bytes::Buf;
 use seedlog_runtime::disk::{Disk, File, Map, OpenMode};
+use seedlog_state::topics::{PartitionId, Placement};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

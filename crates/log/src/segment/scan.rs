@@ -5,9 +5,9 @@ use crate::offset_table::row::Timestamps;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, STORE_HEADER_BYTES};
 use crate::segment::index::Row;
 use crate::segment::window::{Unreadable, Window};
-use crate::state::checkpoint::Checkpoint;
 use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::{Disk, File, OpenMode};
+use seedlog_state::checkpoint::Checkpoint;
 use std::io;
 use std::path::Path;
 

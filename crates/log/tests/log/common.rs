@@ -1,9 +1,12 @@
 //! Helpers for all tests here: a small log on a simulated disk.
 
 use bytes::Bytes;
-use seedlog_log::{Append, Checkpoint, Command, Config, Entry, EntryId, Kind, OpenError, Opened, atomic_file, open};
+use seedlog_log::{Config, OpenError, Opened, atomic_file, open};
 use seedlog_runtime::disk::sim::{CrashAt, Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
+use seedlog_state::Command;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Append, Entry, EntryId, Kind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

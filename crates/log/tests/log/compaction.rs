@@ -4,12 +4,15 @@ use crate::common::{entry, reopen};
 use crate::partitions::config;
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{
-    Append, Command, ConfigKey, Kind, Location, Need, Opened, Outcome, PartitionState, Pass, PassError, PassPlan,
-    Refusal, TopicChange,
-};
+use seedlog_log::{Need, Opened, Pass, PassError, PassPlan};
 use seedlog_records::{Builder, Compression};
 use seedlog_runtime::disk::SimDisk;
+use seedlog_state::cleaner::Location;
+use seedlog_state::entry::{Append, Kind};
+use seedlog_state::refusal::Refusal;
+use seedlog_state::settings::{ConfigKey, TopicChange};
+use seedlog_state::topics::PartitionState;
+use seedlog_state::{Command, Outcome};
 use std::collections::BTreeMap;
 
 const ID: u32 = 1;

@@ -2,9 +2,12 @@
 
 use crate::common::{append, dir, reopen, stores, tiny, values};
 use crate::partitions::{config, write};
-use seedlog_log::{Append, Command, Config, Kind, Opened, TopicChange, verify};
+use seedlog_log::{Config, Opened, verify};
 use seedlog_records::{Batch, Builder, Compression};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+use seedlog_state::Command;
+use seedlog_state::entry::{Append, Kind};
+use seedlog_state::settings::TopicChange;
 use std::path::PathBuf;
 
 const PARTITIONS: u32 = 200;

@@ -2,8 +2,9 @@
 //! segment is replaced.
 
 use crate::common::{append, crash_after, dir, position_of, position_stride, reopen, stores, tiny, values};
-use seedlog_log::{Entry, Examined, OpenError, Opened, Scrub, Scrubbed, SegmentRepairer, verify};
+use seedlog_log::{Examined, OpenError, Opened, Scrub, Scrubbed, SegmentRepairer, verify};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+use seedlog_state::entry::Entry;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

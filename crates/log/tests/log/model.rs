@@ -6,8 +6,12 @@
 use crate::common::{dir, entry, reopen};
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{Append, Checkpoint, Command, Config, Entry, Kind, Opened, PurgedFiles, TopicChange, verify};
+use seedlog_log::{Config, Opened, PurgedFiles, verify};
 use seedlog_runtime::disk::SimDisk;
+use seedlog_state::Command;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Append, Entry, Kind};
+use seedlog_state::settings::TopicChange;
 
 #[derive(Debug, Clone)]
 enum Op {

@@ -2,10 +2,14 @@
 
 use crate::common::{entry, reopen, stores, tiny};
 use bytes::Bytes;
-use seedlog_log::{
-    Append, Checkpoint, Command, Config, Kind, Need, Opened, PartitionState, ProducerSequence, TopicChange,
-};
+use seedlog_log::{Config, Need, Opened};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+use seedlog_state::Command;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Append, Kind};
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::settings::TopicChange;
+use seedlog_state::topics::PartitionState;
 
 const THIN: u32 = 1;
 const EXTENTS_MAX: usize = 25_000;

@@ -2,10 +2,11 @@
 
 use crate::common::{append, checkpoint_in, dir, entry, position_of, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
-    Command, Config, DataDir, EntryId, FeatureLevel, Identity, Kind, OpenError, Opened, PurgedFiles, ReadError,
-    atomic_file, verify, verify_data_dir,
+    Config, DataDir, Identity, OpenError, Opened, PurgedFiles, ReadError, atomic_file, verify, verify_data_dir,
 };
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::{Command, FeatureLevel};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -469,8 +470,8 @@ fn a_salted_store_is_not_fooled_by_records_that_look_like_batches() {
     for seed in 0..100 {
         let (disk, mut opened) = log_of(&["a"]);
         let record = bytes::Bytes::from([vec![b'x'; 600], copy.clone()].concat());
-        let batch = seedlog_log::Append::from(vec![record]).encode();
-        opened.writer.write(&[crate::common::entry(1, 1, seedlog_log::Kind::Records, batch)]).unwrap();
+        let batch = seedlog_state::entry::Append::from(vec![record]).encode();
+        opened.writer.write(&[crate::common::entry(1, 1, seedlog_state::entry::Kind::Records, batch)]).unwrap();
         disk.power_loss(seed);
         reopen(&disk, &tiny()).unwrap();
     }
@@ -478,9 +479,9 @@ fn a_salted_store_is_not_fooled_by_records_that_look_like_batches() {
 
 #[test]
 fn an_installed_checkpoint_replaces_the_log_and_survives_a_crash_anywhere_in_it() {
-    let checkpoint = seedlog_log::Checkpoint {
+    let checkpoint = seedlog_state::checkpoint::Checkpoint {
         last: Some(EntryId { term: 5, index: 90 }),
-        state: seedlog_log::State { appended_records: 80, time_ms: 1, ..Default::default() },
+        state: seedlog_state::State { appended_records: 80, time_ms: 1, ..Default::default() },
         ..Default::default()
     };
     for ops in 0..60 {

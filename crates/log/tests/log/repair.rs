@@ -3,9 +3,10 @@
 
 use crate::common::{append, crash_after, dir, entry, position_stride, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
-    Config, DamageReport, Entry, EntrySource, Kind, Missing, OpenError, RepairPlan, compare, diagnose, repair, verify,
+    Config, DamageReport, EntrySource, Missing, OpenError, RepairPlan, compare, diagnose, repair, verify,
 };
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
+use seedlog_state::entry::{Entry, Kind};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -3,8 +3,10 @@
 
 use crate::common::{append, crash_after, dir, reopen, stores, tiny, values};
 use crate::repair::{VALUES, all_values, cut, log, peer, remove, repair_fully, report};
-use seedlog_log::{Checkpoint, Config, Entry, EntryId, OpenError, RepairPlan, diagnose, repair, verify};
+use seedlog_log::{Config, OpenError, RepairPlan, diagnose, repair, verify};
 use seedlog_runtime::disk::SimDisk;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{Entry, EntryId};
 use std::collections::BTreeMap;
 use std::path::Path;
 

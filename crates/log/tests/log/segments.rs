@@ -5,8 +5,10 @@
 
 use crate::common::{append, checkpoint_in, entry, records, tiny, values};
 use crate::test_disk::TestDisk;
-use seedlog_log::{Command, Config, Examined, Kind, Opened, ReadError, Scrub, Scrubbed, SegmentRepairer, open};
+use seedlog_log::{Config, Examined, Opened, ReadError, Scrub, Scrubbed, SegmentRepairer, open};
 use seedlog_runtime::disk::{Disk, OpenMode};
+use seedlog_state::Command;
+use seedlog_state::entry::Kind;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};

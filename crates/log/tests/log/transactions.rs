@@ -4,12 +4,15 @@ use crate::common::{entry, reopen};
 use crate::partitions::config;
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{
-    AbortedStretch, Append, Command, Ending, Kind, Opened, Outcome, PartitionState, Pass, PassError, PassPlan,
-    ProducerEpoch, ProducerSequence, TopicChange, TransactionChange,
-};
+use seedlog_log::{AbortedStretch, Opened, Pass, PassError, PassPlan};
 use seedlog_records::Batch;
 use seedlog_runtime::disk::SimDisk;
+use seedlog_state::entry::{Append, Kind};
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::settings::TopicChange;
+use seedlog_state::topics::PartitionState;
+use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange};
+use seedlog_state::{Command, Outcome};
 use std::collections::BTreeSet;
 
 const ID: u32 = 1;

@@ -4,8 +4,8 @@
 //! at least an eighth as much as they keep. So compaction writes at most nine times as much as the clients, plus
 //! [`PAID_BYTES_PER_S`], plus each partition once a day and once for each new leader.
 
-use seedlog_log::PartitionId;
 use seedlog_runtime::clock::Instant;
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -4,8 +4,9 @@
 //! before that. A drain compacts only the records of the oldest segment, so the disk's reserve is enough for it.
 
 use super::{Compactor, Failure, Mode, Progress};
-use seedlog_log::{Cleanable, Need, PartitionId, PartitionState, Pass};
+use seedlog_log::{Cleanable, Need, Pass};
 use seedlog_runtime::blocking;
+use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::BTreeMap;
 
 /// The dirty records that are old enough for compaction.

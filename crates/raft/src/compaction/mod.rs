@@ -21,9 +21,11 @@ use crate::rewriting::{Disks, entry_bytes, wait_for_repair};
 use crate::storage::reserve::bytes_beside_relocation;
 use rand::RngExt as _;
 use schedule::{Due, Schedule, Survey, compacted_partitions};
-use seedlog_log::{self as log, Command, CompactionEntry, Kind, Outcome, Pass, PassError, PassPlan, State};
+use seedlog_log::{self as log, CompactionEntry, Pass, PassError, PassPlan};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
+use seedlog_state::entry::Kind;
+use seedlog_state::{Command, Outcome, State};
 use std::collections::VecDeque;
 use std::time::Duration;
 

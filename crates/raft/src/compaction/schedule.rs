@@ -4,10 +4,11 @@
 use super::debt::Debts;
 use super::spared::share_bytes;
 use super::status::CompactionProblem;
-use seedlog_log::{
-    AbortedStretch, Cleanable, CompactionSettings, PartitionId, PartitionState, ReadError, Reader, SparedRecords, State,
-};
+use seedlog_log::{AbortedStretch, Cleanable, ReadError, Reader};
 use seedlog_runtime::clock::Instant;
+use seedlog_state::State;
+use seedlog_state::settings::{CompactionSettings, SparedRecords};
+use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -78,7 +79,7 @@ pub(super) struct Survey {
     pub now: Instant,
     /// How long a partition with few dirty bytes waits.
     pub patience: Duration,
-    /// See [`StateLimits::ranges_without_cleaning`](seedlog_log::StateLimits::ranges_without_cleaning).
+    /// See [`StateLimits::ranges_without_cleaning`](seedlog_state::limits::StateLimits::ranges_without_cleaning).
     pub ranges_max: usize,
     /// The limit for the spared records of all partitions together.
     pub spared_bytes_max: u64,

@@ -1,8 +1,8 @@
 //! The calls that are over and wait for their spans. `late.rs` takes them.
 
 use super::Step;
-use seedlog_log::EntryId;
 use seedlog_runtime::clock::Instant;
+use seedlog_state::entry::EntryId;
 use seedlog_trace::{Kept, Tracer};
 use tokio::sync::{mpsc, oneshot};
 

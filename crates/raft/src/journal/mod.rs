@@ -12,8 +12,8 @@ pub use ended::EndedCalls;
 pub use late::run;
 pub use spans::{Forward, Traced, from_wire, to_leader};
 
-use seedlog_log::EntryId;
 use seedlog_runtime::clock::Instant;
+use seedlog_state::entry::EntryId;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

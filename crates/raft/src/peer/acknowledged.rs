@@ -32,7 +32,7 @@ impl Acknowledged {
 mod tests {
     use super::*;
     use crate::types;
-    use seedlog_log::EntryId;
+    use seedlog_state::entry::EntryId;
 
     fn at(term: u64, index: u64) -> LogId {
         types::log_id(EntryId { term, index })

@@ -1,8 +1,9 @@
 //! The size of what a node sends to another node. Every message that carries entries keeps to this one budget.
 
-use seedlog_log::{Checkpoint, Entry, Pieces};
 use seedlog_runtime::rpc::node_message_bytes_max;
 use seedlog_runtime::{blocking, buggify};
+use seedlog_state::checkpoint::{Checkpoint, Pieces};
+use seedlog_state::entry::Entry;
 
 /// The most that a message needs beside its entries: route, ballot, log ids, and the tags and lengths of these fields.
 const ENVELOPE_BYTES: usize = 256;

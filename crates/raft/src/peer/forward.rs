@@ -14,9 +14,11 @@ use futures_util::stream::{self, Stream, StreamExt};
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::forward_response::Result as Response;
-use seedlog_log::{Bookmark, CheckedBytes, Outcome};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::select;
+use seedlog_state::Outcome;
+use seedlog_state::entry::CheckedBytes;
+use seedlog_state::history::Bookmark;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -296,7 +298,7 @@ pub(super) fn response_of(id: u64, applied: Applied) -> v1::ForwardResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_log::Refusal;
+    use seedlog_state::refusal::Refusal;
 
     #[test]
     fn the_logs_decision_arrives_unchanged() {

@@ -10,7 +10,8 @@
 use crate::node::Node;
 use crate::types::{TypeConfig, entry_id};
 use openraft::raft::AppendEntriesRequest;
-use seedlog_log::{Bookmark, EntryId};
+use seedlog_state::entry::EntryId;
+use seedlog_state::history::Bookmark;
 use tonic::Status;
 
 /// # Errors

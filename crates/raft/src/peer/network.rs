@@ -20,9 +20,9 @@ use openraft::raft::{
 };
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::Checkpoint;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
+use seedlog_state::checkpoint::Checkpoint;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -11,9 +11,9 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{self as log, CheckedBytes};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
+use seedlog_state::entry::{self, CheckedBytes};
 use seedlog_trace::{Call, Kind, Tracer};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -120,7 +120,7 @@ async fn propose(
         // again.
         return Err(ProduceError::NotLeader { leader: None });
     };
-    let draft = Draft::decode(if command { log::Kind::Command } else { log::Kind::Records }, payload)?;
+    let draft = Draft::decode(if command { entry::Kind::Command } else { entry::Kind::Records }, payload)?;
     // If a former leader said only that it no longer leads, the follower would send a stale command to the next one.
     node.check_fresh(&draft)?;
     node.propose_here(call, &draft).await

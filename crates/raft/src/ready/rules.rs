@@ -2,7 +2,7 @@
 
 use crate::membership::VOTERS_MAX;
 use crate::types::Membership;
-use seedlog_log::EntryId;
+use seedlog_state::entry::EntryId;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 use crate::peer::{EntryQuery, Peers, status_reason};
 use crate::wire;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{Checkpoint, ReceivedPieces};
 use seedlog_runtime::blocking;
+use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};
 use std::collections::BTreeMap;
 
 /// One question to each of several peers, until one of them has the entries.

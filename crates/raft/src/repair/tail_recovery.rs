@@ -14,8 +14,8 @@ use crate::status::{Role, Status};
 use crate::types::{LogId, Vote, entry_id};
 use crate::wire::from_log_id;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::Command;
 use seedlog_runtime::{blocking, clock, select};
+use seedlog_state::Command;
 use std::sync::atomic::Ordering;
 use tonic::Status as Refusal;
 impl Node {

@@ -1,12 +1,15 @@
 //! How far this node has applied the log. Readers wait here for new records.
 
-use seedlog_log::access::Access;
-use seedlog_log::{Checkpoint, EntryId, FeatureLevel, PartitionId};
 use seedlog_runtime::watch;
+use seedlog_state::FeatureLevel;
+use seedlog_state::access::Access;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::EntryId;
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// The small fields of [`seedlog_log::State`], which explains them.
+/// The small fields of [`seedlog_state::State`], which explains them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Applied {
     pub last: Option<EntryId>,

@@ -7,7 +7,7 @@
 use crate::peer::budget::entries_bytes_max;
 use crate::storage::log_store::LogStore;
 use crate::types::{self, Payload, RaftEntry};
-use seedlog_log::{CheckedBytes, Entry};
+use seedlog_state::entry::{CheckedBytes, Entry};
 use std::io;
 
 /// Removes the payload of records or of a command. A membership stays, because openraft itself needs it.

@@ -14,8 +14,10 @@ use futures_util::stream::{self, Stream, StreamExt};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
-use seedlog_log::{Checkpoint, Entry, ReadError, Reader};
+use seedlog_log::{ReadError, Reader};
 use seedlog_runtime::{buggify, clock};
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::Entry;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -80,7 +82,7 @@ impl LogStore {
     /// If the checkpoint is damaged, and so are the entries from which it is computed, and no peer has them.
     pub async fn checkpoint_for_trim(
         &self,
-        topics: &Arc<seedlog_log::Topics>,
+        topics: &Arc<seedlog_state::topics::Topics>,
         applied_index: u64,
     ) -> Result<Option<Checkpoint>, String> {
         let Some(durable) = self.recent().durable_end().checked_sub(1) else { return Ok(None) };

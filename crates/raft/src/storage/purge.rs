@@ -7,8 +7,8 @@ use crate::storage::state_machine::CurrentSnapshot;
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::storage::RaftLogStorage as _;
-use seedlog_log::EntryId;
 use seedlog_runtime::{clock, select};
+use seedlog_state::entry::EntryId;
 
 /// A leader keeps this many unneeded segments for a member that is catching up, or as much as its reserve.
 const POSTPONED_SEGMENTS_MAX: u64 = 4;

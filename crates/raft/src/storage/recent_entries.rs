@@ -12,8 +12,8 @@
 //! A reader takes only entries before `memory_start` from the disk, and none from `next_index` on. So it never sees
 //! entries that a truncation has removed from the log and the writer has not yet removed from the disk.
 
-use seedlog_log::{Entry, EntryId, Kind};
 use seedlog_runtime::buggify;
+use seedlog_state::entry::{Entry, EntryId, Kind};
 use std::collections::VecDeque;
 use std::ops::Range;
 

@@ -5,10 +5,10 @@ use super::recent_entries::RecentEntries;
 use crate::journal::Journal;
 use crate::measures::Measures;
 use crate::types::{LogId, Vote};
-use seedlog_log::Checkpoint;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::ReadCounter;
 use seedlog_runtime::{blocking, watch};
+use seedlog_state::checkpoint::Checkpoint;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 

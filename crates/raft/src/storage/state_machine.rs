@@ -12,9 +12,13 @@ use crate::types::{self, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeCo
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
-use seedlog_log::{AppliedUpTo, BadPayload, Checkpoint, Entry, Outcome, PartitionId};
+use seedlog_log::AppliedUpTo;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::probe;
+use seedlog_state::Outcome;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::entry::{BadPayload, Entry};
+use seedlog_state::topics::PartitionId;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 

@@ -529,7 +529,7 @@ async fn changes_of_topics_leave_full_followers_the_space_for_a_trim() {
     let node = leads.node().await;
     let host = Handle::current().get_node(leads.id).unwrap();
     let flooding = host.spawn(async move {
-        let change = || seedlog_log::Command::SetTopic { topic: 0, change: Default::default() };
+        let change = || seedlog_state::Command::SetTopic { topic: 0, change: Default::default() };
         let mut answer = node.submit_command(change()).await;
         // The followers report their disks when they have measured them.
         for _ in 0..100 {

@@ -187,7 +187,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
     let node = Node::start(Arc::new(disk.clone()), dir.path().join("raft/0"), config).await.unwrap();
     node.monitor().ready().await.unwrap();
     // The first change of a process also waits for its run id.
-    while node.submit_command(seedlog_log::Command::Trim(vec![(0, 0)])).await.is_err() {}
+    while node.submit_command(seedlog_state::Command::Trim(vec![(0, 0)])).await.is_err() {}
     let large = || vec![vec![0; 9_000].into()];
 
     let stalled = stall(&disk.syncs).await;
@@ -247,7 +247,7 @@ async fn trims_that_are_not_committed_have_a_limit_of_memory_too() {
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
     node.default_partition().produce(vec!["first".into()]).await.unwrap();
-    let trim = seedlog_log::Command::Trim(vec![(node.default_partition().id(), u64::MAX); 20_000]);
+    let trim = seedlog_state::Command::Trim(vec![(node.default_partition().id(), u64::MAX); 20_000]);
     let _stalled = stall(&disk.syncs).await;
     let calls = (0..8).map(|_| Box::pin(node.submit_command(trim.clone())));
     let (first, ..) = futures_util::future::select_all(calls).await;

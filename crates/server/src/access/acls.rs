@@ -8,7 +8,7 @@ use seedlog_api::v1::{
 };
 use seedlog_api::{ApiError, check_topic_name};
 use seedlog_auth::{Identity, Permission, object_of};
-use seedlog_log::access::{AccessChange, Binding, Operation, Principal, ResourceType};
+use seedlog_state::access::{AccessChange, Binding, Operation, Principal, ResourceType};
 use std::collections::BTreeSet;
 
 impl Service {

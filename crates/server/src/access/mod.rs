@@ -7,10 +7,10 @@ use crate::guard::address_of;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Permission};
-use seedlog_log::access::{Access, AccessChange};
-use seedlog_log::{BadAccess, Refusal};
 use seedlog_raft::{Node, ProduceError};
 use seedlog_runtime::clock;
+use seedlog_state::access::{Access, AccessChange};
+use seedlog_state::refusal::{BadAccess, Refusal};
 use std::sync::Arc;
 use std::time::Duration;
 

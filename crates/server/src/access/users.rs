@@ -8,8 +8,8 @@ use seedlog_api::v1::{
     DeleteUserRequest, DeleteUserResponse, ListUsersRequest, ListUsersResponse, SetUserRequest, SetUserResponse, User,
 };
 use seedlog_auth::{Password, Permission, scram};
-use seedlog_log::access::{AccessChange, Credential, Credentials, Mechanism, Principal, check_user_name};
 use seedlog_runtime::{blocking, rng};
+use seedlog_state::access::{AccessChange, Credential, Credentials, Mechanism, Principal, check_user_name};
 
 impl Service {
     pub(crate) async fn set_user(&self, request: SetUserRequest) -> Result<SetUserResponse, ApiError> {

@@ -3,7 +3,8 @@
 use super::{by_topic, committed};
 use crate::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
-use seedlog_log::{Group, Groups, PartitionId, REBALANCES_KEPT, TopicId, Topics};
+use seedlog_state::groups::{Group, Groups, REBALANCES_KEPT};
+use seedlog_state::topics::{PartitionId, TopicId, Topics};
 use std::collections::BTreeSet;
 
 /// A group with [`REBALANCES_KEPT`] rebalances in this time is reported.

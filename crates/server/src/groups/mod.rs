@@ -20,8 +20,10 @@ use seedlog_api::v1::{
     PartitionOffset, TopicOffsets,
 };
 use seedlog_auth::Permission;
-use seedlog_log::{Committed, Committer, PartitionId, Refusal};
 use seedlog_raft::{ProduceError, Topic};
+use seedlog_state::groups::{Committed, Committer};
+use seedlog_state::refusal::Refusal;
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
 impl Service {

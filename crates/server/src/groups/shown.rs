@@ -3,13 +3,15 @@
 use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic};
 use seedlog_kafka::consumer::{self, Assignment};
 use seedlog_kafka::messages::EARLIEST;
-use seedlog_log::{self as log, Committed, Generation, PartitionId, PartitionState, Topics};
+use seedlog_log as log;
+use seedlog_state::groups::{self, Committed, Generation};
+use seedlog_state::topics::{PartitionId, PartitionState, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Without `has_unused`, the result leaves out the partitions that have neither a committed offset nor a member.
 pub fn group(
     name: &str,
-    group: &log::Group,
+    group: &groups::Group,
     topics: &Topics,
     has_unused: bool,
     may_see: impl Fn(&str) -> bool,
@@ -73,7 +75,7 @@ pub fn by_topic(
 }
 
 /// A partition with the group's offset, without its number and its member.
-pub fn committed(group: Option<&log::Group>, state: &PartitionState) -> GroupPartition {
+pub fn committed(group: Option<&groups::Group>, state: &PartitionState) -> GroupPartition {
     let committed = group.and_then(|group| group.offsets.get(&state.id));
     GroupPartition {
         offset: committed.and_then(|it| position(it, state)),

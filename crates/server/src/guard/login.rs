@@ -12,10 +12,10 @@ use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::scram::{self, Challenge, ClientFirst};
 use seedlog_auth::{BadLogin, Identity, Password};
-use seedlog_log::access::{Access, Credentials, Mechanism, StoredCredential};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::{self, Caller};
 use seedlog_runtime::{rng, select};
+use seedlog_state::access::{Access, Credentials, Mechanism, StoredCredential};
 use std::sync::Arc;
 
 /// No stored credential has this serial number.

@@ -4,8 +4,8 @@
 use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Password;
-use seedlog_log::access::{StoredCredential, USERS_MAX};
 use seedlog_runtime::{blocking, clock, rng};
+use seedlog_state::access::{StoredCredential, USERS_MAX};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::RwLock;

@@ -10,7 +10,7 @@ use seedlog_kafka::messages::{
     DeleteAclsRequest, DeleteAclsResponse, DeletedAcl, DeletedAcls, DescribeAclsResponse, PATTERN_LITERAL,
     PATTERN_MATCH, PATTERN_PREFIXED, PERMISSION_ALLOW, PERMISSION_DENY, ResourceAcls,
 };
-use seedlog_log::access::{Access, AccessChange, BINDINGS_MAX, Binding, Operation, ResourceType};
+use seedlog_state::access::{Access, AccessChange, BINDINGS_MAX, Binding, Operation, ResourceType};
 use std::collections::BTreeSet;
 
 const ALL_HOSTS: &str = "*";

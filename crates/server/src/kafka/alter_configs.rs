@@ -12,7 +12,8 @@ use seedlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, ByResource, Config, ConfigChange, IncrementalAlterConfigsRequest,
     Resource,
 };
-use seedlog_log::{self as log, ConfigKey, TopicChange};
+use seedlog_log as log;
+use seedlog_state::settings::{self, ConfigKey, TopicChange};
 
 /// The settings that the request does not name return to their defaults.
 pub async fn replace(handler: &Handler, request: AlterConfigsRequest) -> AlterConfigsResponse {
@@ -23,7 +24,7 @@ pub async fn replace(handler: &Handler, request: AlterConfigsRequest) -> AlterCo
     });
     let request =
         IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only: request.validate_only };
-    let resets = ConfigKey::ALL.iter().map(|key| (*key, log::ConfigChange::Reset)).collect();
+    let resets = ConfigKey::ALL.iter().map(|key| (*key, settings::ConfigChange::Reset)).collect();
     alter(handler, request, TopicChange { configs: resets, ..TopicChange::default() }).await
 }
 
@@ -71,7 +72,7 @@ fn topic_change(
         duplicates.check(&config.name, "setting")?;
         let operation = operation(config)?;
         // MirrorMaker resets all settings of its source, also those that newer versions of Kafka have dropped.
-        if operation == log::ConfigChange::Reset && ConfigKey::named(&config.name).is_none() {
+        if operation == settings::ConfigChange::Reset && ConfigKey::named(&config.name).is_none() {
             continue;
         }
         let key = key_named(&config.name)?;
@@ -80,14 +81,14 @@ fn topic_change(
     Ok(change)
 }
 
-fn operation(ConfigChange { name, operation, value }: &ConfigChange) -> Result<log::ConfigChange, KafkaError> {
+fn operation(ConfigChange { name, operation, value }: &ConfigChange) -> Result<settings::ConfigChange, KafkaError> {
     let invalid = |what| KafkaError::new(ErrorCode::INVALID_REQUEST, what);
     let value = || value.clone().ok_or_else(|| invalid(format!("the value of {name:.64} is null")));
     match *operation {
-        ConfigChange::SET => value().map(log::ConfigChange::Set),
-        ConfigChange::DELETE => Ok(log::ConfigChange::Reset),
-        ConfigChange::APPEND => value().map(log::ConfigChange::Append),
-        ConfigChange::SUBTRACT => value().map(log::ConfigChange::Subtract),
+        ConfigChange::SET => value().map(settings::ConfigChange::Set),
+        ConfigChange::DELETE => Ok(settings::ConfigChange::Reset),
+        ConfigChange::APPEND => value().map(settings::ConfigChange::Append),
+        ConfigChange::SUBTRACT => value().map(settings::ConfigChange::Subtract),
         other => Err(invalid(format!("the operation for {name:.64} is {other}, expected 0 to 3"))),
     }
 }

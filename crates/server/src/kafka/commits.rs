@@ -10,8 +10,10 @@ use seedlog_kafka::messages::{
     ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
     OffsetFetchResponse, OffsetToCommit,
 };
-use seedlog_log::{BadGroup, Committed, Committer, METADATA_BYTES_MAX, PartitionId};
 use seedlog_raft::ProduceError;
+use seedlog_state::groups::{Committed, Committer, METADATA_BYTES_MAX};
+use seedlog_state::refusal::BadGroup;
+use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
 /// From this version on, an OffsetFetch response has an error code for the whole group.

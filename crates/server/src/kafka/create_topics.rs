@@ -14,8 +14,9 @@ use seedlog_kafka::messages::{
     CreatedConfig, CreatedTopic, DescribedConfig, NewPartitions, NewTopic, TopicResult,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID};
-use seedlog_log::{ConfigChange, TopicChange, TopicInfo};
 use seedlog_raft::Topic;
+use seedlog_state::settings::{ConfigChange, TopicChange};
+use seedlog_state::topics::TopicInfo;
 
 pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let duplicates = Duplicates::among(request.topics.iter().map(|topic| &topic.name));

@@ -6,7 +6,9 @@ use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_kafka::messages::{ByTopic, CommitResult, OffsetDeleteRequest, OffsetDeleteResponse};
-use seedlog_log::{BadGroup, Committer, Generation, PartitionId};
+use seedlog_state::groups::{Committer, Generation};
+use seedlog_state::refusal::BadGroup;
+use seedlog_state::topics::PartitionId;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub async fn delete(handler: &Handler, request: OffsetDeleteRequest) -> OffsetDeleteResponse {

@@ -10,8 +10,8 @@ use seedlog_kafka::messages::{
     Config, ConfigQuery, DescribeConfigsRequest, DescribeConfigsResponse, DescribedConfig, DescribedResource, Resource,
     ResourceResult, Synonym,
 };
-use seedlog_log::{ConfigKey, Settings, ValueType};
 use seedlog_runtime::yield_now;
+use seedlog_state::settings::{ConfigKey, Settings, ValueType};
 
 /// The memory of one setting, one synonym or one text of documentation, with its encoding.
 pub const CONFIG_BYTES: usize = ELEMENT_BYTES / 2;

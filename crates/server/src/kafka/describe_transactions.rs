@@ -12,7 +12,10 @@ use seedlog_kafka::messages::{
     DescribeTransactionsResponse, DescribedTransaction, ListTransactionsRequest, ListTransactionsResponse,
     ListedTransaction, PartitionProducers,
 };
-use seedlog_log::{Ending, PartitionId, ProducerSequence, Start, State, TransactionStatus, Transactional};
+use seedlog_state::State;
+use seedlog_state::producers::ProducerSequence;
+use seedlog_state::topics::PartitionId;
+use seedlog_state::transactions::{Ending, Start, TransactionStatus, Transactional};
 use std::collections::BTreeSet;
 
 /// All states that Kafka has. One entry ends a transaction here, so the last four never occur.

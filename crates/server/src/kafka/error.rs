@@ -5,9 +5,9 @@ use crate::call::Failed;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
-use seedlog_log::Refusal;
 use seedlog_raft::ProduceError;
 use seedlog_records::BadBatch;
+use seedlog_state::refusal::Refusal;
 use std::borrow::Cow;
 
 /// Why a request, or one part of it, failed.

@@ -19,11 +19,12 @@ use seedlog_kafka::messages::{
     FETCH_BY_ID_FROM_VERSION, FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, READ_COMMITTED,
 };
 use seedlog_kafka::{Batches, ErrorCode};
-use seedlog_log::{Isolation, PartitionId, StoredBatch};
+use seedlog_log::StoredBatch;
 use seedlog_records::{Batch, HEADER_BYTES};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::select;
+use seedlog_state::topics::{Isolation, PartitionId};
 use std::pin::pin;
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ use seedlog_kafka::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest, DescribeGroupsResponse,
     DescribedGroup, DescribedMember, ListGroupsRequest, ListGroupsResponse, ListedGroup,
 };
-use seedlog_log::Generation;
+use seedlog_state::groups::Generation;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

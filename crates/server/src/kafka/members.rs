@@ -12,8 +12,9 @@ use seedlog_kafka::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
     LeavingMember, SyncGroupRequest, SyncGroupResponse,
 };
-use seedlog_log::{BadGroup, GROUP_BYTES_MAX};
 use seedlog_runtime::select;
+use seedlog_state::limits::GROUP_BYTES_MAX;
+use seedlog_state::refusal::BadGroup;
 use std::future::pending;
 
 /// From this version on, a client joins again with the id that it gets.

@@ -16,8 +16,8 @@ use seedlog_kafka::messages::{
     PartitionMetadata, TopicMetadata,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID, Uuid};
-use seedlog_log::is_reserved;
 use seedlog_raft::Topic;
+use seedlog_state::topics::is_reserved;
 use std::io;
 
 /// From this version on, Metadata finds a topic by its id.

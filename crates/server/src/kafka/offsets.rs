@@ -15,8 +15,9 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
 };
-use seedlog_log::{Isolation, Stretch};
+use seedlog_log::Stretch;
 use seedlog_records::Batch;
+use seedlog_state::topics::Isolation;
 use std::cmp::Reverse;
 
 const MAX_TIMESTAMP_FROM_VERSION: i16 = 7;

@@ -3,10 +3,10 @@
 
 use crate::service::Service;
 use seedlog_auth::{ANY_TOPIC, Permission, object_of};
-use seedlog_log::access::Operation::{
+use seedlog_state::access::Operation::{
     self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
 };
-use seedlog_log::access::{CLUSTER_NAME, ResourceType};
+use seedlog_state::access::{CLUSTER_NAME, ResourceType};
 
 pub fn of_topic(service: &Service, name: &str) -> i32 {
     let operations = [Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs];

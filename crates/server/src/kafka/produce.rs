@@ -28,11 +28,14 @@ use seedlog_kafka::messages::{
     RecordError,
 };
 use seedlog_kafka::{Api, ErrorCode};
-use seedlog_log::{Append, BadTransaction, Conditions, Isolation, ProducerEpoch};
 use seedlog_raft::Partition;
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
 use seedlog_runtime::memory::Reservation;
+use seedlog_state::entry::{Append, Conditions};
+use seedlog_state::refusal::BadTransaction;
+use seedlog_state::topics::Isolation;
+use seedlog_state::transactions::ProducerEpoch;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

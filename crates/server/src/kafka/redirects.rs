@@ -6,11 +6,11 @@
 use super::brokers::Brokers;
 use super::versions::Software;
 use crate::service::Service;
-use seedlog_log::{PartitionId, PartitionState};
 use seedlog_raft::broker_id;
 use seedlog_runtime::buggify;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Charge;
+use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -13,8 +13,8 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use seedlog_log::access::Mechanism;
 use seedlog_runtime::rpc::Caller;
+use seedlog_state::access::Mechanism;
 use std::io;
 
 const PLAIN: &str = "PLAIN";

@@ -8,7 +8,7 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use crate::service::Service;
 use seedlog_kafka::{ErrorCode, Uuid};
-use seedlog_log::TopicId;
+use seedlog_state::topics::TopicId;
 use std::sync::Arc;
 
 /// A topic that a request has asked for by its id. Its name may pass to another topic at any time, so whoever opens the

@@ -14,8 +14,8 @@ use seedlog_kafka::messages::{
     ListPartitionReassignmentsResponse, LogDir, PartitionSize, TopicToDelete, TrimPoint, TrimmedPartition,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID};
-use seedlog_log::TopicChange;
 use seedlog_raft::Topic;
+use seedlog_state::settings::TopicChange;
 use std::collections::BTreeSet;
 
 /// Concurrent trims share their syncs and their purge.

@@ -12,8 +12,10 @@ use seedlog_kafka::messages::{
     CommitResult, EndTxnRequest, EndTxnResponse, InitProducerIdRequest, OffsetToCommit, TxnOffset,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use seedlog_log::{BadTransaction, Committer, Ending, ProducerEpoch, Refusal, TransactionChange, TransactionOffsets};
 use seedlog_raft::{ProduceError, Transaction};
+use seedlog_state::groups::{Committer, TransactionOffsets};
+use seedlog_state::refusal::{BadTransaction, Refusal};
+use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange};
 
 /// From these versions on, a client knows PRODUCER_FENCED (KIP-588).
 const INIT_FENCED_FROM_VERSION: i16 = 4;

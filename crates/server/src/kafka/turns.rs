@@ -6,8 +6,9 @@
 //!
 //! A number must never come from the node's state: that would make a delayed copy look current.
 
-use seedlog_log::{BadTransaction, ProducerEpoch, Refusal, TransactionProgress, Turns};
 use seedlog_raft::ProduceError;
+use seedlog_state::refusal::{BadTransaction, Refusal};
+use seedlog_state::transactions::{ProducerEpoch, TransactionProgress, Turns};
 use std::collections::VecDeque;
 
 /// A proxy may send the requests of many producers on one connection. A forgotten producer needs one retry.

@@ -11,7 +11,7 @@ use seedlog_kafka::messages::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse, DescribeUserScramCredentialsRequest,
     DescribeUserScramCredentialsResponse, DescribedCredential, DescribedUser, UserResult,
 };
-use seedlog_log::access::{Access, AccessChange, Credentials, Mechanism, check_user_name};
+use seedlog_state::access::{Access, AccessChange, Credentials, Mechanism, check_user_name};
 use std::collections::BTreeMap;
 
 const SALT_BYTES_MAX: usize = 256;

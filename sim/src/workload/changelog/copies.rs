@@ -2,7 +2,8 @@
 
 use super::*;
 use seedlog_client::mirror::{Mirror, MirrorEvent};
-use seedlog_log::{PartitionState, ReadError, Reader, Topics, Value};
+use seedlog_log::{ReadError, Reader, Value};
+use seedlog_state::topics::{PartitionState, Topics};
 use tokio::sync::Notify;
 
 /// Long enough for the source to overwrite and compact what a mirror is about to copy.

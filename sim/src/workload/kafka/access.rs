@@ -9,7 +9,7 @@ use seedlog_client::kafka::messages::{
     CredentialDeletion, CredentialUpsertion, DeleteAclsRequest, PATTERN_LITERAL, PATTERN_PREFIXED, PERMISSION_ALLOW,
     SaslAuthenticateRequest, SaslHandshakeRequest,
 };
-use seedlog_log::access::{Binding, Mechanism};
+use seedlog_state::access::{Binding, Mechanism};
 
 /// Logs in with PLAIN or SCRAM.
 pub async fn log_in(connection: &mut Connection, login: &Login) -> io::Result<ErrorCode> {

@@ -9,8 +9,8 @@ use seedlog_client::kafka::messages::{
     InitProducerIdRequest, JoinGroupRequest, ListTransactionsRequest, OffsetDeleteRequest, OffsetFetchRequest,
     ProducePartition, ProduceRequest, TrimPoint, TxnOffset, TxnOffsetCommitRequest,
 };
-use seedlog_log::access::Mechanism;
 use seedlog_records::Batch;
+use seedlog_state::access::Mechanism;
 use tonic::Status;
 
 /// Succeeds if the node at `at` did the call, or told anything about the topic. The errors are those of gRPC.

@@ -3,7 +3,7 @@
 
 use super::*;
 use seedlog_api::v1::Acl;
-use seedlog_log::access::{Binding, Principal};
+use seedlog_state::access::{Binding, Principal};
 
 /// With more bindings, users would seldom be denied.
 const BINDINGS_MAX: usize = 12;

@@ -15,10 +15,10 @@ use crate::model::access::{Access, Login, Need};
 use crate::policy::READING_USER;
 use rand::seq::IndexedRandom as _;
 use seedlog_client::kafka::{Connection, ErrorCode};
-use seedlog_log::access::{CLUSTER_NAME, Mechanism, Operation, ResourceType};
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::Dialer;
+use seedlog_state::access::{CLUSTER_NAME, Mechanism, Operation, ResourceType};
 use session::Session;
 use std::sync::{Arc, Mutex};
 

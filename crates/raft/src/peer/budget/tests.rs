@@ -8,8 +8,10 @@ use openraft::raft::AppendEntriesRequest;
 use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
-use seedlog_log::{EntryId, GROUP_BYTES_MAX, Identity, Kind};
+use seedlog_log::Identity;
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
+use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::limits::GROUP_BYTES_MAX;
 
 /// All numbers are as long as they can be in a message.
 const LAST: EntryId = EntryId { term: u64::MAX, index: u64::MAX };

@@ -14,8 +14,8 @@ use openraft::storage::RaftStateMachine as _;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{RaftSnapshotBuilder as _, StorageError};
-use seedlog_log::{Append, EntryId};
 use seedlog_runtime::disk::{Disk, SimDisk};
+use seedlog_state::entry::{Append, EntryId};
 use std::path::Path;
 
 /// Keeps few entries in memory and in a segment, so that the tests read from the disk and purge.
@@ -104,7 +104,7 @@ fn records(term: u64, index: u64) -> RaftEntry {
 }
 
 fn trim(index: u64, first_offset: u64) -> RaftEntry {
-    let payload = seedlog_log::Command::Trim(vec![(0, first_offset)]).encode();
+    let payload = seedlog_state::Command::Trim(vec![(0, first_offset)]).encode();
     let proposal = Proposal::new(true, 0, payload.into());
     RaftEntry::new(types::log_id(EntryId { term: 1, index }), Payload::Normal(proposal))
 }
@@ -228,7 +228,7 @@ async fn a_snapshot_is_the_segment_boundary_below_the_trim_point_and_never_goes_
     let topics = state_machine.shared_state().lock().unwrap().state.topics.clone();
     let chosen = store.checkpoint_for_trim(&topics, 30).await.unwrap().unwrap();
     state_machine.current_snapshot().advance(chosen);
-    state_machine.current_snapshot().advance(seedlog_log::Checkpoint::default());
+    state_machine.current_snapshot().advance(seedlog_state::checkpoint::Checkpoint::default());
     let built = state_machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let last = built.meta.last_log_id.unwrap();
     assert!((1..20).contains(&last.index), "{last}");

@@ -4,9 +4,9 @@ use crate::types::{TypeConfig, Vote};
 use bytes::Bytes;
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt as _;
-use seedlog_log::{EntryId, Kind};
 use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
+use seedlog_state::entry::{EntryId, Kind};
 use std::path::Path;
 use std::sync::Mutex;
 

@@ -3,7 +3,8 @@
 use super::page::Page;
 use crate::groups::{committed, lag, owners};
 use crate::service::Service;
-use seedlog_log::{Group, Topics};
+use seedlog_state::groups::Group;
+use seedlog_state::topics::Topics;
 use std::collections::BTreeMap;
 
 /// The maximum number of series per metric. Groups with members come first, so abandoned groups cannot displace them.
@@ -18,7 +19,7 @@ pub fn add(page: &mut Page, service: &Service) {
 
     shown.sort_by_key(|(_, group)| group.generation().members.is_empty());
     shown.truncate(SERIES_MAX);
-    let each = |value: fn(&seedlog_log::Generation) -> u64| {
+    let each = |value: fn(&seedlog_state::groups::Generation) -> u64| {
         shown.iter().map(move |(name, group)| ([name.to_string()], value(group.generation())))
     };
     page.gauges("group_members", "Members of a group", ["group"], each(|it| it.members.len() as u64));

@@ -1,8 +1,8 @@
 //! The limits of the log's state that follow from this node's memory.
 
 use super::page::Page;
-use seedlog_log::Usage;
 use seedlog_raft::Monitor;
+use seedlog_state::limits::Usage;
 
 pub fn add(page: &mut Page, node: &Monitor) {
     let usage = node.limits().usage(&node.state());

@@ -9,8 +9,8 @@ use crate::testing::{serving, serving_from};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header;
-use seedlog_log::TopicChange;
 use seedlog_runtime::disk::SimDisk;
+use seedlog_state::settings::TopicChange;
 use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,7 +5,7 @@ use crate::service::Service;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use seedlog_api::{ApiError, check_topic_name};
-use seedlog_log::{PartitionState, TopicInfo};
+use seedlog_state::topics::{PartitionState, TopicInfo};
 use std::collections::BTreeSet;
 
 /// The number of topics with their own series. These are the oldest topics, so a new topic never displaces a series.

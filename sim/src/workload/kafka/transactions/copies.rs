@@ -3,7 +3,7 @@
 use super::*;
 use crate::model::{Committed, Fate};
 use crate::workload::changelog::copies::read_all;
-use seedlog_log::State;
+use seedlog_state::State;
 
 /// The last record of the last transaction that has committed. It was still open when this record was appended.
 pub fn last_committed(world: &World) -> Option<(Place, Committed)> {

@@ -19,7 +19,7 @@ use changelog::view;
 use futures_util::future::join;
 use producer::{Failure, Producer};
 use reader::{Protocol, Reader};
-use seedlog_log::Ending;
+use seedlog_state::transactions::Ending;
 
 // The numbers of the clients. Each process of a member has its own.
 const OPERATOR: u32 = 2_000;

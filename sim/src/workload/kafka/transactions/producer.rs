@@ -10,7 +10,7 @@ use seedlog_client::kafka::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceOptions,
     ProducePartition, ProduceRequest, TxnOffset, TxnOffsetCommitRequest,
 };
-use seedlog_log::ProducerEpoch;
+use seedlog_state::transactions::ProducerEpoch;
 use std::collections::{BTreeMap, VecDeque};
 
 const TRIES_MAX: u32 = 8;

@@ -1,0 +1,23 @@
+//! Derives the limits of the state from a node's memory.
+
+use seedlog_runtime::memory::Budget;
+use seedlog_state::limits::StateLimits;
+
+/// The limits of a node with this memory. docs/guides/sizing.md has them in a table.
+pub fn state_limits(budget: Budget) -> StateLimits {
+    StateLimits {
+        topics: budget.per_gib(1000),
+        partitions: budget.per_gib(10_000),
+        producer_bytes: budget.for_state() / 64,
+        // 15 minutes, and the first time count after the batch, which may have begun before it.
+        producer_idle_ms: 15 * 60_000 + 61_000,
+        groups: budget.per_gib(2000),
+        group_bytes: budget.for_state() / 128,
+        extents: budget.per_gib(25_000),
+        compaction_keys: crate::compact::key_map::capacity(budget.for_state() / 16),
+        transaction_bytes: budget.for_state() / 64,
+        // Kafka's default for transactional.id.expiration.ms.
+        transactional_id_idle_ms: 7 * 24 * 3_600_000,
+        ranges: budget.per_gib(250_000),
+    }
+}

@@ -1,0 +1,269 @@
+//! A checkpoint: the state after an entry. A `.state` file contains one, and it is also the Raft snapshot.
+
+pub(crate) mod pieces;
+pub(crate) mod sections;
+
+pub use pieces::{BadPiece, Pieces, ReceivedPieces};
+
+use crate::cleaner::extents::Extents;
+use crate::entry::{BadPayload, Entry, EntryId, Kind};
+use crate::groups::Groups;
+use crate::producers::Producers;
+use crate::topics::{NUMBER_MAX, PartitionId, Topics};
+use crate::transactions::Transactions;
+use crate::{Command, FeatureLevel, Outcome, State, Step};
+use bytes::Bytes;
+use sections::Tag;
+use serde::{Deserialize, Serialize};
+
+/// The state, and the membership, after the entry `last`. `last` is `None` before the first entry.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Checkpoint {
+    pub last: Option<EntryId>,
+    /// Payload of the last [`Kind::Membership`] entry; empty if there was none. This crate does not interpret it.
+    pub membership: Bytes,
+    pub membership_id: Option<EntryId>,
+    pub state: State,
+}
+
+impl Checkpoint {
+    /// Applies the next entry.
+    ///
+    /// # Errors
+    /// As [`State::apply`]. The checkpoint is unchanged then.
+    pub fn apply(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
+        let step = self.state.decide(entry)?;
+        Ok(self.apply_step(entry, step))
+    }
+
+    /// Applies a step that [`State::decide`] computed from this state and `entry`.
+    pub fn apply_step(&mut self, entry: &Entry, step: Step) -> Outcome {
+        self.last = Some(entry.id);
+        if entry.kind == Kind::Membership {
+            // The payload may be a part of a whole store in memory.
+            self.membership = Bytes::copy_from_slice(&entry.payload);
+            self.membership_id = Some(entry.id);
+        }
+        self.state.apply_step(entry, step)
+    }
+
+    /// The partitions that lack records if the log begins after `start`, each with the offset from which it has all.
+    /// The purge that made `start` the beginning relied on later entries, so a log that lost these lacks records.
+    pub fn lacking(&self, start: &Checkpoint) -> Vec<(PartitionId, u64)> {
+        let topics = &self.state.topics;
+        let mut lacking = Vec::new();
+        for partition in topics.partitions() {
+            let purged_end = start.state.topics.partition(partition.id).map(|before| before.next_offset);
+            let in_place_end = purged_end.filter(|end| *end > topics.first_in_place(partition));
+
+            let spans = topics.extents_of(partition.id).into_iter().flat_map(Extents::spans);
+            let purged_spans = spans.filter(|span| span.extent.index() < start.next_index());
+            let relocated_end = purged_spans.map(|span| span.offsets.end).max();
+
+            if let Some(end) = in_place_end.max(relocated_end) {
+                lacking.push((partition.id, end));
+            }
+        }
+        lacking
+    }
+
+    /// The next entry, which trims the [`Checkpoint::lacking`] records. A new cluster begins with it, so that it offers
+    /// no record that is in none of its files.
+    pub fn trim_of_lacking(&self, start: &Checkpoint) -> Option<Entry> {
+        let trims = self.lacking(start);
+        if trims.is_empty() {
+            return None;
+        }
+        self.next_entry(&Command::Trim(trims))
+    }
+
+    /// The next entry, which aborts all transactions and forgets all transactional ids. A new cluster begins with it:
+    /// its log may end inside a transaction, and a surviving client could commit that half. The entry must precede
+    /// [`Checkpoint::trim_of_lacking`], because a trim stops at an open transaction.
+    pub fn reset_of_transactions(&self) -> Option<Entry> {
+        if self.state.transactions.is_empty() {
+            return None;
+        }
+        self.next_entry(&Command::ResetTransactions)
+    }
+
+    fn next_entry(&self, command: &Command) -> Option<Entry> {
+        let last = self.last?;
+        let id = EntryId { index: last.index + 1, ..last };
+        Some(Entry { id, kind: Kind::Command, time_ms: self.state.time_ms, payload: command.encode().into() })
+    }
+
+    /// Index of the next entry to apply.
+    pub fn next_index(&self) -> u64 {
+        self.last.map_or(0, |last| last.index + 1)
+    }
+
+    /// ```text
+    /// | version u8 | feature level u32, little endian |
+    /// | sections: head, ages, topics, producers, groups, history, transactions, access |
+    /// ```
+    /// `sections.rs` has the format of a section. Any version can read the level, to say that it is too old.
+    pub fn encode(&self) -> Bytes {
+        let state = &self.state;
+        let head = Head {
+            last: self.last,
+            membership_id: self.membership_id,
+            membership: self.membership.to_vec(),
+            time_ms: state.time_ms,
+            appended_records: state.appended_records,
+            appended_end: state.appended_end,
+            deleted_end: state.deleted_end,
+            relocated_end: state.relocated_end,
+            relocated_bytes: state.relocated_bytes,
+        };
+
+        let mut out = [&[VERSION][..], &state.level.0.to_le_bytes()].concat();
+        sections::put(&mut out, Tag::Head, &head);
+        sections::put(&mut out, Tag::Ages, &state.ages);
+        sections::put(&mut out, Tag::Topics, &state.topics);
+        sections::put(&mut out, Tag::Producers, &state.producers);
+        sections::put(&mut out, Tag::Groups, &state.groups);
+        sections::put(&mut out, Tag::History, &state.history);
+        sections::put(&mut out, Tag::Transactions, &state.transactions);
+        sections::put(&mut out, Tag::Access, &state.access);
+        out.into()
+    }
+
+    /// The feature level of an encoded checkpoint. This version may be too old for the other fields.
+    pub fn level(bytes: &[u8]) -> Option<FeatureLevel> {
+        Some(FeatureLevel(u32::from_le_bytes(*bytes.strip_prefix(&[VERSION])?.first_chunk()?)))
+    }
+
+    /// # Errors
+    /// If the bytes are not a valid checkpoint. A missing or unknown section is an error.
+    pub fn decode(bytes: &[u8]) -> Result<Checkpoint, BadPayload> {
+        let bad = || BadPayload { what: "checkpoint", length: bytes.len() };
+        let level = Checkpoint::level(bytes).filter(|level| *level <= FeatureLevel::SUPPORTED).ok_or_else(bad)?;
+        Checkpoint::of_sections(level, &bytes[PREFIX_BYTES..]).filter(Checkpoint::is_consistent).ok_or_else(bad)
+    }
+
+    fn of_sections(level: FeatureLevel, mut rest: &[u8]) -> Option<Checkpoint> {
+        let head: Head = sections::take(&mut rest, Tag::Head)?;
+        let state = State {
+            level,
+            time_ms: head.time_ms,
+            appended_records: head.appended_records,
+            appended_end: head.appended_end,
+            deleted_end: head.deleted_end,
+            relocated_end: head.relocated_end,
+            relocated_bytes: head.relocated_bytes,
+            ages: sections::take(&mut rest, Tag::Ages)?,
+            topics: sections::take::<Topics>(&mut rest, Tag::Topics)?.with_derived().into(),
+            producers: sections::take::<Producers>(&mut rest, Tag::Producers)?.with_derived().into(),
+            groups: sections::take::<Groups>(&mut rest, Tag::Groups)?.with_derived()?.into(),
+            history: sections::take(&mut rest, Tag::History)?,
+            transactions: sections::take::<Transactions>(&mut rest, Tag::Transactions)?.with_derived()?.into(),
+            access: sections::take(&mut rest, Tag::Access)?,
+        };
+        let Head { last, membership, membership_id, .. } = head;
+        rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
+    }
+
+    /// As [`Checkpoint::decode`], whatever the checksums of the sections are. Only for fuzzing.
+    #[doc(hidden)]
+    pub fn decode_unchecked(bytes: &[u8]) -> Result<Checkpoint, BadPayload> {
+        let mut bytes = bytes.to_vec();
+        sections::correct_checksums(bytes.get_mut(PREFIX_BYTES..).unwrap_or_default());
+        Checkpoint::decode(&bytes)
+    }
+
+    /// After any other checkpoint, an entry could overflow a number or miss its partition.
+    fn is_consistent(&self) -> bool {
+        let State { topics, ages, appended_records, .. } = &self.state;
+        let numbers = [self.last.map_or(0, |last| last.index), *appended_records, topics.kept_records()];
+        numbers.into_iter().all(|number| number <= NUMBER_MAX) && topics.is_consistent() && ages.is_consistent()
+    }
+}
+
+const VERSION: u8 = 12;
+/// The version and the feature level.
+const PREFIX_BYTES: usize = 5;
+
+/// The section with the small fields of [`Checkpoint`] and [`State`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct Head {
+    last: Option<EntryId>,
+    membership_id: Option<EntryId>,
+    membership: Vec<u8>,
+    time_ms: u64,
+    appended_records: u64,
+    appended_end: u64,
+    deleted_end: u64,
+    relocated_end: u64,
+    relocated_bytes: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cleaner::Relocation;
+    use crate::entry::Append;
+    use crate::settings::{ConfigKey, TopicChange};
+    use seedlog_records::{Batch, ProducerSequence};
+
+    fn entries() -> impl Iterator<Item = Entry> {
+        let settings = TopicChange { partitions: Some(2), ..TopicChange::default() }.with(ConfigKey::RetentionBytes, 7);
+        let batch = Batch::from_iter(["a", "b"]).with_producer(Some(ProducerSequence { id: 9, epoch: 1, sequence: 0 }));
+        let payloads = [
+            (Kind::Membership, Bytes::from("abc")),
+            (Kind::Command, Command::DeleteTopic { topic: 1 }.encode()),
+            (Kind::Command, Command::CreateTopic { name: "t".into(), settings }.encode()),
+            (Kind::Command, Command::RegisterProducer { id: 9 }.encode()),
+            (Kind::Records, Append { partition: 2, conditions: Default::default(), gap: 0, batch }.encode()),
+            (Kind::Command, Relocation { partition: 2, to: 2, ..Relocation::default() }.payload(&[])),
+            (Kind::Command, Command::Trim(vec![(0, 1), (2, 1)]).encode()),
+            (Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode()),
+        ];
+        let entry = |(index, (kind, payload)): (u64, (Kind, Bytes))| Entry {
+            id: EntryId { term: 1, index },
+            kind,
+            time_ms: 5,
+            payload: payload.into(),
+        };
+        (0..).zip(payloads).map(entry)
+    }
+
+    fn after_entries(mut checkpoint: Checkpoint) -> Checkpoint {
+        for entry in entries() {
+            drop(checkpoint.apply(&entry).unwrap());
+        }
+        checkpoint
+    }
+
+    #[test]
+    fn a_checkpoint_with_a_changed_byte_is_refused_or_takes_further_entries() {
+        let bytes = after_entries(Checkpoint::default()).encode();
+        for (at, byte) in (0..bytes.len()).flat_map(|at| [0, 1, 2, 3, 127, 255].map(|byte| (at, byte))) {
+            let mut changed = bytes.to_vec();
+            changed[at] = byte;
+            assert!(at < PREFIX_BYTES || changed == bytes || Checkpoint::decode(&changed).is_err(), "{at} {byte}");
+            assert!(
+                Checkpoint::decode_unchecked(&changed).map_or(true, |it| after_entries(it).is_consistent()),
+                "{at} {byte}"
+            );
+        }
+        let last = Some(EntryId { term: 1, index: u64::MAX });
+        assert!(Checkpoint::decode(&Checkpoint { last, ..Checkpoint::default() }.encode()).is_err());
+    }
+
+    #[test]
+    fn a_checkpoint_round_trips_and_no_prefix_of_it_does() {
+        let full = after_entries(Checkpoint::default());
+        let mut of_a_level = full.clone();
+        of_a_level.state.level = FeatureLevel(FeatureLevel::SUPPORTED.0 + 1);
+        assert_eq!(Checkpoint::level(&of_a_level.encode()), Some(of_a_level.state.level));
+        assert!(Checkpoint::decode(&of_a_level.encode()).is_err());
+        for checkpoint in [Checkpoint::default(), full] {
+            let bytes = checkpoint.encode();
+            assert_eq!(Checkpoint::decode(&bytes), Ok(checkpoint));
+            assert!((0..bytes.len()).all(|end| Checkpoint::decode(&bytes[..end]).is_err()));
+            let unknown_section = [99, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+            assert!(Checkpoint::decode(&[&bytes[..], &unknown_section].concat()).is_err());
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! The rules for entries that store records again: relocation frees old segments, and compaction also drops overwritten
+//! records. Extents say where such records are now.
+
+pub(crate) mod compaction;
+pub(crate) mod extents;
+pub(crate) mod relocation;
+
+pub use compaction::{Compacted, CompactionState, PassEnd, WaitingTombstones};
+pub use extents::{Extent, Extents, Location, Span};
+pub use relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};

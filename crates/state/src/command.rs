@@ -1,0 +1,232 @@
+//! Commands of an administrator or of the leader, which take effect as entries of the log.
+
+use crate::access::AccessUpdate;
+use crate::cleaner::Relocation;
+use crate::entry::BadPayload;
+use crate::groups::GroupChange;
+use crate::settings::{Retention, TopicChange};
+use crate::topics::{PartitionId, TopicId};
+use crate::transactions::TransactionChange;
+use crate::{FeatureLevel, codec};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// The payload of a command entry, in postcard's encoding. Its first byte is the number of the variant, so a new
+/// variant goes to the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    CreateTopic {
+        name: String,
+        settings: TopicChange,
+    },
+    SetTopic {
+        topic: TopicId,
+        change: TopicChange,
+    },
+    DeleteTopic {
+        topic: TopicId,
+    },
+    /// Deletes the records of each partition before its offset, but none from its stable end on.
+    Trim(Vec<(PartitionId, u64)>),
+    /// Moves the end of a mirrored partition forward, and deletes its records.
+    ContinueAt {
+        partition: PartitionId,
+        offset: u64,
+        /// These three are conditions, as for a batch.
+        expected_offset: Option<u64>,
+        fencing_token: Option<u64>,
+        mirror_claim: u32,
+        /// Replaces [`CompactionState::source_clean_end`](crate::cleaner::CompactionState::source_clean_end).
+        source_clean_end: Option<u64>,
+    },
+    RegisterProducer {
+        id: u64,
+    },
+    /// The leader's monotonic clock ran for this time since its last time count. See [`crate::retention::Ages`].
+    CountTime {
+        /// The term in which this time began. In another term, the count is void: another leader may have counted the
+        /// same time.
+        term: u64,
+        ms: u64,
+    },
+    /// Raises the feature level of the cluster. All members supported this level when the leader proposed the command.
+    RaiseLevel {
+        /// The term of this leader. In another term, the command is void: another leader may have added a member.
+        term: u64,
+        level: FeatureLevel,
+    },
+    Group {
+        name: String,
+        change: GroupChange,
+    },
+    /// Deletes the groups that have had neither a member nor a commit for this counted time.
+    ExpireGroups {
+        idle_ms: u64,
+        /// The same for a group without committed offsets.
+        without_offsets_ms: u64,
+    },
+    /// The frames of the records follow the command in the payload.
+    Relocate(Relocation),
+    /// As [`Command::Trim`], with the limits from which the leader computed each offset. A partition keeps its records
+    /// if its limits have changed since.
+    ApplyRetention(Vec<(PartitionId, u64, Retention)>),
+    /// Forgets the producers that were last active before the sum of the time counts reached `before_ms`.
+    ForgetProducers {
+        before_ms: u64,
+    },
+    /// A process leads for the first time. See [`crate::history::History`].
+    NewRun {
+        run_id: u64,
+    },
+    Transaction {
+        /// The transactional id.
+        name: String,
+        change: TransactionChange,
+    },
+    /// Forgets the transactional ids of these producers, unless they have an open transaction or have changed after
+    /// the entry `seen_index`.
+    ForgetTransactionalIds {
+        producer_ids: Vec<u64>,
+        seen_index: u64,
+    },
+    /// See [`Checkpoint::reset_of_transactions`](crate::checkpoint::Checkpoint::reset_of_transactions).
+    ResetTransactions,
+    /// Changes users or ACL bindings.
+    Access(AccessUpdate),
+    /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
+    /// node that does not support it.
+    #[cfg(feature = "next_version")]
+    Next,
+}
+
+/// The number of commands that this version knows.
+const KNOWN: u8 = if cfg!(feature = "next_version") { 19 } else { 18 };
+
+/// The command in a payload, if this version does not know it.
+pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
+    payload.first().copied().filter(|tag| *tag >= KNOWN)
+}
+
+impl Command {
+    /// The level that a node must support to follow this command.
+    pub fn level(&self) -> FeatureLevel {
+        match self {
+            Command::RaiseLevel { level, .. } => *level,
+            #[cfg(feature = "next_version")]
+            Command::Next => FeatureLevel::SUPPORTED,
+            Command::CreateTopic { .. }
+            | Command::SetTopic { .. }
+            | Command::DeleteTopic { .. }
+            | Command::Trim(_)
+            | Command::ContinueAt { .. }
+            | Command::RegisterProducer { .. }
+            | Command::CountTime { .. }
+            | Command::Group { .. }
+            | Command::ExpireGroups { .. }
+            | Command::Relocate(_)
+            | Command::ApplyRetention(_)
+            | Command::ForgetProducers { .. }
+            | Command::NewRun { .. }
+            | Command::Transaction { .. }
+            | Command::ForgetTransactionalIds { .. }
+            | Command::ResetTransactions
+            | Command::Access(_) => FeatureLevel::FIRST,
+        }
+    }
+
+    /// Whether the command changes records, topics or committed offsets, so that clients must notice its loss.
+    pub fn changes_history(&self) -> bool {
+        match self {
+            Command::CreateTopic { .. }
+            | Command::SetTopic { .. }
+            | Command::DeleteTopic { .. }
+            | Command::ContinueAt { .. }
+            | Command::ApplyRetention(_)
+            | Command::ResetTransactions => true,
+            Command::Transaction { change, .. } => change.may_end(),
+            Command::Trim(points) => !points.is_empty(),
+            Command::Group { change, .. } => matches!(change, GroupChange::CommitOffsets { .. } | GroupChange::Delete),
+            Command::RegisterProducer { .. }
+            | Command::CountTime { .. }
+            | Command::RaiseLevel { .. }
+            | Command::ExpireGroups { .. }
+            | Command::Relocate(_)
+            | Command::ForgetProducers { .. }
+            | Command::ForgetTransactionalIds { .. }
+            | Command::Access(_)
+            | Command::NewRun { .. } => false,
+            #[cfg(feature = "next_version")]
+            Command::Next => false,
+        }
+    }
+
+    pub fn encode(&self) -> Bytes {
+        codec::encode(self).into()
+    }
+
+    /// # Errors
+    /// If the bytes are not a valid command.
+    pub fn decode(payload: &[u8]) -> Result<Command, BadPayload> {
+        let is_whole = |(command, rest): &(Command, &[u8])| match command {
+            Command::Relocate(relocation) => rest.len() as u64 == relocation.bytes,
+            _ => rest.is_empty(),
+        };
+        let command = codec::decode_start(payload).filter(is_whole).map(|(command, _)| command);
+        command.ok_or(BadPayload { what: "command", length: payload.len() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::RELOCATE;
+    use crate::settings::{ConfigKey, MirrorConditions};
+
+    /// The bytes are part of the data format.
+    #[test]
+    fn each_command_has_its_bytes_and_no_prefix_of_them_decodes() {
+        let change = TopicChange { partitions: Some(3), token_required: Some(true), ..TopicChange::default() };
+        let mirror_conditions = Some(MirrorConditions { claim: 6, fencing_token: None, end_offset_sum: Some(8) });
+        for (command, bytes) in [
+            (Command::CreateTopic { name: "a".into(), settings: change }, &[0, 1, b'a', 2, 0, 3, 2, 1][..]),
+            (
+                Command::SetTopic { topic: 9, change: TopicChange::default().with(ConfigKey::RetentionMs, 7) },
+                &[1, 9, 1, 4, 1, 0, 1, b'7'],
+            ),
+            (
+                Command::SetTopic { topic: 9, change: TopicChange { mirror_conditions, ..TopicChange::default() } },
+                &[1, 9, 1, 5, 6, 0, 1, 8],
+            ),
+            (Command::DeleteTopic { topic: 9 }, &[2, 9]),
+            (Command::Trim(vec![(9, 128)]), &[3, 1, 9, 128, 1]),
+            (
+                Command::ContinueAt {
+                    partition: 9,
+                    offset: 8,
+                    expected_offset: None,
+                    fencing_token: Some(7),
+                    mirror_claim: 6,
+                    source_clean_end: Some(5),
+                },
+                &[4, 9, 8, 0, 1, 7, 6, 1, 5],
+            ),
+            (Command::RegisterProducer { id: 9 }, &[5, 9]),
+            (Command::CountTime { term: 3, ms: 4 }, &[6, 3, 4]),
+            (Command::RaiseLevel { term: 3, level: FeatureLevel(9) }, &[7, 3, 9]),
+            (Command::Group { name: "g".into(), change: GroupChange::Delete }, &[8, 1, b'g', 4]),
+            (Command::ExpireGroups { idle_ms: 9, without_offsets_ms: 3 }, &[9, 9, 3]),
+            (Command::ForgetProducers { before_ms: 7 }, &[12, 7]),
+            (Command::NewRun { run_id: 7 }, &[13, 7]),
+            (
+                Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
+                &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4, 0, 0],
+            ),
+            (Command::ApplyRetention(vec![(9, 8, Retention { bytes_max: 7, age_ms_max: 6 })]), &[11, 1, 9, 8, 7, 6]),
+        ] {
+            assert_eq!(command.encode(), bytes);
+            assert_eq!((Command::decode(bytes), unknown_tag(bytes)), (Ok(command), None));
+            assert!((0..bytes.len()).all(|end| Command::decode(&bytes[..end]).is_err()));
+            assert!(Command::decode(&[bytes, &[0]].concat()).is_err());
+        }
+    }
+}

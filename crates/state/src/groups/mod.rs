@@ -1,0 +1,484 @@
+//! The consumer groups of the log: their generations and their committed offsets. The state machine itself refuses the
+//! commit of a member that was replaced, so no leader has to remember anything for that.
+
+pub(crate) mod generation;
+mod pending;
+
+pub use generation::{Generation, GroupMember};
+
+pub use pending::TransactionOffsets;
+
+use crate::codec;
+use crate::refusal::{BadGroup, Refusal};
+use crate::topics::{PartitionId, TopicId, Topics};
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// More than the numbers and lengths of a group, and of a committed offset, take in a checkpoint.
+const GROUP_BYTES: usize = 128;
+pub const OFFSET_BYTES: usize = 18;
+pub const METADATA_BYTES_MAX: usize = 4096;
+/// No leader admits a larger group. The bound keeps the sum of all groups from overflowing.
+const RESERVED_BYTES_MAX: usize = 1 << 30;
+/// A group remembers the times of this many rebalances.
+pub const REBALANCES_KEPT: usize = 10;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Groups {
+    #[serde(with = "codec::map")]
+    by_name: OrdMap<Arc<str>, Arc<Group>>,
+    /// The sum of [`Group::reserved_bytes`].
+    #[serde(skip)]
+    reserved_bytes: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Group {
+    members: Members,
+    pub offsets: BTreeMap<PartitionId, Committed>,
+    pending: BTreeMap<pending::Key, pending::Pending>,
+    /// The append times of the last generations that followed one with members, in milliseconds since 1970.
+    pub rebalances_ms: Vec<u64>,
+    /// The largest size that the group has had or expected. It keeps this space while it has members, so no other
+    /// group can stop its rebalances or commits.
+    pub reserved_bytes: usize,
+    /// The topics and partitions with this id or a higher one are newer than the assignments. Before the first
+    /// generation, they are newer than the group.
+    pub topics_end: TopicId,
+    /// The sum of the time counts at the last change.
+    changed_ms: u64,
+    /// What the committed and the pending offsets count.
+    #[serde(skip)]
+    offset_bytes: usize,
+}
+
+/// The members of a group by its rebalance protocol. The enum leaves room in the data format for that of KIP-848.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Members {
+    Classic(Arc<Generation>),
+}
+
+impl Default for Members {
+    fn default() -> Members {
+        Members::Classic(Arc::default())
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Committed {
+    /// The offset of the next record to read. Kafka clients may commit a negative number, and expect it back.
+    pub offset: i64,
+    pub metadata: Box<str>,
+    /// Whether a mirror committed the offset.
+    pub is_copied: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GroupChange {
+    /// The number must follow that of the current generation, so two leaders never begin the same one.
+    BeginGeneration(Generation),
+    /// The assignments have the order of the members.
+    Assign {
+        generation: u32,
+        assignments: Vec<Vec<u8>>,
+    },
+    /// A static member has started again. It gets a new id, and keeps its assignment.
+    ReplaceMember {
+        generation: u32,
+        old_id: String,
+        member: GroupMember,
+    },
+    /// `None` removes an offset.
+    CommitOffsets {
+        by: Committer,
+        offsets: BTreeMap<PartitionId, Option<Committed>>,
+    },
+    Delete,
+    /// These members are gone. A new leader then does not wait for them.
+    RemoveMembers {
+        generation: u32,
+        ids: Vec<String>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Committer {
+    /// Generation and member must be current.
+    Member { generation: u32, id: String, instance_id: Option<String> },
+    /// The group must have no members.
+    NonMember,
+    /// As `NonMember`. Each topic must accept the mirror's claim number and token, as for a batch. Offsets that a
+    /// consumer has committed here stay.
+    Mirror { claims: BTreeMap<TopicId, u32>, fencing_token: Option<u64> },
+    /// An administrator who has checked that no member of this generation reads the partitions. The generation must
+    /// still be current.
+    Admin { generation: u32 },
+    /// As `Member`, and no offset may be lower than the committed one.
+    AdvancingMember { generation: u32, id: String, instance_id: Option<String> },
+}
+
+/// When a change is applied.
+#[derive(Clone, Copy)]
+pub(crate) struct Now {
+    pub time_ms: u64,
+    pub counted_ms: u64,
+}
+
+impl GroupChange {
+    /// # Errors
+    /// If the metadata of an offset is too long. A node does not propose such a change.
+    pub fn check(&self) -> Result<(), BadGroup> {
+        let GroupChange::CommitOffsets { offsets, .. } = self else { return Ok(()) };
+        check_metadata(offsets.values().flatten())
+    }
+}
+
+fn check_metadata<'a>(offsets: impl Iterator<Item = &'a Committed>) -> Result<(), BadGroup> {
+    let longest = offsets.map(|committed| committed.metadata.len()).max();
+    if let Some(bytes) = longest.filter(|bytes| *bytes > METADATA_BYTES_MAX) {
+        return Err(BadGroup::Metadata { bytes, max: METADATA_BYTES_MAX });
+    }
+    Ok(())
+}
+
+impl Committed {
+    fn bytes(&self) -> usize {
+        OFFSET_BYTES + self.metadata.len()
+    }
+}
+
+impl Groups {
+    pub fn get(&self, name: &str) -> Option<&Group> {
+        self.by_name.get(name).map(|group| &**group)
+    }
+
+    /// Sorted by name.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Group)> {
+        self.by_name.iter().map(|(name, group)| (&**name, &**group))
+    }
+
+    pub fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
+    /// The sum of [`Group::reserved_bytes`].
+    pub fn bytes(&self) -> usize {
+        self.reserved_bytes
+    }
+
+    /// The names of the groups that [`Command::ExpireGroups`](crate::Command::ExpireGroups) deletes when the sum of the
+    /// time counts is `counted_ms`.
+    pub fn expired(&self, counted_ms: u64, idle_ms: u64, without_offsets_ms: u64) -> impl Iterator<Item = &str> {
+        let expired = self.iter().filter(move |(_, group)| {
+            let limit_ms = if group.offsets.is_empty() { without_offsets_ms } else { idle_ms };
+            let is_unused = group.generation().members.is_empty() && group.pending.is_empty();
+            is_unused && counted_ms.saturating_sub(group.changed_ms) >= limit_ms
+        });
+        expired.map(|(name, _)| name)
+    }
+
+    /// The size of a group that has `bytes` besides its current offsets.
+    pub(crate) fn size_with(&self, name: &str, bytes: usize) -> usize {
+        let offset_bytes = self.get(name).map_or(0, |group| group.offset_bytes);
+        bytes.saturating_add(GROUP_BYTES + name.len() + offset_bytes)
+    }
+
+    /// The bytes that the group needs for `change`, besides its current offsets. `None` if the change cannot make the
+    /// group larger.
+    pub(crate) fn needed_for(&self, name: &str, change: &GroupChange) -> Option<usize> {
+        let group = self.get(name);
+        let current = group.map(|group| group.generation().clone()).unwrap_or_default();
+        match change {
+            GroupChange::BeginGeneration(next) if next.members.is_empty() => None,
+            GroupChange::BeginGeneration(next) => Some(next.bytes().max(next.expected_bytes)),
+            GroupChange::Assign { assignments, .. } => {
+                Some(current.bytes() + assignments.iter().map(Vec::len).sum::<usize>())
+            }
+            GroupChange::ReplaceMember { old_id, member, .. } => {
+                Some(replaced(&current, old_id, member.clone()).ok()?.bytes())
+            }
+            GroupChange::CommitOffsets { by, offsets } => {
+                let growth = growth_by(group, offsets);
+                (growth > 0 && check_committer(&current, by).is_ok()).then(|| current.bytes() + growth)
+            }
+            GroupChange::Delete | GroupChange::RemoveMembers { .. } => None,
+        }
+    }
+
+    /// All checks come before the first effect.
+    pub(crate) fn change(&mut self, name: &str, change: GroupChange, topics: &Topics, now: Now) -> Result<(), Refusal> {
+        change.check()?;
+
+        let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
+        let stale = |given| Err(BadGroup::Generation { given, current: current.number }.into());
+        let next = match change {
+            GroupChange::BeginGeneration(next) if next.number == current.number.wrapping_add(1) => next,
+            GroupChange::BeginGeneration(next) => return stale(next.number.wrapping_sub(1)),
+            GroupChange::Assign { generation, assignments } if generation == current.number && !current.is_assigned => {
+                let mut next = Generation { is_assigned: true, ..(*current).clone() };
+                for (member, given) in next.members.iter_mut().zip(assignments) {
+                    member.assignment = given;
+                }
+                next
+            }
+            GroupChange::ReplaceMember { generation, old_id, member } if generation == current.number => {
+                replaced(&current, &old_id, member)?
+            }
+            GroupChange::RemoveMembers { generation, ids } if generation == current.number => {
+                let group = self.by_name.get_mut(name).map(Arc::make_mut).ok_or(BadGroup::Unknown)?;
+                let Members::Classic(stored) = &mut group.members;
+                let members = &mut Arc::make_mut(stored).members;
+                for member in members.iter_mut() {
+                    member.is_gone |= ids.contains(&member.id);
+                }
+                return Ok(());
+            }
+            GroupChange::Assign { generation, .. }
+            | GroupChange::ReplaceMember { generation, .. }
+            | GroupChange::RemoveMembers { generation, .. } => return stale(generation),
+            GroupChange::CommitOffsets { by, offsets } => {
+                check_committer(&current, &by)?;
+                self.check_topics_are_assigned(name, &by, offsets.keys(), topics)?;
+                if matches!(by, Committer::AdvancingMember { .. }) {
+                    self.check_no_offset_moves_back(name, &offsets)?;
+                }
+                return self.commit(name, &by, offsets, topics, now);
+            }
+            GroupChange::Delete => {
+                check_committer(&current, &Committer::NonMember)?;
+                if self.get(name).is_some_and(|group| !group.pending.is_empty()) {
+                    return Err(BadGroup::PendingOffsets.into());
+                }
+                return self.remove(name).ok_or(BadGroup::Unknown.into());
+            }
+        };
+
+        self.store_generation(name, &current, next, topics, now);
+        Ok(())
+    }
+
+    /// Kafka clients name a topic without its id. A member's offset may belong to a deleted topic of the same name.
+    fn check_topics_are_assigned<'a>(
+        &self,
+        name: &str,
+        by: &Committer,
+        mut partitions: impl Iterator<Item = &'a PartitionId>,
+        topics: &Topics,
+    ) -> Result<(), BadGroup> {
+        let topics_end = self.get(name).map_or(0, |group| group.topics_end);
+        let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
+        if matches!(by, Committer::Member { .. } | Committer::AdvancingMember { .. }) && partitions.any(is_new) {
+            return Err(BadGroup::NewTopic);
+        }
+        Ok(())
+    }
+
+    fn check_no_offset_moves_back(
+        &self,
+        name: &str,
+        offsets: &BTreeMap<PartitionId, Option<Committed>>,
+    ) -> Result<(), BadGroup> {
+        let Some(group) = self.get(name) else { return Ok(()) };
+        for (partition, given) in offsets {
+            if let Some(given) = given
+                && let Some(committed) = group.offsets.get(partition)
+                && given.offset < committed.offset
+            {
+                return Err(BadGroup::Backward { given: given.offset, committed: committed.offset });
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the `current` generation of a group by a changed or a new one.
+    fn store_generation(&mut self, name: &str, current: &Generation, next: Generation, topics: &Topics, now: Now) {
+        let is_new = next.number != current.number;
+        let expected_bytes = if is_new { next.expected_bytes } else { 0 };
+        let group = self.reserve(name, next.bytes().max(expected_bytes), now);
+
+        if is_new && !current.members.is_empty() && !next.members.is_empty() {
+            group.rebalances_ms.push(now.time_ms);
+            let excess = group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT);
+            group.rebalances_ms.drain(..excess);
+        }
+        if is_new || next.is_assigned != current.is_assigned {
+            group.topics_end = topics.next_id();
+        }
+        group.members = Members::Classic(next.into());
+
+        let freed = group.release(name);
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
+    }
+
+    fn commit(
+        &mut self,
+        name: &str,
+        by: &Committer,
+        mut offsets: BTreeMap<PartitionId, Option<Committed>>,
+        topics: &Topics,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        for partition in offsets.keys() {
+            let (partition, settings) = topics.with_settings(*partition).ok_or(Refusal::UnknownTopic)?;
+            if let Committer::Mirror { claims, fencing_token } = by {
+                let claim = claims.get(&partition.topic).ok_or(Refusal::NotMirrored)?;
+                settings.check_writer(Some(*claim), *fencing_token)?;
+            }
+        }
+
+        let is_copied = matches!(by, Committer::Mirror { .. });
+        let group = self.get(name);
+        let old = |partition: &PartitionId| group?.offsets.get(partition);
+        offsets.retain(|partition, _| !is_copied || old(partition).is_none_or(|old| old.is_copied));
+        let growth = growth_by(group, &offsets);
+        if growth > 0 {
+            let generation_bytes = group.map_or(0, |group| group.generation().bytes());
+            let topics_end = group.map_or(topics.next_id(), |group| group.topics_end);
+            let group = self.reserve(name, generation_bytes + growth, now);
+            group.topics_end = topics_end;
+        }
+
+        let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return Ok(()) };
+        group.changed_ms = now.counted_ms;
+        for (partition, committed) in offsets {
+            group.drop_pending(partition, u64::MAX);
+            group.set_offset(partition, committed.map(|committed| Committed { is_copied, ..committed }));
+        }
+
+        let freed = group.release(name);
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
+        Ok(())
+    }
+
+    /// Creates the group if it is new, and gives it space for `bytes` besides its current offsets.
+    fn reserve(&mut self, name: &str, bytes: usize, now: Now) -> &mut Group {
+        let bytes = self.size_with(name, bytes).min(RESERVED_BYTES_MAX);
+        let group = Arc::make_mut(self.by_name.entry(name.into()).or_default());
+        self.reserved_bytes += bytes.saturating_sub(group.reserved_bytes);
+        group.reserved_bytes = bytes.max(group.reserved_bytes);
+        group.changed_ms = now.counted_ms;
+        group
+    }
+
+    /// `None` if there is no such group.
+    fn remove(&mut self, name: &str) -> Option<()> {
+        let removed = self.by_name.remove(name)?;
+        self.reserved_bytes -= removed.reserved_bytes;
+        Some(())
+    }
+
+    /// Deletes the groups that [`Groups::expired`] names.
+    pub(crate) fn expire(&mut self, counted_ms: u64, idle_ms: u64, without_offsets_ms: u64) {
+        for name in self.clone().expired(counted_ms, idle_ms, without_offsets_ms) {
+            self.remove(name);
+        }
+    }
+
+    /// Removes the offsets of the `deleted` partitions, which are sorted.
+    pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId]) {
+        let (Some(first), Some(last)) = (deleted.first(), deleted.last()) else { return };
+        for (name, old) in self.clone().iter() {
+            let partitions = old.offsets.range(first..=last).map(|(id, _)| *id).chain(old.pending_partitions());
+            for partition in partitions.filter(|id| deleted.binary_search(id).is_ok()) {
+                let group = Arc::make_mut(&mut self.by_name[name]);
+                group.drop_pending(partition, u64::MAX);
+                group.set_offset(partition, None);
+                self.reserved_bytes -= group.release(name);
+            }
+        }
+    }
+
+    /// Computes the fields that a checkpoint does not store. `None` if the state machine cannot have computed these
+    /// groups.
+    pub(crate) fn with_derived(mut self) -> Option<Groups> {
+        for (_, group) in self.by_name.iter_mut() {
+            let committed_bytes: usize = group.offsets.values().map(Committed::bytes).sum();
+            let pending_bytes: usize = group.pending.values().map(pending::Pending::bytes).sum();
+            Arc::make_mut(group).offset_bytes = committed_bytes + pending_bytes;
+            if group.reserved_bytes > RESERVED_BYTES_MAX {
+                return None;
+            }
+            self.reserved_bytes += group.reserved_bytes;
+        }
+        Some(self)
+    }
+}
+
+impl Group {
+    pub fn generation(&self) -> &Arc<Generation> {
+        let Members::Classic(generation) = &self.members;
+        generation
+    }
+
+    /// A group without members gives up the space that it does not need. Returns these bytes.
+    fn release(&mut self, name: &str) -> usize {
+        if !self.generation().members.is_empty() {
+            return 0;
+        }
+        let kept = GROUP_BYTES + name.len() + self.offset_bytes + self.generation().bytes();
+        let freed = self.reserved_bytes.saturating_sub(kept);
+        self.reserved_bytes -= freed;
+        freed
+    }
+
+    /// `None` removes the offset.
+    fn set_offset(&mut self, partition: PartitionId, committed: Option<Committed>) {
+        self.offset_bytes += committed.as_ref().map_or(0, Committed::bytes);
+        let old = match committed {
+            Some(committed) => self.offsets.insert(partition, committed),
+            None => self.offsets.remove(&partition),
+        };
+        self.offset_bytes -= old.as_ref().map_or(0, Committed::bytes);
+    }
+}
+
+/// The bytes that a commit of `offsets` adds to a group.
+fn growth_by(group: Option<&Group>, offsets: &BTreeMap<PartitionId, Option<Committed>>) -> usize {
+    let added: usize = offsets.values().flatten().map(Committed::bytes).sum();
+    let replaced = offsets.keys().filter_map(|partition| group?.offsets.get(partition));
+    added.saturating_sub(replaced.map(Committed::bytes).sum())
+}
+
+fn check_committer(current: &Generation, committer: &Committer) -> Result<(), BadGroup> {
+    if let Committer::Admin { generation } = *committer {
+        let stale = BadGroup::Generation { given: generation, current: current.number };
+        return if generation == current.number { Ok(()) } else { Err(stale) };
+    }
+    let (Committer::Member { generation, id, instance_id }
+    | Committer::AdvancingMember { generation, id, instance_id }) = committer
+    else {
+        let members = current.members.len();
+        return if members == 0 { Ok(()) } else { Err(BadGroup::HasMembers { members }) };
+    };
+
+    if current.member(id).is_none_or(|member| member.is_gone) {
+        let successor = instance_id.as_ref().and_then(|instance| current.static_member(instance));
+        // librdkafka forgets its id after a long outage, and would fail permanently if it was told that it is fenced.
+        let is_replaced = !id.is_empty() && successor.is_some_and(|member| !member.is_gone);
+        return Err(if is_replaced { BadGroup::FencedInstance } else { BadGroup::UnknownMember });
+    }
+    if *generation != current.number {
+        return Err(BadGroup::Generation { given: *generation, current: current.number });
+    }
+    if current.is_assigned { Ok(()) } else { Err(BadGroup::Rebalancing) }
+}
+
+fn replaced(current: &Generation, old_id: &str, member: GroupMember) -> Result<Generation, BadGroup> {
+    let mut next = current.clone();
+    if next.leader == old_id {
+        next.leader.clone_from(&member.id);
+    }
+    let old = next.members.iter_mut().find(|old| old.id == old_id).ok_or(BadGroup::UnknownMember)?;
+    *old = GroupMember { assignment: std::mem::take(&mut old.assignment), ..member };
+    next.members.sort_by(|a, b| a.id.cmp(&b.id));
+    Ok(next)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,139 @@
+//! The offsets that open transactions have sent for a group. They become committed offsets with their transaction.
+
+use super::{Committed, Committer, Group, Groups, Now, check_committer, check_metadata};
+use crate::refusal::{BadGroup, Refusal};
+use crate::topics::{PartitionId, Topics};
+use crate::transactions::Ending;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What a pending offset takes in a checkpoint beyond a committed one, at most.
+const PENDING_BYTES: usize = 20;
+
+/// The offsets of a consumer group that a transaction commits.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionOffsets {
+    pub group: String,
+    /// `None` if the client names no member (before KIP-447). The offsets then pass even if the group has members.
+    pub by: Option<Committer>,
+    pub offsets: BTreeMap<PartitionId, Committed>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Key {
+    partition: PartitionId,
+    producer_id: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Pending {
+    /// The entry that sent the offset. Of two offsets of a partition, the later one wins, as in Kafka.
+    index: u64,
+    committed: Committed,
+}
+
+impl Pending {
+    pub fn bytes(&self) -> usize {
+        PENDING_BYTES + self.committed.bytes()
+    }
+}
+
+impl Groups {
+    /// As [`Groups::needed_for`], for the offsets of a transaction.
+    pub(crate) fn needed_for_pending(&self, sent: &TransactionOffsets) -> usize {
+        let generation_bytes = self.get(&sent.group).map_or(0, |group| group.generation().bytes());
+        let offset_bytes: usize = sent.offsets.values().map(|committed| PENDING_BYTES + committed.bytes()).sum();
+        generation_bytes + offset_bytes
+    }
+
+    /// Stores the offsets that the entry `index` sends for the open transaction of a producer.
+    pub(crate) fn add_pending(
+        &mut self,
+        producer_id: u64,
+        sent: TransactionOffsets,
+        index: u64,
+        topics: &Topics,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        check_metadata(sent.offsets.values())?;
+        if let Some(by) = &sent.by {
+            self.check_member(&sent.group, by)?;
+            self.check_topics_are_assigned(&sent.group, by, sent.offsets.keys(), topics)?;
+        }
+        if sent.offsets.keys().any(|id| topics.partition(*id).is_none()) {
+            return Err(Refusal::UnknownTopic);
+        }
+
+        let topics_end = self.get(&sent.group).map_or(topics.next_id(), |group| group.topics_end);
+        let group = self.reserve(&sent.group, self.needed_for_pending(&sent), now);
+        group.topics_end = topics_end;
+        for (partition, committed) in sent.offsets {
+            let key = Key { partition, producer_id };
+            let pending = Pending { index, committed };
+            group.take_pending(key);
+            group.offset_bytes += pending.bytes();
+            group.pending.insert(key, pending);
+        }
+        Ok(())
+    }
+
+    /// A member of the current generation may send offsets before it has its assignment, as in Kafka: the next owner of
+    /// a partition waits for them.
+    fn check_member(&self, name: &str, by: &Committer) -> Result<(), BadGroup> {
+        let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
+        match check_committer(&current, by) {
+            Err(BadGroup::Rebalancing) => Ok(()),
+            checked => checked,
+        }
+    }
+
+    /// Commits or drops the pending offsets of a producer. The group does not grow.
+    pub(crate) fn end_transaction(&mut self, name: &str, producer_id: u64, ending: Ending, now: Now) {
+        let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return };
+        let keys: Vec<Key> = group.pending.keys().filter(|key| key.producer_id == producer_id).copied().collect();
+        for key in keys {
+            if let Some(Pending { index, committed }) = group.take_pending(key)
+                && ending == Ending::Commit
+            {
+                group.drop_pending(key.partition, index);
+                group.set_offset(key.partition, Some(committed));
+            }
+        }
+
+        group.changed_ms = now.counted_ms;
+        let freed = group.release(name);
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
+    }
+}
+
+impl Group {
+    /// Whether an open transaction has sent an offset for the partition.
+    pub fn is_pending(&self, partition: PartitionId) -> bool {
+        self.pending_in(partition).next().is_some()
+    }
+
+    /// The partitions with pending offsets, sorted. A partition can occur several times.
+    pub fn pending_partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.pending.keys().map(|key| key.partition)
+    }
+
+    fn pending_in(&self, partition: PartitionId) -> impl Iterator<Item = (&Key, &Pending)> {
+        self.pending.range(Key { partition, producer_id: 0 }..=Key { partition, producer_id: u64::MAX })
+    }
+
+    /// Drops the pending offsets of a partition that were sent before the entry `index`.
+    pub(super) fn drop_pending(&mut self, partition: PartitionId, index: u64) {
+        let older = self.pending_in(partition).filter(|(_, pending)| pending.index < index);
+        let keys: Vec<Key> = older.map(|(key, _)| *key).collect();
+        for key in keys {
+            self.take_pending(key);
+        }
+    }
+
+    fn take_pending(&mut self, key: Key) -> Option<Pending> {
+        let pending = self.pending.remove(&key)?;
+        self.offset_bytes -= pending.bytes();
+        Some(pending)
+    }
+}

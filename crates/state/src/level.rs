@@ -1,0 +1,37 @@
+//! The feature level of a cluster says which formats its nodes may write.
+//!
+//! Each command, each flag of a batch and each section of a checkpoint belongs to a level. The cluster's level is part
+//! of the log's state: [`Command::RaiseLevel`](crate::Command::RaiseLevel) raises it, and nothing lowers it. Below a
+//! level, no node writes or sends anything that belongs to it, because members of an older version could not read it.
+//!
+//! To change a format, add one to [`FeatureLevel::SUPPORTED`], and return the new level for whatever is new:
+//!
+//! - a command: [`Command::level`](crate::Command::level)
+//! - a flag of a batch: [`Conditions::level`](crate::entry::Conditions::level)
+//! - a section of the checkpoint: give it a new tag, and write it only if the state has the new level
+//! - a topic setting or another enum variant: append it, and return the new level for each command that contains or
+//!   causes it. This includes refusals, which the leader sends to followers
+//!
+//! Then add the new types to `schema.txt`. Keep the code that reads the released formats
+//! (docs/reference/compatibility.md).
+
+use derive_more::Display;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[serde(transparent)]
+pub struct FeatureLevel(pub u32);
+
+impl FeatureLevel {
+    /// The level of a new cluster. Development versions with other formats had the levels 1 to 4.
+    pub const FIRST: FeatureLevel = FeatureLevel(5);
+    /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
+    /// simulation sets, this is the next version.
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 6 } else { 5 });
+}
+
+impl Default for FeatureLevel {
+    fn default() -> FeatureLevel {
+        FeatureLevel::FIRST
+    }
+}

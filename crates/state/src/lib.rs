@@ -1,0 +1,29 @@
+//! The entries of the log, and the deterministic state machine that applies them.
+//!
+//! [`State::apply`] turns each entry into an [`Outcome`]. It uses no clock, no randomness and no I/O, so every replica
+//! computes the same state. Each feature has its rules in one module here, its tasks in the module of the same name in
+//! `seedlog-broker`, and its handlers in `seedlog-server`.
+
+pub mod access;
+pub mod checkpoint;
+pub mod cleaner;
+mod codec;
+mod command;
+pub mod entry;
+pub mod groups;
+pub mod history;
+mod level;
+pub mod limits;
+pub mod producers;
+pub mod refusal;
+pub mod retention;
+#[cfg(test)]
+mod schema;
+pub mod settings;
+mod state_machine;
+pub mod topics;
+pub mod transactions;
+
+pub use command::{Command, unknown_tag};
+pub use level::FeatureLevel;
+pub use state_machine::{Outcome, State, Step};

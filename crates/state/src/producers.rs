@@ -1,0 +1,335 @@
+//! Remembers the last batches of each producer, so that the state machine appends a batch only once, even if it arrives
+//! twice.
+
+use crate::codec;
+use crate::refusal::Refusal;
+use crate::topics::{PartitionId, Placement};
+use imbl::OrdMap;
+use seedlog_records::IN_FLIGHT_MAX;
+pub use seedlog_records::ProducerSequence;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// What a producer counts, and what each of its partitions adds. Both are upper bounds for a checkpoint.
+pub const PRODUCER_BYTES: usize = 32;
+pub const PRODUCER_ROW_BYTES: usize = 128;
+
+/// A producer stays until a command of the leader removes it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Producers {
+    #[serde(with = "codec::map")]
+    by_id: OrdMap<u64, Arc<Producer>>,
+    #[serde(skip)]
+    sizes: Sizes,
+}
+
+/// The sums of [`Producer::bytes`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Sizes {
+    all: usize,
+    by_active_ms: OrdMap<u64, usize>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+struct Producer {
+    /// The sum of the time counts at the producer's last appended batch, or at its registration.
+    active_ms: u64,
+    /// False if the state machine learnt the id from a batch. The state machine may then have forgotten earlier
+    /// batches.
+    is_registered: bool,
+    /// The next partition id at the time when a topic with batches of the producer was first deleted. Later partitions
+    /// may have the same name, and Kafka clients continue their sequences there.
+    recreated_from: Option<PartitionId>,
+    /// Sorted by partition.
+    rows: Vec<Row>,
+}
+
+/// A producer in one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+struct Row {
+    partition: PartitionId,
+    epoch: u16,
+    next_sequence: u32,
+    /// How many sequences before the next one were appended. Sequences wrap, so at most half of them count.
+    records: u32,
+    /// Count and first offset of the last batches of this epoch, the newest first. The count of an unused place is 0.
+    batches: [(u32, u64); IN_FLIGHT_MAX],
+}
+
+impl Producer {
+    fn bytes(&self) -> usize {
+        PRODUCER_BYTES + self.rows.len() * PRODUCER_ROW_BYTES
+    }
+
+    /// The position of the partition's row, or the position at which it belongs.
+    fn find(&self, partition: PartitionId) -> Result<usize, usize> {
+        self.rows.binary_search_by_key(&partition, |row| row.partition)
+    }
+
+    fn row_mut(&mut self, partition: PartitionId) -> &mut Row {
+        let at = self.find(partition).unwrap_or_else(|at| {
+            // The usual growth of a vector would take up to four times the counted memory.
+            if self.rows.len() == self.rows.capacity() {
+                self.rows.reserve_exact(self.rows.len() / 8 + 1);
+            }
+            self.rows.insert(at, Row { partition, ..Row::default() });
+            at
+        });
+        &mut self.rows[at]
+    }
+}
+
+impl Sizes {
+    fn add(&mut self, active_ms: u64, bytes: usize) {
+        self.all += bytes;
+        *self.by_active_ms.entry(active_ms).or_default() += bytes;
+    }
+
+    fn remove(&mut self, active_ms: u64, bytes: usize) {
+        self.all -= bytes;
+        self.by_active_ms[&active_ms] -= bytes;
+        if self.by_active_ms[&active_ms] == 0 {
+            self.by_active_ms.remove(&active_ms);
+        }
+    }
+}
+
+impl Producers {
+    pub fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    pub fn contains(&self, id: u64) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    /// What all producers count.
+    pub fn bytes(&self) -> usize {
+        self.sizes.all
+    }
+
+    /// What the producers count that were active when the sum of the time counts was `since_ms` or more.
+    pub fn active_bytes(&self, since_ms: u64) -> usize {
+        self.sizes.by_active_ms.range(since_ms..).map(|(_, bytes)| bytes).sum()
+    }
+
+    /// The id and the bytes of each of these producers.
+    pub(crate) fn active(&self, since_ms: u64) -> impl Iterator<Item = (u64, usize)> {
+        self.by_id.iter().filter(move |(_, it)| it.active_ms >= since_ms).map(|(id, it)| (*id, it.bytes()))
+    }
+
+    /// The earliest cutoff for [`Producers::forget`] that leaves at most `bytes_max`, but no later than `latest_ms`.
+    /// `None` if it would forget no producer.
+    pub(crate) fn cutoff(&self, bytes_max: usize, latest_ms: u64) -> Option<u64> {
+        let mut left = self.bytes();
+        let mut cutoff = None;
+        for (active_ms, bytes) in self.sizes.by_active_ms.range(..latest_ms) {
+            if left <= bytes_max {
+                break;
+            }
+            left -= bytes;
+            cutoff = Some(active_ms + 1);
+        }
+        cutoff
+    }
+
+    /// What one producer counts. 0 if it is unknown.
+    pub(crate) fn bytes_of(&self, id: u64) -> usize {
+        self.by_id.get(&id).map_or(0, |producer| producer.bytes())
+    }
+
+    /// The bytes that a batch of the producer in this partition would add.
+    pub(crate) fn growth(&self, id: u64, partition: PartitionId) -> usize {
+        match self.by_id.get(&id).map(|producer| producer.find(partition)) {
+            Some(Ok(_)) => 0,
+            Some(Err(_)) => PRODUCER_ROW_BYTES,
+            None => PRODUCER_BYTES + PRODUCER_ROW_BYTES,
+        }
+    }
+
+    /// The epoch and the next sequence of a producer in a partition. `None` if the state machine does not know the
+    /// producer.
+    pub fn position(&self, id: u64, partition: PartitionId) -> Option<ProducerSequence> {
+        self.row(id, partition).map(|row| ProducerSequence { id, epoch: row.epoch, sequence: row.next_sequence })
+    }
+
+    /// A registered producer begins in each partition with epoch 0 and sequence 0.
+    fn row(&self, id: u64, partition: PartitionId) -> Option<Row> {
+        let producer = self.by_id.get(&id)?;
+        let found = producer.find(partition).ok().map(|at| producer.rows[at]);
+        found.or_else(|| producer.is_registered.then(Row::default))
+    }
+
+    /// Whether the state machine cannot know with which sequence a Kafka client continues in the partition.
+    pub fn is_untracked(&self, id: u64, partition: PartitionId) -> bool {
+        let Some(producer) = self.by_id.get(&id) else { return true };
+        let may_be_recreated = producer.recreated_from.is_some_and(|from| partition >= from);
+        let starts_at_0 = producer.is_registered && !may_be_recreated;
+        producer.find(partition).is_err() && !starts_at_0
+    }
+
+    pub(crate) fn register(&mut self, id: u64, counted_ms: u64) -> Result<(), Refusal> {
+        if self.contains(id) {
+            return Err(Refusal::ProducerExists);
+        }
+        self.change(id, |new| *new = Producer { active_ms: counted_ms, is_registered: true, ..Producer::default() });
+        Ok(())
+    }
+
+    /// The first offset of the batch if the partition has it already, and `None` if the batch is the next one.
+    pub fn check(
+        &self,
+        producer: ProducerSequence,
+        partition: PartitionId,
+        count: u32,
+    ) -> Result<Option<u64>, Refusal> {
+        let ProducerSequence { id, epoch, sequence } = producer;
+        let row = self.row(id, partition).ok_or(Refusal::ProducerForgotten { id })?;
+        if epoch < row.epoch {
+            return Err(Refusal::EpochTooOld { epoch: epoch.into(), current: row.epoch.into() });
+        }
+
+        let row = if epoch > row.epoch { Row::default() } else { row };
+        let behind = producer.records_until(row.next_sequence);
+        if behind == 0 {
+            return Ok(None);
+        }
+
+        let mut records = 0;
+        for (known_count, first_offset) in row.batches.into_iter().filter(|(count, _)| *count > 0) {
+            records += u64::from(known_count);
+            if records == u64::from(behind) && known_count == count {
+                return Ok(Some(first_offset));
+            }
+        }
+
+        let sequence = sequence.into();
+        let expected = row.next_sequence.into();
+        Err(if behind <= row.records {
+            Refusal::SequenceTooOld { sequence, expected }
+        } else {
+            Refusal::SequenceGap { sequence, expected }
+        })
+    }
+
+    /// Notes an appended batch. `counted_ms` is the sum of the time counts.
+    pub(crate) fn note(&mut self, sent: ProducerSequence, placement: Placement, counted_ms: u64) {
+        self.change(sent.id, |producer| {
+            producer.active_ms = counted_ms;
+            let row = producer.row_mut(placement.partition);
+            if row.epoch != sent.epoch {
+                *row = Row { partition: row.partition, epoch: sent.epoch, ..Row::default() };
+            }
+            row.next_sequence = sent.after(placement.count).sequence;
+            row.records = row.records.saturating_add(placement.count).min(ProducerSequence::SEQUENCE_MAX / 2);
+            row.batches.rotate_right(1);
+            row.batches[0] = (placement.count, placement.first_offset);
+        });
+    }
+
+    /// Forgets the producer's last batches in a partition, so that no batch counts as a repeat of them. The next
+    /// sequence stays the same.
+    pub(crate) fn forget_batches(&mut self, id: u64, partition: PartitionId) {
+        self.change(id, |producer| producer.row_mut(partition).batches = Default::default());
+    }
+
+    /// Removes the rows of the `deleted` partitions, which are sorted. `next_id` is the id of the next new partition.
+    pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId], next_id: PartitionId) {
+        let is_deleted = |row: &Row| deleted.binary_search(&row.partition).is_ok();
+        let affected = self.by_id.iter().filter(|(_, producer)| producer.rows.iter().any(is_deleted));
+        let ids: Vec<u64> = affected.map(|(id, _)| *id).collect();
+        for id in ids {
+            self.change(id, |producer| {
+                producer.rows.retain(|row| !is_deleted(row));
+                producer.rows.shrink_to_fit();
+                producer.recreated_from.get_or_insert(next_id);
+            });
+        }
+    }
+
+    /// Removes the producers that were last active before the sum of the time counts reached `before_ms`.
+    pub(crate) fn forget(&mut self, before_ms: u64) {
+        for (id, _) in self.by_id.clone().iter().filter(|(_, producer)| producer.active_ms < before_ms) {
+            self.remove(*id);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: u64) {
+        if let Some(removed) = self.by_id.remove(&id) {
+            self.sizes.remove(removed.active_ms, removed.bytes());
+        }
+    }
+
+    /// Changes or creates a producer, and keeps the sums up to date.
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut Producer)) {
+        let Some(producer) = self.by_id.get_mut(&id) else {
+            let mut new = Producer::default();
+            change(&mut new);
+            self.sizes.add(new.active_ms, new.bytes());
+            self.by_id.insert(id, new.into());
+            return;
+        };
+
+        let old_ms = producer.active_ms;
+        let old_bytes = producer.bytes();
+        change(Arc::make_mut(producer));
+        if producer.active_ms != old_ms || producer.bytes() != old_bytes {
+            self.sizes.add(producer.active_ms, producer.bytes());
+            self.sizes.remove(old_ms, old_bytes);
+        }
+    }
+
+    /// Computes the fields that a checkpoint does not store.
+    pub(crate) fn with_derived(mut self) -> Producers {
+        for producer in self.by_id.values() {
+            self.sizes.add(producer.active_ms, producer.bytes());
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(id: u64, sequence: u32) -> ProducerSequence {
+        ProducerSequence { id, epoch: 0, sequence }
+    }
+
+    #[test]
+    fn sequences_wrap_and_a_batch_across_the_wrap_is_appended_once() {
+        let mut producers = Producers::default();
+        let last = ProducerSequence::SEQUENCE_MAX;
+        producers.note(at(1, last - 9), Placement { partition: 0, first_offset: 62, count: 8 }, 0);
+        producers.note(at(1, last - 1), Placement { partition: 0, first_offset: 70, count: 5 }, 1);
+        assert_eq!(producers.check(at(1, 3), 0, 1), Ok(None));
+        assert_eq!(producers.check(at(1, last - 1), 0, 5), Ok(Some(70)));
+        assert!(matches!(producers.check(at(1, last - 9), 0, 5), Err(Refusal::SequenceTooOld { expected: 3, .. })));
+        assert!(matches!(producers.check(at(1, 4), 0, 5), Err(Refusal::SequenceGap { expected: 3, .. })));
+    }
+
+    #[test]
+    fn the_longest_idle_producer_is_forgotten_first_and_in_all_its_partitions() {
+        let mut producers = Producers::default();
+        for (counted_ms, id) in (0..).zip([1, 2, 1, 3]) {
+            for partition in 0..100 {
+                producers.note(at(id, 0), Placement { partition, first_offset: 1 << 61, count: 1 }, counted_ms);
+            }
+        }
+        let each = PRODUCER_BYTES + 100 * PRODUCER_ROW_BYTES;
+        assert!(codec::encode(&producers).len() <= producers.bytes());
+        assert_eq!(producers.cutoff(3 * each, 9), None);
+        assert_eq!(producers.cutoff(0, 1), None);
+        assert_eq!(producers.cutoff(2 * each, 9), Some(2));
+
+        producers.forget(2);
+        assert_eq!([1, 2, 3].map(|id| producers.position(id, 99).is_some()), [true, false, true]);
+        assert_eq!(producers.check(at(2, 0), 0, 1), Err(Refusal::ProducerForgotten { id: 2 }));
+        assert_eq!(producers.bytes(), 2 * each);
+        assert_eq!(producers.active_bytes(3), each);
+    }
+}

@@ -1,0 +1,251 @@
+//! The settings of a topic: its fence, its mirror, and Kafka's topic settings, which the code calls configs.
+
+mod change;
+mod stored;
+mod table;
+#[cfg(test)]
+mod tests;
+mod value;
+
+pub use change::{CONFIG_BYTES_MAX, ConfigChange, MirrorConditions, TopicChange};
+pub use table::{ConfigDefinition, ConfigKey, Support};
+pub use value::ValueType;
+
+use crate::refusal::{BadTopic, Refusal};
+use change::check_config_bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use stored::StoredSetting;
+use value::{items, list};
+
+type Configs = BTreeMap<ConfigKey, String>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(from = "Vec<StoredSetting>", into = "Vec<StoredSetting>")]
+pub struct Settings {
+    pub fence: Fence,
+    /// The source of the mirror that writes the topic. Empty if other programs write it.
+    pub mirror_of: String,
+    /// The claim number: how often `mirror_of` has changed. Each write of a mirror names it, so a mirror that has lost
+    /// the topic can no longer change it.
+    pub mirror_claim: u32,
+    /// The configs that were set for this topic. All others have their defaults.
+    pub configs: Arc<Configs>,
+}
+
+/// Kafka's `cleanup.policy`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CleanupPolicy {
+    /// Whether the [`CompactionSettings`] apply.
+    pub compacts: bool,
+    /// Whether the [`Retention`] applies.
+    pub deletes: bool,
+}
+
+/// When the leader compacts a topic. The times are ages as [`crate::retention::Ages`] counts them, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CompactionSettings {
+    /// `delete.retention.ms`: how long a tombstone stays after the older values of its key are gone.
+    pub tombstone_retention_ms: u64,
+    /// `min.compaction.lag.ms`: a younger record is not removed, and replaces no other one.
+    pub lag_ms_min: u64,
+    /// `max.compaction.lag.ms`: an older dirty record starts a pass.
+    pub lag_ms_max: u64,
+    /// `min.cleanable.dirty.ratio`: this share of dirty bytes starts a pass.
+    pub dirty_ratio_min: f64,
+}
+
+/// The newest records that compaction spares: those within both limits. In Kafka, they are in the active segment.
+///
+/// This is not a part of [`CompactionSettings`], because a change of those is visible in the state, and version 0.1.0
+/// must compute the same state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SparedRecords {
+    /// `segment.bytes`, counted from the end of the partition.
+    pub bytes_max: u64,
+    /// The lower of `segment.ms` and half of `max.compaction.lag.ms`. With the whole lag, the next record would be
+    /// overdue right after each pass.
+    pub age_ms_max: u64,
+}
+
+/// What a topic demands of a new batch. `None` means that the topic sets no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct WriteLimits {
+    /// The size of the batch as it was sent: compressed, and with its header.
+    pub message_bytes_max: Option<usize>,
+    /// How far the timestamp of a record may be before or after the node's clock.
+    pub timestamp_before_ms_max: Option<i64>,
+    pub timestamp_after_ms_max: Option<i64>,
+    /// A compacted topic takes records without a key only from a mirror.
+    pub requires_key: bool,
+}
+
+/// The fencing token of a topic. The state machine refuses batches with an older token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Fence {
+    pub token: u64,
+    /// The state machine also refuses batches without a token.
+    pub required: bool,
+}
+
+impl Fence {
+    /// Checks the token of a writer.
+    pub(crate) fn check(self, given: Option<u64>) -> Result<(), Refusal> {
+        let current = self.token;
+        if given.map_or(self.required, |token| token < current) {
+            return Err(Refusal::Fenced { given, current });
+        }
+        Ok(())
+    }
+}
+
+/// The leader trims each partition that exceeds one of these limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Retention {
+    /// Length of the frames of one partition. 0 means no limit.
+    pub bytes_max: u64,
+    /// Time since the append, in milliseconds. 0 means no limit.
+    pub age_ms_max: u64,
+}
+
+impl Retention {
+    pub fn keeps_all(self) -> bool {
+        self == Retention::default()
+    }
+}
+
+impl Settings {
+    /// The topic's own value, or the default.
+    fn value(&self, key: ConfigKey) -> &str {
+        self.configs.get(&key).map_or(key.definition().default, String::as_str)
+    }
+
+    /// The topic's own value, if it has one that is a valid `T`.
+    fn number<T: std::str::FromStr>(&self, key: ConfigKey) -> Option<T> {
+        self.configs.get(&key)?.parse().ok()
+    }
+
+    pub fn cleanup(&self) -> CleanupPolicy {
+        let has = |policy| items(self.value(ConfigKey::CleanupPolicy)).any(|item| item == policy);
+        CleanupPolicy { compacts: has("compact"), deletes: has("delete") }
+    }
+
+    /// `None` if the topic is not compacted.
+    pub fn compaction(&self) -> Option<CompactionSettings> {
+        if !self.cleanup().compacts {
+            return None;
+        }
+        Some(CompactionSettings {
+            tombstone_retention_ms: self.value(ConfigKey::DeleteRetentionMs).parse().ok()?,
+            lag_ms_min: self.value(ConfigKey::MinCompactionLagMs).parse().ok()?,
+            lag_ms_max: self.value(ConfigKey::MaxCompactionLagMs).parse().ok()?,
+            dirty_ratio_min: self.value(ConfigKey::MinCleanableDirtyRatio).parse().ok()?,
+        })
+    }
+
+    /// Applies only to a compacted topic.
+    pub fn spared_records(&self) -> SparedRecords {
+        let limit = |key| self.value(key).parse::<u64>().unwrap_or(0);
+        SparedRecords {
+            bytes_max: limit(ConfigKey::SegmentBytes),
+            age_ms_max: limit(ConfigKey::SegmentMs).min(limit(ConfigKey::MaxCompactionLagMs) / 2),
+        }
+    }
+
+    /// The configured limits, whether or not the cleanup policy applies them.
+    pub fn retention(&self) -> Retention {
+        // A negative value means no limit. Kafka's limit of 0 becomes the smallest one that `Retention` can express.
+        let limit = |key| self.number::<u64>(key).map_or(0, |limit| limit.max(1));
+        Retention { bytes_max: limit(ConfigKey::RetentionBytes), age_ms_max: limit(ConfigKey::RetentionMs) }
+    }
+
+    /// The limits by which the leader trims.
+    pub fn limits(&self) -> Retention {
+        if self.cleanup().deletes { self.retention() } else { Retention::default() }
+    }
+
+    /// Whether Kafka clients get the append time as the timestamp of a record. The other APIs give both times.
+    pub fn shows_append_time(&self) -> bool {
+        self.value(ConfigKey::TimestampType) == table::APPEND_TIME
+    }
+
+    pub fn write_limits(&self) -> WriteLimits {
+        let timestamp_limit = |key| self.number(key).filter(|_| !self.shows_append_time());
+        WriteLimits {
+            message_bytes_max: self.number(ConfigKey::MaxMessageBytes),
+            timestamp_before_ms_max: timestamp_limit(ConfigKey::TimestampBeforeMaxMs),
+            timestamp_after_ms_max: timestamp_limit(ConfigKey::TimestampAfterMaxMs),
+            requires_key: self.configs.contains_key(&ConfigKey::CleanupPolicy) && self.cleanup().compacts,
+        }
+    }
+
+    pub fn changed(&self, change: TopicChange) -> Result<Settings, Refusal> {
+        change.check()?;
+        let token = change.fencing_token.unwrap_or(self.fence.token);
+        if token < self.fence.token {
+            return Err(Refusal::Fenced { given: Some(token), current: self.fence.token });
+        }
+
+        let mirror_of = change.mirror_of.unwrap_or_else(|| self.mirror_of.clone());
+        let has_new_owner = mirror_of != self.mirror_of;
+        let changed = Settings {
+            fence: Fence { token, required: change.token_required.unwrap_or(self.fence.required) },
+            mirror_of,
+            mirror_claim: self.mirror_claim.wrapping_add(has_new_owner.into()),
+            configs: self.changed_configs(change.configs).into(),
+        };
+        check_config_bytes(changed.configs.values())?;
+        if let Some(min_ms) = changed.number(ConfigKey::MinCompactionLagMs)
+            && let Some(max_ms) = changed.number(ConfigKey::MaxCompactionLagMs)
+            && min_ms > max_ms
+        {
+            return Err(BadTopic::CompactionLag { min_ms, max_ms }.into());
+        }
+        Ok(changed)
+    }
+
+    fn changed_configs(&self, changes: BTreeMap<ConfigKey, ConfigChange>) -> Configs {
+        let mut configs = Configs::clone(&self.configs);
+        for (key, change) in changes {
+            let old_items = items(self.value(key));
+            match change {
+                ConfigChange::Set(value) => configs.insert(key, value),
+                ConfigChange::Reset => configs.remove(&key),
+                ConfigChange::Append(added) => configs.insert(key, list(old_items.chain(items(&added)))),
+                ConfigChange::Subtract(removed) => {
+                    let kept = old_items.filter(|old| items(&removed).all(|item| item != *old));
+                    configs.insert(key, list(kept))
+                }
+            };
+        }
+        configs
+    }
+
+    /// Checks a batch of this length against `max.message.bytes`.
+    pub(crate) fn check_batch(&self, bytes: usize) -> Result<(), Refusal> {
+        match self.number(ConfigKey::MaxMessageBytes) {
+            Some(max) if bytes > max => Err(Refusal::BatchTooLarge { bytes, max }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Either the mirror with the current claim writes the topic, or other programs do. The fence applies to both.
+    pub(crate) fn check_writer(&self, mirror_claim: Option<u32>, fencing_token: Option<u64>) -> Result<(), Refusal> {
+        let is_mirrored = !self.mirror_of.is_empty();
+        match mirror_claim {
+            Some(claim) if is_mirrored => self.check_claim(claim)?,
+            Some(_) => return Err(Refusal::NotMirrored),
+            None if is_mirrored => return Err(Refusal::Mirrored),
+            None => {}
+        }
+        self.fence.check(fencing_token)
+    }
+
+    pub(crate) fn check_claim(&self, expected: u32) -> Result<(), Refusal> {
+        if expected != self.mirror_claim {
+            return Err(Refusal::StaleClaim { expected, current: self.mirror_claim });
+        }
+        Ok(())
+    }
+}

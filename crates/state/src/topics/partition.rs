@@ -1,0 +1,139 @@
+//! What the state machine knows about one partition.
+
+use crate::cleaner::CompactionState;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// No index, offset or batch number of a real log comes near this. A larger number is damage, and could overflow later.
+pub const NUMBER_MAX: u64 = 1 << 62;
+
+/// Names a partition among those of all topics. The log never uses an id again.
+pub type PartitionId = u32;
+/// The id of the topic's first partition.
+pub type TopicId = u32;
+
+/// The only partition of the topic `default`, and the id of this topic.
+pub const DEFAULT_PARTITION: PartitionId = 0;
+
+/// A place in a partition, counted in bytes: [`PartitionState::appended_bytes`] minus the length of the frames from
+/// there on. It changes only when a later frame is compacted, and can become negative if that frame grows.
+pub type BytePosition = i64;
+
+/// The length of the frames between two positions.
+pub fn length(positions: Range<BytePosition>) -> u64 {
+    positions.end.saturating_sub(positions.start).clamp(0, NUMBER_MAX.cast_signed()).cast_unsigned()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct PartitionState {
+    pub id: PartitionId,
+    pub topic: TopicId,
+    /// The trim point: the partition has given up all records before it.
+    pub first_offset: u64,
+    /// Offset of the next record.
+    pub next_offset: u64,
+    /// Length of the frames of all batches that were ever appended.
+    pub appended_bytes: u64,
+    /// Length of the frames from the trim point on. A trim assumes that all records have the same size.
+    pub kept_bytes: u64,
+    /// Length of the frames that were stored again, so that their segments could be purged.
+    pub relocated_bytes: u64,
+    /// Append time of the last record, in milliseconds since 1970.
+    pub last_time_ms: u64,
+    /// The largest timestamp that a producer gave to a record, also to a trimmed one. At least 0.
+    pub timestamp_ms_max: u64,
+    pub compaction: CompactionState,
+    /// The first offset of the oldest open transaction.
+    pub first_open_offset: Option<u64>,
+    /// Before this offset, an aborted transaction or a mirror may have left offsets without a record.
+    pub gaps_end: u64,
+    /// The first offset of the transactions that a restore or a recovery has aborted. The earlier cluster may have
+    /// committed them.
+    pub first_reset_offset: Option<u64>,
+}
+
+/// Which records a reader gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Isolation {
+    /// Those before the stable end, without those of aborted transactions.
+    #[default]
+    Committed,
+    Uncommitted,
+}
+
+impl PartitionState {
+    /// Kafka's last stable offset: all transactions with records before it have ended.
+    pub fn stable_end(&self) -> u64 {
+        self.first_open_offset.unwrap_or(self.next_offset)
+    }
+
+    /// The offset after the last one that a reader may pass.
+    pub fn readable_end(&self, isolation: Isolation) -> u64 {
+        match isolation {
+            Isolation::Committed => self.stable_end(),
+            Isolation::Uncommitted => self.next_offset,
+        }
+    }
+
+    /// The number of offsets from the trim point on. It includes those whose records compaction has removed.
+    pub fn kept_records(&self) -> u64 {
+        self.next_offset - self.first_offset
+    }
+
+    /// The offsets that no compaction pass has covered.
+    pub fn dirty_offsets(&self) -> Range<u64> {
+        self.compaction.clean_end.max(self.first_offset)..self.next_offset
+    }
+
+    /// About the length of the frames with the dirty offsets.
+    pub fn dirty_bytes(&self) -> u64 {
+        if self.dirty_offsets().is_empty() { 0 } else { self.kept_bytes.saturating_sub(self.compaction.clean_bytes) }
+    }
+
+    /// The length of the frames from `position` on.
+    pub fn bytes_after(&self, position: BytePosition) -> u64 {
+        length(position..self.appended_bytes.cast_signed())
+    }
+
+    /// The trim point never decreases, and never exceeds the stable end. Returns the number of deleted offsets.
+    pub(crate) fn trim(&mut self, first_offset: u64) -> u64 {
+        let first_offset = first_offset.clamp(self.first_offset, self.stable_end());
+        let remaining = |bytes: u64, offsets: Range<u64>| {
+            let before = offsets.end - offsets.start;
+            let after = offsets.end.saturating_sub(first_offset).min(before);
+            (u128::from(bytes) * u128::from(after) / u128::from(before.max(1))) as u64
+        };
+
+        // Clean offsets have far fewer records than dirty ones.
+        let dirty = self.dirty_offsets();
+        let clean_bytes = remaining(self.kept_bytes - self.dirty_bytes(), self.first_offset..dirty.start);
+        self.kept_bytes = clean_bytes + remaining(self.dirty_bytes(), dirty);
+        self.compaction.clean_bytes = clean_bytes;
+
+        let deleted = first_offset - self.first_offset;
+        self.first_offset = first_offset;
+        deleted
+    }
+}
+
+/// The offsets that a frame covers: those of its batch, and a gap before the batch. So frames leave no offset out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Placement {
+    pub partition: PartitionId,
+    pub first_offset: u64,
+    pub count: u32,
+}
+
+impl Placement {
+    /// For an entry that appends no records. No partition has this id.
+    pub const NONE: Placement = Placement { partition: PartitionId::MAX, first_offset: 0, count: 0 };
+
+    /// The offset after the last record.
+    pub fn next_offset(self) -> u64 {
+        self.first_offset.saturating_add(self.count.into())
+    }
+
+    pub fn holds(self, partition: PartitionId, offset: u64) -> bool {
+        self.partition == partition && (self.first_offset..self.next_offset()).contains(&offset)
+    }
+}
