@@ -82,7 +82,11 @@ pub fn log_lines<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
 
 /// As a filter for all layers, this makes the spans and lines of other crates cost nothing.
 pub fn logged_targets() -> Targets {
-    Targets::new().with_targets([("seedlog_log", Level::INFO), ("seedlog_raft", Level::INFO)])
+    Targets::new().with_targets([
+        ("seedlog_log", Level::INFO),
+        ("seedlog_raft", Level::INFO),
+        ("seedlog_broker", Level::INFO),
+    ])
 }
 
 struct LogLines;

@@ -1,14 +1,12 @@
 //! Runs one plan: trouble (clients work while faults happen), heal (all faults end), a time to settle, perhaps one more
 //! power loss; then the whole log is read and checked.
 
-use crate::access;
 use crate::checks::gossip::{self, Nonces, Views};
 use crate::checks::{self, space};
 use crate::histories::Place;
 use crate::history::{Copied, Outcome, Produce, Replica, Violation};
 use crate::links::configure;
 use crate::machine::Machine;
-use crate::mirrored;
 use crate::plan::{Buggified, Fault, Plan};
 use crate::spawn::SpawnBoxed as _;
 use crate::story::{self, Section};
@@ -17,7 +15,7 @@ use crate::timeline::{self, Recording, Timeline};
 use crate::trace::Trace;
 use crate::workload::restored::RestoredCluster;
 use crate::world::{Inner, World, now_ns, partition};
-use crate::{incident, messages, rollback, versions, workload};
+use crate::{access, incident, messages, mirrored, rollback, versions, workload};
 use futures_util::future::try_join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, Runtime};
@@ -540,8 +538,8 @@ async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: &Supervisor
     for machine in supervisor.machines() {
         while let Err(what) = space::check(&store_lengths(machine), live_bytes, segment_bytes_max) {
             // The leader may relocate nothing more, and reports this to the operator.
-            let held_back = world.leader().and_then(|(_, leader)| leader.node().monitor().held_back());
-            if plan.limits.extents > 0 && held_back.is_some_and(|it| it.obstacle == seedlog_raft::Obstacle::Extents) {
+            let held_back = world.leader().and_then(|(_, leader)| leader.broker().status().held_back());
+            if plan.limits.extents > 0 && held_back.is_some_and(|it| it.obstacle == seedlog_broker::Obstacle::Extents) {
                 return;
             }
             if now_ns() - began > CONVERGE.as_nanos() as u64 {

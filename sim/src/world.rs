@@ -18,7 +18,8 @@ use crate::plan::{Limits, Plan, is_counted};
 use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
-use seedlog_raft::{Observation, Partition, Unready};
+use seedlog_broker::Partition;
+use seedlog_raft::{Observation, Unready};
 use seedlog_state::FeatureLevel;
 use seedlog_state::entry::EntryId;
 use seedlog_state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES};
@@ -115,7 +116,7 @@ fn floors_of(histories: &Histories) -> Floors {
 
 /// The partition, if the node has it now.
 pub fn partition(agent: &Agent, place: Place) -> Option<Partition> {
-    let topic = agent.node().topics().local(place.topic)?;
+    let topic = agent.broker().topics().local(place.topic)?;
     if topic.id() != place.topic_id {
         return None;
     }

@@ -5,6 +5,7 @@ use crate::error::StartError;
 use crate::listeners::{Listeners, drain};
 use crate::start::{self, RunningNode, Started};
 use futures_util::future::BoxFuture;
+use seedlog_broker::Broker;
 use seedlog_gossip::Gossip;
 use seedlog_log::{DataDir, Identity};
 use seedlog_raft::{ChangeError, Node, Role, StopReason};
@@ -24,7 +25,7 @@ pub struct Agent {
     identity: Identity,
     rpc_addr: SocketAddr,
     http_addr: Option<SocketAddr>,
-    node: Node,
+    broker: Broker,
     gossip: Option<Gossip>,
     leave_on_stop: bool,
     /// Tells the services that the node stops.
@@ -67,14 +68,14 @@ impl Agent {
         let Some(started) = start::start(config, disk, Box::pin(stop)).await? else { return Ok(None) };
 
         let Started { listeners, stopping, running } = started;
-        let RunningNode { identity, node, gossip, data_dir } = running;
+        let RunningNode { identity, broker, gossip, data_dir } = running;
         let Listeners { rpc_addr, http_addr, tasks, closing, .. } = listeners;
         let serving = Mutex::new(Some(Serving { closing, tasks, _data_dir: data_dir }));
         Ok(Some(Agent {
             identity,
             rpc_addr,
             http_addr,
-            node,
+            broker,
             gossip,
             leave_on_stop,
             stopping,
@@ -98,7 +99,11 @@ impl Agent {
     }
 
     pub fn node(&self) -> &Node {
-        &self.node
+        self.broker.node()
+    }
+
+    pub fn broker(&self) -> &Broker {
+        &self.broker
     }
 
     /// This node's gossip, if it gossips.
@@ -125,20 +130,20 @@ impl Agent {
 
     /// Removes this node from the membership.
     async fn leave_cluster(&self) -> Result<(), ChangeError> {
-        if self.node.monitor().status().role == Role::Leader {
+        if self.node().monitor().status().role == Role::Leader {
             // The leader does not remove itself: another node takes over first.
-            match self.node.membership().transfer_leader(None).await {
+            match self.node().membership().transfer_leader(None).await {
                 Ok(()) => {}
                 Err(ChangeError::OtherLeads { leader }) if leader != self.identity.node_id => {}
                 Err(error) => return Err(error),
             }
         }
-        self.node.membership().remove_member(self.identity.node_id).await
+        self.node().membership().remove_member(self.identity.node_id).await
     }
 
     /// Returns when the node has stopped, by itself or by [`Agent::shutdown`].
     pub async fn stopped(&self) -> StopReason {
-        self.node.stopped().await
+        self.node().stopped().await
     }
 
     /// Whether [`Agent::terminate`] removes this node from its cluster.
@@ -180,10 +185,10 @@ impl Agent {
             self.hand_over_leadership().await;
 
             serving.closing.set();
-            self.node.end_peer_streams();
+            self.node().end_peer_streams();
             drain(serving.tasks).await;
 
-            self.node.shutdown().await;
+            self.node().shutdown().await;
             match &self.gossip {
                 Some(gossip) if leaves => gossip.leave().await,
                 Some(gossip) => gossip.stop().await,
@@ -195,13 +200,13 @@ impl Agent {
 
     /// If this node is the leader, lets another voter take over, so that clients need not wait for an election timeout.
     async fn hand_over_leadership(&self) {
-        let status = self.node.monitor().status();
+        let status = self.node().monitor().status();
         let has_other_voters = status.members.iter().any(|member| member.voter && member.node_id != status.node_id);
         if status.role != Role::Leader || !has_other_voters {
             return;
         }
 
-        match clock::timeout(TRANSFER_MAX, self.node.membership().transfer_leader(None)).await {
+        match clock::timeout(TRANSFER_MAX, self.node().membership().transfer_leader(None)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::info!(%error, "no other node took over the leadership"),
             Err(_) => tracing::info!("no other node took over the leadership within {TRANSFER_MAX:?}"),

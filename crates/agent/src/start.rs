@@ -13,6 +13,7 @@ use crate::membership::{
 };
 use crate::{autopilot, names};
 use futures_util::future::BoxFuture;
+use seedlog_broker::Broker;
 use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
@@ -32,7 +33,7 @@ pub struct Started {
 
 pub struct RunningNode {
     pub identity: Identity,
-    pub node: Node,
+    pub broker: Broker,
     pub gossip: Option<Gossip>,
     pub data_dir: Arc<Mutex<DataDir>>,
 }
@@ -137,6 +138,7 @@ async fn start_node(
     endpoints.set_starting_reason("it is reading its log".to_owned());
     let node_config = node_config(config, &data_dir, advertised, bootstrap);
     let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints).await?;
+    let broker = Broker::start(node.clone());
     if !bootstrap && node.membership().is_pristine() && gossip.is_none() {
         // The first start created the log, but was interrupted before it bootstrapped the cluster.
         node.shutdown().await;
@@ -144,11 +146,11 @@ async fn start_node(
     }
 
     let data_dir = update_data_dir(data_dir, DataDir::note_log).await?;
-    let running = RunningNode { identity, node, gossip, data_dir: Arc::new(Mutex::new(data_dir)) };
+    let running = RunningNode { identity, broker, gossip, data_dir: Arc::new(Mutex::new(data_dir)) };
     spawn_membership_tasks(config, &running);
 
     let service = api_service(config, &running, advertised, stopping);
-    endpoints.open(service, |services| seedlog_raft::add_peer_service(services, running.node.clone()));
+    endpoints.open(service, |services| running.broker.add_peer_service(services));
     Ok(running)
 }
 
@@ -321,7 +323,8 @@ async fn show_repair(endpoints: &Endpoints, mut repairing: watch::Receiver<Optio
 }
 
 fn spawn_membership_tasks(config: &Config, running: &RunningNode) {
-    let RunningNode { identity, node, gossip, data_dir } = running;
+    let RunningNode { identity, broker, gossip, data_dir } = running;
+    let node = broker.node();
     drop(spawn(note_member(node.clone(), data_dir.clone(), gossip.clone())));
 
     let Some(gossip) = gossip else { return };
@@ -343,9 +346,9 @@ fn api_service(config: &Config, running: &RunningNode, advertised: &str, stoppin
         None => Box::new(GossipView::default),
     };
 
-    let node = running.node.clone();
+    let broker = running.broker.clone();
     let cluster_id = running.identity.cluster_id;
-    Service::new(node, cluster_id, advertised.to_owned(), config.limits.clone(), stopping, gossip, config.acl.clone())
+    Service::new(broker, cluster_id, advertised.to_owned(), config.limits.clone(), stopping, gossip, config.acl.clone())
         .with_program(config.program.clone())
         .with_passwords(config.passwords)
         .with_auto_create(config.auto_create)

@@ -5,9 +5,9 @@ use seedlog_state::entry::{CheckedBytes, Decoded, Kind, Unreadable};
 use seedlog_state::{Command, FeatureLevel};
 
 /// The payload of an entry that is not proposed yet.
-pub(crate) struct Draft {
-    pub payload: CheckedBytes,
-    pub decoded: Decoded,
+pub struct Draft {
+    pub(crate) payload: CheckedBytes,
+    pub(crate) decoded: Decoded,
 }
 
 impl Draft {
@@ -21,7 +21,7 @@ impl Draft {
         matches!(self.decoded, Decoded::Command(_))
     }
 
-    pub fn admission(&self) -> Admission {
+    pub(crate) fn admission(&self) -> Admission {
         Admission::of(&self.decoded)
     }
 

@@ -2,7 +2,11 @@
 
 use crate::error::ReadError;
 use crate::monitor::Monitor;
+use crate::node::Node;
+use crate::storage::reserve::Purpose;
+use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::blocking;
+use std::collections::BTreeMap;
 
 /// What the log takes on this node's disk, and what is left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +26,7 @@ impl Monitor {
     /// # Errors
     /// If the length of a file cannot be read.
     pub async fn disk_use(&self) -> Result<DiskUse, ReadError> {
-        let reader = self.node.log_store().reader().clone();
+        let reader = self.node.log_reader().clone();
         let space = self.node.disk_space().clone();
         let turn = self.node.group.process.measuring.clone().lock_owned().await;
         let (segments, bytes, free_bytes, _) =
@@ -37,6 +41,21 @@ impl Monitor {
         self.node.disk_space().reserve_bytes()
     }
 
+    /// The bytes that relocation needs to move the oldest segment on a full disk.
+    pub fn relocation_room_bytes(&self) -> u64 {
+        self.node.disk_space().relocation_room_bytes()
+    }
+
+    /// The size in bytes at which the log begins a new segment. It grows with the checkpoints.
+    pub fn segment_bytes(&self) -> u64 {
+        self.node.config().log.segment_bytes(self.checkpoint_bytes())
+    }
+
+    /// The followers that have reported a full disk to this leader, by node id.
+    pub fn full_followers(&self) -> BTreeMap<u64, NoSpace> {
+        self.node.peers().contact().full()
+    }
+
     /// Whether the disk has no space for the largest batch beside the reserve.
     pub fn is_disk_full(&self) -> bool {
         let config = self.node.config();
@@ -49,5 +68,30 @@ impl Monitor {
     /// is stalled.
     pub fn disk_free_bytes(&self) -> Option<u64> {
         self.node.disk_space().recent()
+    }
+}
+
+/// The free space of the leader, and of the followers that it needs.
+pub struct Disks {
+    /// The room outside the reserve.
+    pub room_bytes: u64,
+    /// The room for entries that free space, which may use a part of the reserve.
+    pub freeing_room_bytes: u64,
+    pub is_full: bool,
+}
+
+impl Disks {
+    pub fn of(node: &Node) -> Disks {
+        let monitor = node.monitor();
+        let reserve_bytes = node.disk_space().reserve_bytes();
+        let free_bytes = monitor.disk_free_bytes().unwrap_or(u64::MAX);
+        let freeing_room_bytes = Purpose::Freeing.room_bytes(free_bytes, reserve_bytes);
+
+        let Some(follower) = monitor.blocked_by_full_disks() else {
+            let room_bytes = free_bytes.saturating_sub(reserve_bytes);
+            return Disks { room_bytes, freeing_room_bytes, is_full: monitor.is_disk_full() };
+        };
+        let follower_room_bytes = Purpose::Freeing.room_bytes(follower.free_bytes, follower.reserve_bytes);
+        Disks { room_bytes: 0, freeing_room_bytes: freeing_room_bytes.min(follower_room_bytes), is_full: true }
     }
 }

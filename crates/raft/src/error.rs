@@ -66,7 +66,7 @@ impl From<Unreadable> for ProduceError {
 
 impl ProduceError {
     /// The leader responded with the outcome of another kind of entry.
-    pub(crate) fn unexpected(outcome: &Outcome) -> ProduceError {
+    pub fn unexpected(outcome: &Outcome) -> ProduceError {
         ProduceError::Unknown { reason: format!("the entry was applied as {outcome:?}") }
     }
 }
@@ -87,15 +87,6 @@ pub enum ReadError {
     NotLeader { leader: Option<LeaderHint> },
     #[error("cannot reach a majority of the voters: {reason}")]
     NoQuorum { reason: String },
-    #[error("{0}")]
-    Stopped(StopReason),
-}
-
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum TrimError {
-    #[error(transparent)]
-    Produce(#[from] ProduceError),
-    /// The trim is committed. The next start frees the disk space.
     #[error("{0}")]
     Stopped(StopReason),
 }

@@ -1,14 +1,11 @@
 //! Keeps the state within the leader's [`StateLimits`], also while entries are proposed and not applied yet.
 
 use crate::error::ProduceError;
-use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::pending_growth::Admitted;
 use seedlog_runtime::clock;
-use seedlog_state::State;
-use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::Decoded;
-use seedlog_state::limits::{Growth, StateLimits};
+use seedlog_state::limits::Growth;
 use seedlog_state::refusal::Refusal;
 
 impl Node {
@@ -49,32 +46,5 @@ impl Node {
                 return Err(ProduceError::Busy { reason: format!("with the changes in progress, {refusal}") });
             }
         }
-    }
-}
-
-impl Monitor {
-    /// The limits that hold while this node leads.
-    pub fn limits(&self) -> &StateLimits {
-        &self.node.config().limits
-    }
-
-    /// The state after the last applied entry. The copy is cheap, and further entries do not wait for its holder.
-    pub fn state(&self) -> State {
-        self.node.applied().state.clone()
-    }
-
-    /// As [`Monitor::state`], with the id of that entry.
-    pub fn checkpoint(&self) -> Checkpoint {
-        self.node.applied().clone()
-    }
-
-    /// The index of the last applied entry. 0 before the first one.
-    pub fn applied_index(&self) -> u64 {
-        self.node.progress().now().last.map_or(0, |last| last.index)
-    }
-
-    /// About the size of the next checkpoint on the disk.
-    pub fn checkpoint_bytes(&self) -> u64 {
-        self.node.log_store().reader().checkpoint_bytes()
     }
 }

@@ -3,7 +3,6 @@
 //! A member must also copy all that relocation and compaction append, and a purge makes it start over with a snapshot.
 //! So the leader postpones both while a member is catching up. A member that is too slow to catch up delays nothing.
 
-use crate::held_back::AwaitedMember;
 use crate::node::Node;
 use crate::status::Role;
 use seedlog_runtime::clock;
@@ -20,6 +19,14 @@ const SETTLE_CHECKS: u32 = 3;
 const GRACE_CHECKS: u32 = 20;
 /// The measured bytes are halved this often, so that they stand for about the last minute.
 const HALF_LIFE_CHECKS: u32 = 30;
+
+/// A member that is catching up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AwaitedMember {
+    pub node_id: u64,
+    /// The first entry that it lacks.
+    pub next_index: u64,
+}
 
 /// The measurements since a member began to lag.
 #[derive(Default)]
@@ -74,7 +81,7 @@ impl Tracker {
         let old_index = if self.applied.len() == LAG_CHECKS { self.applied.pop_front().flatten() } else { None };
         self.applied.push_back(status.applied_index);
 
-        let first_index = node.log_store().reader().first_index();
+        let first_index = node.log_reader().first_index();
         let full = node.peers().contact().full();
         let mut earlier = std::mem::take(&mut self.lags);
         let mut awaited = Vec::new();
@@ -115,7 +122,8 @@ pub(crate) async fn run(node: Node) {
 }
 
 impl Node {
-    pub(crate) fn awaited_member(&self) -> Option<AwaitedMember> {
+    /// The member for which this leader postpones rewrites and purges.
+    pub fn awaited_member(&self) -> Option<AwaitedMember> {
         *self.group.awaited_member.borrow()
     }
 }

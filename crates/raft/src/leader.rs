@@ -18,8 +18,35 @@ pub enum Leading {
     Unknown,
 }
 
+/// Why one attempt of [`Node::call_leader`] failed.
+pub enum AttemptError<E> {
+    /// It is safe to repeat the call at the next leader.
+    Retriable(E),
+    Final(E),
+}
+
 impl Node {
-    pub(crate) fn leader_now(&self) -> Leading {
+    /// Runs `attempt` with one leader after another until it succeeds. If no leader is known at `deadline`, or the node
+    /// has stopped, `attempt` gets [`Leading::Unknown`].
+    ///
+    /// # Errors
+    /// The first final error, or the last retriable one once `deadline` has passed.
+    pub async fn call_leader<T, E, F>(&self, deadline: Instant, attempt: impl Fn(Leading) -> F) -> Result<T, E>
+    where
+        F: Future<Output = Result<T, AttemptError<E>>>,
+    {
+        let mut tried = None;
+        loop {
+            let leading = self.next_leader(tried.as_ref(), deadline).await;
+            match attempt(leading.clone()).await {
+                Ok(value) => return Ok(value),
+                Err(AttemptError::Retriable(_)) if clock::now() < deadline => tried = Some(leading),
+                Err(AttemptError::Retriable(error) | AttemptError::Final(error)) => return Err(error),
+            }
+        }
+    }
+
+    pub fn leader_now(&self) -> Leading {
         let seen = self.server_metrics().borrow_watched();
         match seen.current_leader {
             None => Leading::Unknown,
@@ -42,7 +69,7 @@ impl Node {
     }
 
     /// Returns when this node has learnt of another leader than `leading`, or knows none.
-    pub(crate) async fn leader_differs(&self, leading: &Leading) {
+    pub async fn leader_differs(&self, leading: &Leading) {
         let mut seen = self.raft().server_metrics();
         while self.leader_now() == *leading && seen.changed().await.is_ok() {}
     }
@@ -61,7 +88,7 @@ impl Node {
 
     /// Waits for another leader than `tried`, which refused the call. After a heartbeat, returns the same leader again:
     /// a new leader refuses calls until a majority has confirmed it.
-    pub(crate) async fn next_leader(&self, tried: Option<&Leading>, deadline: Instant) -> Leading {
+    async fn next_leader(&self, tried: Option<&Leading>, deadline: Instant) -> Leading {
         if tried.is_none()
             && let now @ (Leading::ThisNode | Leading::OtherNode(_)) = self.leader_now()
         {

@@ -1,6 +1,5 @@
 //! [`Monitor`]: the status of a node. `ready.rs` and `observe.rs` have further methods.
 
-use crate::compaction::CompactionStatus;
 use crate::measures::Measures;
 use crate::node::Node;
 use crate::repair::counters::RepairCounters;
@@ -11,7 +10,13 @@ use crate::storage::sync_latency::SyncLatency;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 use seedlog_runtime::clock;
+use seedlog_state::State;
+use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::groups::Groups;
+use seedlog_state::limits::StateLimits;
+use seedlog_state::topics::{TopicId, TopicInfo, Topics};
 use seedlog_trace::Tracer;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Tells the role, the readiness and the figures of a node. It gives no records and changes nothing.
@@ -28,11 +33,6 @@ impl Node {
 }
 
 impl Monitor {
-    /// The progress and the problems of this node's compaction passes.
-    pub fn compaction(&self) -> CompactionStatus {
-        self.node.group.compaction.borrow().clone()
-    }
-
     #[ref_cast_custom]
     fn of(node: &Node) -> &Monitor;
 
@@ -91,5 +91,74 @@ impl Monitor {
     /// As [`Node::stop_reason`].
     pub fn stop_reason(&self) -> Option<StopReason> {
         self.node.stop_reason()
+    }
+}
+
+/// These methods show the applied state of this node.
+impl Monitor {
+    /// The limits that hold while this node leads.
+    pub fn limits(&self) -> &StateLimits {
+        &self.node.config().limits
+    }
+
+    /// The state after the last applied entry. The copy is cheap, and further entries do not wait for its holder.
+    pub fn state(&self) -> State {
+        self.node.applied().state.clone()
+    }
+
+    /// As [`Monitor::state`], with the id of that entry.
+    pub fn checkpoint(&self) -> Checkpoint {
+        self.node.applied().clone()
+    }
+
+    /// The index of the last applied entry. 0 before the first one.
+    pub fn applied_index(&self) -> u64 {
+        self.node.progress().now().last.map_or(0, |last| last.index)
+    }
+
+    /// About the size of the next checkpoint on the disk.
+    pub fn checkpoint_bytes(&self) -> u64 {
+        self.node.log_reader().checkpoint_bytes()
+    }
+
+    /// Sorted by name.
+    pub fn topics(&self) -> Vec<TopicInfo> {
+        self.state().topics.infos()
+    }
+
+    /// Sorted.
+    pub fn topic_names(&self) -> Vec<String> {
+        self.state().topics.iter().map(|topic| topic.name.to_string()).collect()
+    }
+
+    pub fn topic_name(&self, id: TopicId) -> Option<Arc<str>> {
+        Some(self.node.applied().state.topics.get(id)?.name.clone())
+    }
+
+    /// For how many milliseconds the leaders have counted the age of records.
+    pub fn counted_ms(&self) -> u64 {
+        self.node.applied().state.ages.counted_ms()
+    }
+
+    /// The length of the frames of all records. After a trim, this is an estimate.
+    pub fn live_bytes(&self) -> u64 {
+        self.state().topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add)
+    }
+
+    /// How many producers the log remembers.
+    pub fn producers(&self) -> usize {
+        self.node.applied().state.producers.len()
+    }
+
+    /// The groups and the topics after the last applied entry. See [`Monitor::state`].
+    pub fn groups(&self) -> (Arc<Groups>, Arc<Topics>) {
+        let state = &self.node.applied().state;
+        (state.groups.clone(), state.topics.clone())
+    }
+
+    /// The length of all frames that were ever relocated, and the number of extents now.
+    pub fn relocated(&self) -> (u64, usize) {
+        let state = &self.node.applied().state;
+        (state.relocated_bytes, state.topics.extents())
     }
 }

@@ -1,9 +1,8 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
 use crate::backlog::Backlog;
-use crate::compaction::CompactionStatus;
-use crate::held_back::{AwaitedMember, HeldBack};
 use crate::journal::Journal;
+use crate::lagging::AwaitedMember;
 use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
 use crate::peer::addresses::{Addresses, peer_addresses};
@@ -28,6 +27,7 @@ use seedlog_runtime::{clock, select, watch};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
@@ -64,7 +64,6 @@ pub(crate) struct RaftGroup {
     pub server_metrics: ServerMetrics,
     pub peers: Peers,
     pub forwarder: Forwarder,
-    pub coordinator: crate::group_queue::Queue,
     pub log_store: LogStore,
     pub repairer: SegmentRepairer,
     pub queue: Queue,
@@ -72,11 +71,9 @@ pub(crate) struct RaftGroup {
     pub state: SharedState,
     /// The node has freed what the commands before this index allow.
     pub freed: watch::Sender<u64>,
-    pub held_back: watch::Sender<Option<HeldBack>>,
     pub awaited_member: watch::Sender<Option<AwaitedMember>>,
     /// What this leader has appended, except by rewriting, since `lagging.rs` last took this value.
     pub client_bytes: AtomicU64,
-    pub compaction: watch::Sender<CompactionStatus>,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub disk_full_refusals: watch::Sender<u64>,
     /// The uncommitted entries that this node has proposed or forwarded.
@@ -107,6 +104,16 @@ impl Node {
     /// Returns the first reason to stop, when the node has stopped.
     pub async fn stopped(&self) -> StopReason {
         self.group.process.stop.stopped().await
+    }
+
+    /// Runs `task` in the background, and drops it when the node stops.
+    pub fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.group.process.stop.spawn_until_stopped(task);
+    }
+
+    /// Follows the purges: this node has freed the disk space that the commands before the watched index allow.
+    pub fn watch_freed(&self) -> watch::Receiver<u64> {
+        self.group.freed.subscribe()
     }
 
     /// Ends the streams that other nodes have open to this node, after the responses to their requests. A node waits
@@ -148,7 +155,7 @@ impl Node {
         self.group.process.stop.shutdown();
     }
 
-    pub(crate) fn config(&self) -> &NodeConfig {
+    pub fn config(&self) -> &NodeConfig {
         &self.group.process.config
     }
 
@@ -177,12 +184,12 @@ impl Node {
         &self.log_store().shared().journal
     }
 
-    pub(crate) fn progress(&self) -> &Progress {
+    pub fn progress(&self) -> &Progress {
         &self.group.progress
     }
 
     /// The state at the last applied entry. The state machine waits while a task holds it.
-    pub(crate) fn applied(&self) -> std::sync::MutexGuard<'_, Checkpoint> {
+    pub fn applied(&self) -> impl Deref<Target = Checkpoint> {
         self.group.state.lock().expect("no holder panics")
     }
 

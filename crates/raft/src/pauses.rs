@@ -15,7 +15,7 @@ use std::time::Duration;
 /// The request may have been sent before the end of a pause. It has had no effect.
 #[derive(Debug, thiserror::Error)]
 #[error("the node was paused for {paused_for:.1?}, so this request may be stale; send it again")]
-pub(crate) struct StaleRequest {
+pub struct StaleRequest {
     paused_for: Duration,
 }
 
@@ -49,7 +49,7 @@ impl Node {
     }
 
     /// Call this after names and relative offsets are resolved, right before a command is appended or forwarded.
-    pub(crate) fn check_request_is_fresh(&self) -> Result<(), StaleRequest> {
+    pub fn check_request_is_fresh(&self) -> Result<(), StaleRequest> {
         let Some(received_at) = self.request_received_at else { return Ok(()) };
         let pause = self.group.process.pauses.pause_affecting(received_at);
         pause.map_or(Ok(()), |pause| Err(StaleRequest { paused_for: pause.length }))

@@ -1,4 +1,4 @@
-//! Writes records. One produce call is one Raft entry.
+//! Proposes entries: admits them, appends them or forwards them to the leader, and waits for their outcomes.
 //!
 //! Concurrent calls share a write and a sync without a task of ours: openraft appends all its queued entries together,
 //! and the writer writes all queued appends as one batch.
@@ -7,9 +7,8 @@ use crate::admission::Draft;
 use crate::backlog::Place;
 use crate::error::ProduceError;
 use crate::journal::{Forward, Traced, to_leader};
-use crate::leader::{self, Leading};
+use crate::leader::{self, AttemptError, Leading};
 use crate::node::Node;
-use crate::partition::Partition;
 use crate::peer::budget::payload_bytes_max;
 use crate::peer::{Applied, AppliedEntry};
 use crate::responder::Responder;
@@ -17,7 +16,7 @@ use crate::stop::StopReason;
 use crate::storage::disk_space::{Full, Reservation};
 use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
-use crate::types::{Proposal, TypeConfig, entry_id};
+use crate::types::{Proposal, TypeConfig, WriteError, entry_id};
 use futures_util::future::BoxFuture;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -25,12 +24,11 @@ use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
-use seedlog_state::entry::{Append, Conditions, Kind};
-use seedlog_state::history::Bookmark;
 use seedlog_state::{Command, Outcome};
 use seedlog_trace::Call;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// The most disk space that an entry needs beside its records: the headers of batch and frame, padding, an index row
@@ -40,20 +38,7 @@ pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 296;
 /// The memory for uncommitted commands that free disk space. It is their own, so that they never wait behind records.
 pub(crate) const FREEING_BYTES_MAX: usize = 1 << 20;
 
-/// The position of records that are committed: a majority of the voters has synced them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Produced {
-    /// With a gap, these two include its offsets.
-    pub first_offset: u64,
-    pub count: u32,
-    pub term: u64,
-    /// The log already had these records: an earlier call had the same producer and sequence.
-    pub repeated: bool,
-    /// The leader's bookmark after these records.
-    pub bookmark: Option<Bookmark>,
-}
-
-/// A proposed batch. Dropping this value does not withdraw the batch.
+/// A proposed entry. Dropping this value does not withdraw the entry.
 pub struct Pending {
     response: Response,
     node: Node,
@@ -77,100 +62,17 @@ struct Permits {
     place: Option<Place>,
 }
 
-impl Partition {
-    /// Appends all records of the batch or none, and returns when they are committed and applied. A node that is not
-    /// the leader forwards the batch to the leader, and waits for one if none is known. The batch goes to this
-    /// partition, whichever one it names.
-    ///
-    /// # Errors
-    /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
-    pub async fn produce(&self, batch: impl Into<Append>) -> Result<Produced, ProduceError> {
-        self.produce_for(None, batch).await
-    }
-
-    /// As [`Partition::produce`], for a call that may be traced.
-    ///
-    /// # Errors
-    /// As [`Partition::produce`].
-    pub async fn produce_for(
-        &self,
-        call: Option<&Arc<Call>>,
-        batch: impl Into<Append>,
-    ) -> Result<Produced, ProduceError> {
-        let draft = self.encode(batch.into())?;
-        produced(self.node.persist(call, &draft).await?)
-    }
-
-    /// Proposes the batch and returns without waiting for the outcome. If one task proposes two batches in turn, the
-    /// log has them in this order. Unlike [`Partition::produce`], this function does not try again.
-    ///
-    /// # Errors
-    /// As [`Partition::produce`].
-    pub async fn propose(&self, batch: impl Into<Append>) -> Result<Pending, ProduceError> {
-        self.propose_for(None, batch).await
-    }
-
-    /// As [`Partition::propose`], for a call that may be traced.
-    ///
-    /// # Errors
-    /// As [`Partition::produce`].
-    pub async fn propose_for(
-        &self,
-        call: Option<&Arc<Call>>,
-        batch: impl Into<Append>,
-    ) -> Result<Pending, ProduceError> {
-        let draft = self.encode(batch.into())?;
-        let deadline = clock::now() + self.node.config().leader_wait_max;
-        let leading = self.node.leader(deadline).await;
-        self.node.submit(&leading, call, &draft).await
-    }
-
-    fn encode(&self, batch: Append) -> Result<Draft, ProduceError> {
-        if batch.batch.count() == 0 && batch.gap == 0 {
-            return Err(ProduceError::Empty);
-        }
-        let max = self.node.config().produce_bytes_max;
-        // This check comes before the encoding, so that the limit also bounds the memory for the copy.
-        let bytes = batch.batch.bytes().len();
-        if bytes > max {
-            return Err(ProduceError::TooLarge { bytes, max });
-        }
-
-        let Append { conditions, gap, batch, .. } = batch;
-        // The batch of an idempotent producer may be a retry, which is not refused.
-        let will_be_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
-        // The state machine still decides, because this node's state may be stale. It needs no records for that.
-        let batch = if will_be_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
-
-        let payload = Append { partition: self.id, conditions, gap, batch }.encode();
-        Ok(Draft::decode(Kind::Records, payload.into())?)
-    }
-
-    /// The next offset and the fencing token only grow, and a deleted partition never returns.
-    fn can_never_hold(&self, conditions: &Conditions) -> bool {
-        if *conditions == Conditions::default() {
-            return false;
-        }
-
-        let applied = self.node.applied();
-        let Some((partition, settings)) = applied.state.topics.with_settings(self.id) else { return true };
-        let is_past = conditions.expected_offset.is_some_and(|expected| expected < partition.next_offset);
-        let is_fenced = conditions.fencing_token.is_some_and(|token| token < settings.fence.token);
-        is_past || is_fenced
-    }
-}
-
 impl Node {
     /// Proposes a command, and returns what the log did with it.
     ///
     /// # Errors
-    /// As [`Partition::produce`].
+    /// As [`Node::persist`].
     pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProduceError> {
         Ok(self.commit_command(command).await?.outcome)
     }
 
     /// As [`Node::submit_command`], with the term and the bookmark.
-    pub(crate) fn commit_command(&self, command: Command) -> BoxFuture<'_, Applied> {
+    pub fn commit_command(&self, command: Command) -> BoxFuture<'_, Applied> {
         Box::pin(async move {
             let draft = Draft::from(command);
             let applied = self.persist(None, &draft).await;
@@ -187,11 +89,13 @@ impl Node {
     }
 
     /// Proposes the entry to one leader after another, as long as it is certain that none has appended it.
-    async fn persist(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Applied {
+    /// Returns when the entry is committed and applied.
+    ///
+    /// # Errors
+    /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
+    pub async fn persist(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Applied {
         let deadline = clock::now() + self.config().leader_wait_max;
-        let mut tried = None;
-        loop {
-            let leading = self.next_leader(tried.as_ref(), deadline).await;
+        self.call_leader(deadline, |leading| async move {
             let applied = match self.submit(&leading, call, draft).await {
                 Ok(pending) => pending.applied().await,
                 Err(refused) => Err(refused),
@@ -200,11 +104,47 @@ impl Node {
             // With a stalled disk, this node may not learn of its successor for a long time.
             let is_stalled_leader = leading == Leading::ThisNode && self.monitor().check_disk().is_err();
             let is_stuck = is_stalled_leader || self.monitor().is_removed();
-            match applied {
-                Err(ProduceError::NotLeader { .. }) if clock::now() < deadline && !is_stuck => tried = Some(leading),
-                applied => return applied,
+            applied.map_err(|error| match error {
+                ProduceError::NotLeader { .. } if !is_stuck => AttemptError::Retriable(error),
+                _ => AttemptError::Final(error),
+            })
+        })
+        .await
+    }
+
+    /// Proposes the entry to the current leader, and neither waits for the outcome nor tries again. The entries that one
+    /// task proposes in turn keep their order.
+    ///
+    /// # Errors
+    /// As [`Node::persist`].
+    pub async fn propose(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
+        let deadline = clock::now() + self.config().leader_wait_max;
+        let leading = self.leader(deadline).await;
+        self.submit(&leading, call, draft).await
+    }
+
+    /// Commits a command that this node issues as the leader: its run id, a time count or a new feature level.
+    ///
+    /// These commands skip admission. They are tiny, no client can flood the log with them, and the cluster needs them
+    /// even when the memory or the disk is full. They are never forwarded, and leave the log's append time as it is.
+    pub(crate) async fn write_without_admission(&self, command: Command) -> Result<Outcome, WriteError> {
+        let proposal = Proposal::new(true, 0, command.encode().into());
+        Ok(self.raft().client_write(proposal).await?.data)
+    }
+
+    /// Commits that the monotonic clock of this node has run for `elapsed` while it led in `term`.
+    ///
+    /// # Errors
+    /// If the time count may be missing in the log.
+    pub fn commit_time_count(&self, term: u64, elapsed: Duration) -> BoxFuture<'_, Result<(), ProduceError>> {
+        let command = Command::CountTime { term, ms: elapsed.as_millis() as u64 };
+        Box::pin(async move {
+            match clock::timeout(self.config().response_timeout, self.write_without_admission(command)).await {
+                Ok(Ok(_)) => Ok(()),
+                Ok(Err(error)) => Err(ProduceError::Unknown { reason: error.to_string() }),
+                Err(late) => Err(ProduceError::Unknown { reason: late.to_string() }),
             }
-        }
+        })
     }
 
     async fn submit(
@@ -229,7 +169,7 @@ impl Node {
     }
 
     /// Proposes an entry on this node, which does not forward it.
-    pub(crate) async fn propose_here(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
+    pub async fn propose_here(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
         if self.monitor().check_disk().is_err() {
             // This node is about to transfer the leadership. New entries would only take memory.
             return Err(ProduceError::NotLeader { leader: None });
@@ -272,7 +212,7 @@ impl Node {
         }
     }
 
-    /// Every entry passes here before it is proposed or forwarded. Reserves its memory and its place in the backlog.
+    /// Reserves the memory of an entry and its share of the backlog, before the entry is proposed or forwarded.
     async fn admit(&self, draft: &Draft) -> Result<Permits, ProduceError> {
         let deadline = clock::now() + self.config().leader_wait_max;
         let memory = self.reserve_memory(draft).await?;
@@ -423,19 +363,6 @@ impl Node {
     }
 }
 
-fn produced(AppliedEntry { term, outcome, bookmark }: AppliedEntry) -> Result<Produced, ProduceError> {
-    match outcome {
-        Outcome::Appended { first_offset, count } => {
-            Ok(Produced { first_offset, count, term, bookmark, repeated: false })
-        }
-        Outcome::Repeated { first_offset, count } => {
-            Ok(Produced { first_offset, count, term, bookmark, repeated: true })
-        }
-        Outcome::Refused(refusal) => Err(refusal.into()),
-        other => Err(ProduceError::unexpected(&other)),
-    }
-}
-
 impl Pending {
     /// The same proposal, which belongs to `call`.
     fn traced(self, call: Option<&Arc<Call>>, forward: Option<Forward>) -> Pending {
@@ -443,14 +370,8 @@ impl Pending {
         Pending { traced: call.map(|call| Traced { call: call.clone(), proposed, forward }), ..self }
     }
 
-    /// # Errors
-    /// As [`Partition::produce`].
-    pub async fn outcome(self) -> Result<Produced, ProduceError> {
-        produced(self.applied().await?)
-    }
-
     /// The entry's term and its outcome.
-    pub(crate) async fn applied(self) -> Applied {
+    pub async fn applied(self) -> Applied {
         let Pending { response, node, deadline, traced, _reserved } = self;
         let mut entry = None;
         let receiving = async {

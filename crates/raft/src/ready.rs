@@ -4,7 +4,7 @@
 //! leader that is dead. So a node is ready only while a majority of the voters has been heard within
 //! [`NodeConfig::silence_max`](crate::NodeConfig): by this node if it leads, else by its leader, whose requests say so.
 
-use crate::error::NotReady;
+use crate::error::{NotReady, ReadError};
 use crate::leader::Leading;
 use crate::monitor::Monitor;
 use crate::node::Node;
@@ -49,6 +49,11 @@ impl Monitor {
     /// Whether [`Monitor::ready`] would return at once.
     pub fn is_ready(&self) -> bool {
         self.why_not_ready().is_none()
+    }
+
+    /// Whether this node has caught up with a leader since it started or was last out of service.
+    pub fn has_caught_up(&self) -> bool {
+        self.node.group.readiness.has_caught_up.load(Ordering::Relaxed) || self.is_ready()
     }
 
     /// Returns when the node is not ready, or has stopped.
@@ -450,6 +455,21 @@ async fn ask_peers_if_leaderless(node: &Node) -> bool {
         }
     }
     true
+}
+
+impl Node {
+    /// As [`Node::linearize`], and notes the success for [`Monitor::has_caught_up`].
+    ///
+    /// # Errors
+    /// If there is no leader, or no majority responds to the leader.
+    pub async fn catch_up_with_leader(&self) -> Result<(), ReadError> {
+        self.linearize().await?;
+        let readiness = &self.group.readiness;
+        if !*readiness.is_out_of_service.borrow() {
+            readiness.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

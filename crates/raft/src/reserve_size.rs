@@ -5,9 +5,9 @@
 //! also a little larger than the originals.
 
 use crate::node::Node;
-use crate::rewriting::ENTRY_BYTES_MIN;
 use seedlog_log::EXTENT_BYTES;
 use seedlog_runtime::{blocking, clock};
+use seedlog_state::cleaner::RELOCATION_TARGET_BYTES_MIN;
 
 /// About what an extent adds to each checkpoint.
 const EXTENT_CHECKPOINT_BYTES: u64 = 32;
@@ -20,8 +20,8 @@ pub(crate) async fn run(node: Node) {
     let mut may_lack_room = node.config().reserve_grows;
     let mut has_warned = false;
     loop {
-        let reader = node.log_store().reader();
-        let segment_bytes = node.config().log.segment_bytes(reader.checkpoint_bytes());
+        let reader = node.log_reader();
+        let segment_bytes = node.monitor().segment_bytes();
         let largest_bytes = reader.segment_sizes().fold(segment_bytes, u64::max);
         space.set_relocation_needs(2 * largest_bytes, overhead_bytes(&node, segment_bytes));
         space.note_log(reader);
@@ -49,10 +49,9 @@ fn overhead_bytes(node: &Node, segment_bytes: u64) -> u64 {
     let segments = live_bytes.div_ceil(segment_bytes);
 
     let unused_extents = node.config().limits.extents.saturating_sub(topics.extents()) as u64;
-    let new_extents = segments.saturating_mul(partitions).saturating_add(live_bytes / ENTRY_BYTES_MIN);
+    let new_extents = segments.saturating_mul(partitions).saturating_add(live_bytes / RELOCATION_TARGET_BYTES_MIN);
     let new_extents = new_extents.min(unused_extents);
-    let mean_checkpoint_bytes =
-        node.log_store().reader().checkpoint_bytes() + new_extents * EXTENT_CHECKPOINT_BYTES / 2;
+    let mean_checkpoint_bytes = node.log_reader().checkpoint_bytes() + new_extents * EXTENT_CHECKPOINT_BYTES / 2;
 
     let overhead_bytes = segments.saturating_mul(mean_checkpoint_bytes).saturating_add(new_extents * EXTENT_BYTES);
     overhead_bytes.min(live_bytes / LIVE_PER_OVERHEAD_MIN)

@@ -4,7 +4,6 @@
 use crate::error::ProduceError;
 use crate::leader::Leading;
 use crate::node::Node;
-use crate::types::Proposal;
 use rand::Rng as _;
 use seedlog_runtime::{clock, select};
 use seedlog_state::Command;
@@ -20,9 +19,8 @@ pub(crate) async fn begin(node: Node) {
             }
         }
 
-        let proposal = Proposal::new(true, 0, Command::NewRun { run_id }.encode().into());
         let is_applied = select! {
-            written = node.raft().client_write(proposal) => written.is_ok(),
+            written = node.write_without_admission(Command::NewRun { run_id }) => written.is_ok(),
             () = node.leader_differs(&Leading::ThisNode) => false,
         };
         if is_applied {

@@ -29,7 +29,7 @@ use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
 use crate::storage::writer::{self, Queue};
 use crate::types::{self, Membership, Peer, TypeConfig, Vote};
-use crate::{cleaner, coordinator, copies, group_queue, lagging, pauses, ready, reserve_size, retention};
+use crate::{copies, lagging, pauses, ready, reserve_size};
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
@@ -111,20 +111,16 @@ impl Node {
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
 
         let (ended_calls, traced_calls) = EndedCalls::new(config.tracer.clone());
-        let (coordinator, group_requests) = group_queue::Queue::new();
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
-        let group = new_raft_group(process, raft, storage, coordinator, &opener, &past, repaired);
+        let group = new_raft_group(process, raft, storage, &opener, &past, repaired);
         let node = Node { group: Arc::new(group), request_received_at: None };
 
-        spawn_until_stopped(&node.group.process.stop, purge::run(node.clone(), snapshot));
+        node.spawn_until_stopped(purge::run(node.clone(), snapshot));
         spawn_tasks(&node);
         if node.config().tracer.is_on() {
             drop(spawn(journal::run(node.clone(), traced_calls)));
         }
 
-        drop(spawn(retention::run(node.clone())));
-        spawn_until_stopped(&node.group.process.stop, cleaner::run(node.clone()));
-        spawn_until_stopped(&node.group.process.stop, coordinator::run(node.clone(), group_requests));
         Ok(node)
     }
 }
@@ -166,7 +162,6 @@ fn new_process(
         disk_space: storage.disk_space.clone(),
         in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
         freeing: Arc::new(Semaphore::new(crate::produce::FREEING_BYTES_MAX)),
-        topic_changes: Arc::new(Semaphore::new(crate::topics::CHANGES_MAX)),
         measuring: Arc::default(),
         reads: Arc::new(Semaphore::new(Budget::current().reads())),
         pauses: PauseDetector::new(),
@@ -183,7 +178,6 @@ fn new_raft_group(
     process: Process,
     raft: Raft,
     storage: Storage,
-    coordinator: group_queue::Queue,
     opener: &LogOpener,
     past: &Past,
     repaired: Option<usize>,
@@ -194,17 +188,14 @@ fn new_raft_group(
         raft,
         peers: opener.peers.clone(),
         forwarder: Forwarder::new(opener.peers.clone(), config.response_timeout),
-        coordinator,
         log_store: storage.log,
         repairer: storage.repairer,
         queue: storage.queue,
         progress: storage.progress,
         state: storage.state,
         freed: watch::channel(0).0,
-        held_back: watch::channel(None).0,
         awaited_member: watch::channel(None).0,
         client_bytes: AtomicU64::new(0),
-        compaction: watch::channel(Default::default()).0,
         disk_full_refusals: watch::channel(0).0,
         backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
         pending_growth: PendingGrowth::new(),
@@ -225,10 +216,10 @@ fn new_raft_group(
 }
 
 fn spawn_tasks(node: &Node) {
-    spawn_until_stopped(&node.group.process.stop, crate::run::begin(node.clone()));
-    spawn_until_stopped(&node.group.process.stop, pauses::detect(node.clone()));
-    spawn_until_stopped(&node.group.process.stop, reserve_size::run(node.clone()));
-    spawn_until_stopped(&node.group.process.stop, lagging::run(node.clone()));
+    node.spawn_until_stopped(crate::run::begin(node.clone()));
+    node.spawn_until_stopped(pauses::detect(node.clone()));
+    node.spawn_until_stopped(reserve_size::run(node.clone()));
+    node.spawn_until_stopped(lagging::run(node.clone()));
     drop(spawn(transfer::on_full_disk(node.clone())));
     drop(spawn(transfer::on_damage(node.clone())));
     drop(spawn(transfer::on_stall_or_firewall(node.clone())));
@@ -238,7 +229,7 @@ fn spawn_tasks(node: &Node) {
 
     let stop = node.group.process.stop.clone();
     let probe = node.disk_space().clone().probe();
-    spawn_until_stopped(&node.group.process.stop, async move { stop.fail(probe.await) });
+    node.spawn_until_stopped(async move { stop.fail(probe.await) });
 }
 
 /// What the node's disk says about its past.
@@ -327,20 +318,10 @@ impl Storage {
         let progress = Progress::new((&recovered.checkpoint).into());
         let state_machine = StateMachine::new(recovered.checkpoint, start, log.clone(), progress.clone());
         let state = state_machine.shared_state();
-        spawn_until_stopped(stop, worker.run(state.clone()));
+        stop.spawn_until_stopped(worker.run(state.clone()));
 
         (Storage { log, state, progress, queue, repairer, disk_space }, state_machine)
     }
-}
-
-fn spawn_until_stopped(stop: &Stop, task: impl Future<Output = ()> + Send + 'static) {
-    let stop = stop.clone();
-    drop(spawn(async move {
-        select! {
-            _ = stop.stopped() => {}
-            () = task => {}
-        }
-    }));
 }
 
 fn raft_config(config: &NodeConfig) -> Result<openraft::Config, StartError> {

@@ -1,6 +1,6 @@
 //! Records why the node stopped. The first reason stays.
 
-use seedlog_runtime::watch;
+use seedlog_runtime::{select, spawn, watch};
 use std::fmt;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,6 +19,16 @@ pub struct Stop {
 }
 
 impl Stop {
+    pub fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let stop = self.clone();
+        drop(spawn(async move {
+            select! {
+                _ = stop.stopped() => {}
+                () = task => {}
+            }
+        }));
+    }
+
     pub fn fail(&self, reason: impl fmt::Display) {
         if self.set(StopReason::Failed(reason.to_string())) {
             tracing::error!(%reason, "the node is stopping");

@@ -5,6 +5,7 @@ use crate::storage::reserved::Reserved;
 use bytes::Bytes;
 use derive_more::Display;
 use openraft::entry::RaftEntry as _;
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{BadPayload, CheckedBytes, Entry, EntryId, Kind};
@@ -40,6 +41,7 @@ pub type Membership = openraft::Membership<u64, Peer>;
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 pub type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Checkpoint>;
+pub type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
 

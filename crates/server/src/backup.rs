@@ -20,7 +20,7 @@ pub fn backup(
     service: Service,
     request: BackupRequest,
 ) -> Result<impl Stream<Item = Result<BackupResponse, ApiError>>, ApiError> {
-    let node = service.open_cluster_for(Permission::BACKUP)?.clone();
+    let node = service.open_cluster_for(Permission::BACKUP)?.node().clone();
     let (responses, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
         // One response is in the channel, and the next one waits for it.

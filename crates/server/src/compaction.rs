@@ -2,7 +2,7 @@
 
 use crate::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
-use seedlog_raft::{CompactionProblem, CompactionStatus};
+use seedlog_broker::{CompactionProblem, CompactionStatus};
 use std::collections::BTreeMap;
 
 /// The most topic names in one finding.

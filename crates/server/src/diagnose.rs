@@ -32,7 +32,7 @@ impl Service {
         self.open_cluster()?;
         let mut response = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         response.findings.extend(self.held_back().map(held_back));
-        let compaction = self.monitor().compaction();
+        let compaction = self.broker_status().compaction();
         response.findings.extend(crate::compaction::findings(&compaction, |topic| self.may_see(topic)));
         response.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
         {

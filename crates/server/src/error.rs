@@ -5,7 +5,8 @@ use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;
-use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason, TrimError};
+use seedlog_broker::TrimError;
+use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason};
 use seedlog_state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 use std::ops::Range;
 

@@ -16,6 +16,7 @@ pub use login::{Passwords, ScramLogin};
 
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Identity, Permission};
+use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::{Monitor, Node};
 use seedlog_runtime::clock::Instant;
 use seedlog_runtime::memory::Rank;
@@ -24,42 +25,46 @@ use seedlog_state::access::Access;
 use std::future::pending;
 
 /// A node of which other modules see only the status, unless their caller has a permission.
-pub struct GuardedNode {
-    node: Node,
+pub struct GuardedBroker {
+    broker: Broker,
     pub acl: Option<Acl>,
     pub passwords: Passwords,
     logins: login::Logins,
 }
 
-/// The handle of the node for one request: see [`Node::for_request`]. Only [`GuardedNode::admit`] opens it.
+/// The handle of the node for one request: see [`Broker::for_request`]. Only [`GuardedBroker::admit`] opens it.
 #[derive(Clone)]
-pub struct RequestNode(Node);
+pub struct RequestBroker(Broker);
 
-impl GuardedNode {
-    pub fn new(node: Node, acl: Option<Acl>) -> GuardedNode {
-        GuardedNode { node, acl, passwords: Passwords::default(), logins: login::Logins::default() }
+impl GuardedBroker {
+    pub fn new(broker: Broker, acl: Option<Acl>) -> GuardedBroker {
+        GuardedBroker { broker, acl, passwords: Passwords::default(), logins: login::Logins::default() }
     }
 
     /// Health checks and metrics need no permission.
     pub fn monitor(&self) -> &Monitor {
-        self.node.monitor()
+        self.broker.node().monitor()
     }
 
-    pub fn for_request(&self, received_at: Instant) -> RequestNode {
-        RequestNode(self.node.for_request(received_at))
+    pub fn status(&self) -> &BrokerStatus {
+        self.broker.status()
+    }
+
+    pub fn for_request(&self, received_at: Instant) -> RequestBroker {
+        RequestBroker(self.broker.for_request(received_at))
     }
 
     /// The node, if the caller has the `permission` for `object`. Handlers come here through `open.rs`.
     pub fn admit<'a>(
         &'a self,
         caller: &Caller,
-        request: Option<&'a RequestNode>,
+        request: Option<&'a RequestBroker>,
         permission: Permission,
         object: &str,
-    ) -> Result<&'a Node, ApiError> {
+    ) -> Result<&'a Broker, ApiError> {
         if let Some(acl) = &self.acl {
             let verdict = self.judge(acl, caller, permission, object)?;
-            if verdict.needs_current_state && !self.node.access().is_current() {
+            if verdict.needs_current_state && !self.broker.access().is_current() {
                 return Err(state_unknown());
             }
             if !verdict.is_allowed {
@@ -68,7 +73,7 @@ impl GuardedNode {
             }
         }
         caller.account.promote(Rank::Client);
-        Ok(request.map_or(&self.node, |RequestNode(node)| node))
+        Ok(request.map_or(&self.broker, |RequestBroker(broker)| broker))
     }
 
     /// Whether the applied state gives the caller this permission. It selects what an admitted call shows.
@@ -84,7 +89,7 @@ impl GuardedNode {
         if !client.is_client {
             return Err(ApiError::Unauthenticated);
         }
-        let access = self.node.access().applied();
+        let access = self.broker.access().applied();
         if is_revoked(client, &access) {
             return Err(ApiError::LoginFailed);
         }
@@ -106,7 +111,7 @@ impl GuardedNode {
             return pending().await;
         };
         // The channel cannot close, because this node has the sender.
-        let _ = self.node.access().watch().wait_for(|access| is_revoked(user, access)).await;
+        let _ = self.broker.access().watch().wait_for(|access| is_revoked(user, access)).await;
         ApiError::LoginFailed
     }
 }

@@ -2,12 +2,12 @@
 
 use crate::service::Service;
 use seedlog_api::v1::HeldBack;
-use seedlog_raft::Obstacle;
+use seedlog_broker::Obstacle;
 
 impl Service {
     /// Names only the topics that the caller may see.
     pub(crate) fn held_back(&self) -> Option<HeldBack> {
-        let held = self.monitor().held_back()?;
+        let held = self.broker_status().held_back()?;
         let topics: Vec<String> = held.topics.into_iter().filter(|topic| self.may_see(topic)).collect();
         let names = if topics.is_empty() { "topics that you may not use".to_owned() } else { topics.join(", ") };
         let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));

@@ -10,7 +10,8 @@ use crate::service::Service;
 use crate::similar::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, CLUSTER, Permission};
-use seedlog_raft::{Group, Monitor, Node, Partition, Topic, Transaction};
+use seedlog_broker::{Broker, Group, Partition, Topic, Transaction};
+use seedlog_raft::{Monitor, Node};
 use seedlog_records::check_transactional_id;
 use seedlog_state::limits::User;
 use seedlog_state::settings::TopicChange;
@@ -26,7 +27,7 @@ impl Service {
             check_topic_name(topic).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
         }
         let name = name_or_default(topic);
-        Ok(Opened { node: self.check(permission, name)?, service: self, name })
+        Ok(Opened { broker: self.check(permission, name)?, service: self, name })
     }
 
     /// Opens the name of a group for a caller with this permission. The group need not exist.
@@ -57,11 +58,11 @@ impl Service {
 
     /// Opens the whole node, with all topics, for an administrator of the cluster.
     pub(crate) fn open_cluster(&self) -> Result<&Node, ApiError> {
-        self.open_cluster_for(Permission::ALTER)
+        self.open_cluster_for(Permission::ALTER).map(Broker::node)
     }
 
-    /// As [`Service::open_cluster`], with another permission for the cluster.
-    pub(crate) fn open_cluster_for(&self, permission: Permission) -> Result<&Node, ApiError> {
+    /// Opens the whole broker for a caller with this permission for the cluster.
+    pub(crate) fn open_cluster_for(&self, permission: Permission) -> Result<&Broker, ApiError> {
         self.check(permission, CLUSTER)
     }
 
@@ -73,7 +74,7 @@ impl Service {
 
     /// As [`Service::open_status`], for a request that needs a certain ACL binding.
     pub(crate) fn open_status_for(&self, permission: Permission) -> Result<&Monitor, ApiError> {
-        self.check(permission, ANY_TOPIC).map(Node::monitor)
+        self.check(permission, ANY_TOPIC).map(|broker| broker.node().monitor())
     }
 
     /// The topics that the caller may use, with all that was acknowledged before this call.
@@ -125,10 +126,10 @@ impl Service {
     }
 
     /// Without an access control list, everyone may do everything.
-    fn check(&self, permission: Permission, object: &str) -> Result<&Node, ApiError> {
-        let node = self.node().admit(self.caller(), self.request_node(), permission, object)?;
+    fn check(&self, permission: Permission, object: &str) -> Result<&Broker, ApiError> {
+        let broker = self.node().admit(self.caller(), self.request_broker(), permission, object)?;
         self.check_cluster()?;
-        Ok(node)
+        Ok(broker)
     }
 }
 
@@ -141,7 +142,7 @@ pub(crate) fn name_or_default(topic: &str) -> &str {
 /// request: a topic with the same name and another id does not count.
 pub(crate) struct Opened<'a> {
     service: &'a Service,
-    node: &'a Node,
+    broker: &'a Broker,
     name: &'a str,
 }
 
@@ -152,13 +153,13 @@ impl Opened<'_> {
 
     /// The topic as this node knows it. The cluster may have deleted this topic.
     pub fn local(&self, id: Option<TopicId>) -> Option<Topic> {
-        self.node.topics().local(self.name).filter(|topic| id.is_none_or(|id| id == topic.id()))
+        self.broker.topics().local(self.name).filter(|topic| id.is_none_or(|id| id == topic.id()))
     }
 
     /// The topic after all changes that were acknowledged before this call. Asks the leader.
     pub async fn confirmed(&self, id: Option<TopicId>) -> Result<Topic, ApiError> {
         // The box keeps the future small for the calls that do not come here.
-        Box::pin(self.node.topics().confirm()).await.map_err(|error| self.service.read_error(error, self.name))?;
+        Box::pin(self.broker.topics().confirm()).await.map_err(|error| self.service.read_error(error, self.name))?;
         self.local(id).ok_or_else(|| if id.is_some() { self.deleted() } else { self.unknown() })
     }
 
@@ -209,7 +210,7 @@ impl Opened<'_> {
         self.service.check(Permission::CREATE_ON_FIRST_USE, self.name)?;
 
         // Each topic knows all producers.
-        let is_known = |id| self.node.topics().local(DEFAULT_TOPIC).is_some_and(|topic| topic.producer(id).is_some());
+        let is_known = |id| self.broker.topics().local(DEFAULT_TOPIC).is_some_and(|topic| topic.producer(id).is_some());
         if let Some(id) = producer.filter(|id| !is_known(*id)) {
             return Err(ApiError::ProducerForgotten { id });
         }
@@ -223,7 +224,7 @@ impl Opened<'_> {
     }
 
     pub async fn create(&self, settings: TopicChange) -> Result<TopicInfo, ApiError> {
-        let created = self.node.topics().create(self.name, settings).await;
+        let created = self.broker.topics().create(self.name, settings).await;
         let created = created.map_err(|error| self.service.produce_error(error, self.name))?;
         tracing::info!(topic = self.name, partitions = created.partitions.len(), "a client has created a topic");
         Ok(created)
@@ -231,7 +232,7 @@ impl Opened<'_> {
 
     /// Checks the creation of the topic, or the change of `existing`, against the state of this node.
     pub fn dry_run(&self, existing: Option<&Topic>, change: TopicChange) -> Result<TopicInfo, ApiError> {
-        let checked = self.node.topics().dry_run(self.name, existing.map(Topic::id), change);
+        let checked = self.broker.topics().dry_run(self.name, existing.map(Topic::id), change);
         checked.map_err(|error| self.service.produce_error(error, self.name))
     }
 
@@ -240,7 +241,7 @@ impl Opened<'_> {
     }
 
     pub fn unknown(&self) -> ApiError {
-        let names = self.node.monitor().topic_names();
+        let names = self.broker.node().monitor().topic_names();
         let similar = similar(self.name, &names).find(|name| self.service.may_see(name));
         ApiError::UnknownTopic { name: self.name.to_owned(), similar: similar.map(str::to_owned) }
     }

@@ -11,7 +11,7 @@ use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC, encode};
 use seedlog_auth::Permission;
-use seedlog_raft::{Produced, Topic};
+use seedlog_broker::{Produced, Topic};
 use seedlog_records::{Batch, Compression, ProducerSequence};
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::Charge;

@@ -38,7 +38,8 @@ impl Service {
                 server.disk_free_bytes = disk_free_bytes;
                 server.problems = crate::findings::problems(self.monitor());
                 server.problems.extend(self.program().and_then(|program| program.damaged_file()));
-                let compaction = crate::compaction::findings(&self.monitor().compaction(), |topic| self.may_see(topic));
+                let compaction =
+                    crate::compaction::findings(&self.broker_status().compaction(), |topic| self.may_see(topic));
                 server.problems.extend(compaction.into_iter().map(|finding| finding.what));
                 server.held_back = self.held_back();
                 server.limit_warnings = self.limit_warnings().current(self.monitor(), |user| self.may_see_user(user));

@@ -4,7 +4,7 @@ use crate::auto_create::AutoCreate;
 use crate::call::{Call, Calls, Method};
 use crate::client_addrs::ClientAddrs;
 use crate::decode::Decoder;
-use crate::guard::{GuardedNode, Passwords, RequestNode};
+use crate::guard::{GuardedBroker, Passwords, RequestBroker};
 use crate::limit_warnings::LimitWarnings;
 use crate::limits::Limits;
 use crate::member_calls::MemberCalls;
@@ -15,6 +15,7 @@ use crate::traffic::Traffic;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
+use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::{Monitor, Node};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
@@ -49,11 +50,11 @@ pub struct Service {
     /// The call for which this value was made, if the node traces.
     trace: Option<Arc<trace::Call>>,
     /// `None` for a whole connection or produce stream.
-    request_node: Option<RequestNode>,
+    request_broker: Option<RequestBroker>,
 }
 
 struct Shared {
-    node: GuardedNode,
+    node: GuardedBroker,
     cluster_id: u128,
     rpc_addr: String,
     limits: Limits,
@@ -88,7 +89,7 @@ struct Shared {
 impl Service {
     /// `rpc_addr` is the address that the node advertises.
     pub fn new(
-        node: Node,
+        broker: Broker,
         cluster_id: u128,
         rpc_addr: String,
         limits: Limits,
@@ -96,9 +97,9 @@ impl Service {
         gossip: Gossip,
         acl: Option<Acl>,
     ) -> Service {
-        let calls = Arc::new(Calls::new(node.monitor().tracer().clone()));
+        let calls = Arc::new(Calls::new(broker.node().monitor().tracer().clone()));
         let shared = Shared {
-            node: GuardedNode::new(node, acl),
+            node: GuardedBroker::new(broker, acl),
             cluster_id,
             rpc_addr,
             limits,
@@ -129,7 +130,7 @@ impl Service {
             caller: Caller::default(),
             other_cluster: None,
             trace: None,
-            request_node: None,
+            request_broker: None,
         }
     }
 
@@ -171,7 +172,7 @@ impl Service {
             caller: caller.cloned().unwrap_or_default(),
             other_cluster: None,
             trace: None,
-            request_node: None,
+            request_broker: None,
         }
     }
 
@@ -209,8 +210,8 @@ impl Service {
 
     /// The same API for one call, whose trace gets the steps of the node.
     pub(crate) fn in_call(self, call: &Call) -> Service {
-        let request_node = self.node().for_request(self.caller.received_at.unwrap_or_else(clock::now));
-        Service { trace: call.trace().cloned(), request_node: Some(request_node), ..self }
+        let request_broker = self.node().for_request(self.caller.received_at.unwrap_or_else(clock::now));
+        Service { trace: call.trace().cloned(), request_broker: Some(request_broker), ..self }
     }
 
     /// Sets [`Caller::received_at`] for the next calls of a connection.
@@ -218,8 +219,8 @@ impl Service {
         self.caller.received_at = Some(received_at);
     }
 
-    pub(crate) fn request_node(&self) -> Option<&RequestNode> {
-        self.request_node.as_ref()
+    pub(crate) fn request_broker(&self) -> Option<&RequestBroker> {
+        self.request_broker.as_ref()
     }
 
     pub(crate) fn trace(&self) -> Option<&Arc<trace::Call>> {
@@ -250,7 +251,11 @@ impl Service {
         self.shared.node.monitor()
     }
 
-    pub(crate) fn node(&self) -> &GuardedNode {
+    pub(crate) fn broker_status(&self) -> &BrokerStatus {
+        self.shared.node.status()
+    }
+
+    pub(crate) fn node(&self) -> &GuardedBroker {
         &self.shared.node
     }
 

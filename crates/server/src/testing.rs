@@ -3,6 +3,7 @@
 use crate::limits::Limits;
 use crate::service::{GossipView, Service};
 use crate::stopping::Stopping;
+use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{Node, NodeConfig};
 use seedlog_runtime::disk::{Disk as _, SimDisk};
 use seedlog_trace::{Sampling, Tracer};
@@ -22,8 +23,8 @@ pub async fn serving_from(disk: &SimDisk) -> Service {
     config.tracer = Tracer::new(Sampling { ratio: "0".parse().unwrap(), slow: Duration::MAX }).0;
     let node = Node::start(Arc::new(disk.clone()), "/raft/0".into(), config).await.unwrap();
     node.monitor().ready().await.unwrap();
-    node.default_partition().produce(vec!["a record".into()]).await.unwrap();
+    Partition::of_default_topic(&node).produce(vec!["a record".into()]).await.unwrap();
     let rpc_addr = "127.0.0.1:8400".to_owned();
     let stopping = Stopping::default();
-    Service::new(node, 0xC, rpc_addr, Limits::default(), stopping, Box::new(GossipView::default), None)
+    Service::new(Broker::start(node), 0xC, rpc_addr, Limits::default(), stopping, Box::new(GossipView::default), None)
 }

@@ -3,7 +3,7 @@
 use crate::error::malformed;
 use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
 use seedlog_api::{ApiError, ELEMENTS_MAX, HEADERS_MAX, is_field};
-use seedlog_raft::Partition;
+use seedlog_broker::Partition;
 use seedlog_records::{BadBatch, Batch, HEADER_BYTES, Record};
 use seedlog_runtime::clock;
 use seedlog_state::settings::WriteLimits;

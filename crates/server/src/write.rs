@@ -5,7 +5,8 @@
 
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_raft::{Partition, Pending, ProduceError, Produced};
+use seedlog_broker::{Partition, PendingBatch, Produced};
+use seedlog_raft::{Pending, ProduceError};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::entry::Append;
 use seedlog_trace::Call;
@@ -30,7 +31,7 @@ struct Measured {
 
 /// A write that Raft has accepted. Dropping it does not withdraw the batch.
 pub(crate) struct ProposedWrite {
-    pending: Pending,
+    pending: PendingBatch,
     measured: Measured,
 }
 

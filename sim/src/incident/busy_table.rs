@@ -60,7 +60,7 @@ async fn expire_tombstones(stage: &mut Stage) -> Checked {
     // The first pass and the last one are not paid for yet.
     let table_bytes = u64::from(keys) * (VALUE_BYTES as u64 + 200);
     let bound_bytes = 2 * table_bytes + 9 * client_bytes + (64 << 10) * PASS_WAIT.as_secs();
-    let (rewritten_bytes, _) = stage.leader()?.relocated();
+    let (rewritten_bytes, _) = stage.leader()?.node().monitor().relocated();
     if rewritten_bytes > bound_bytes {
         return Err(format!("compaction has written {rewritten_bytes} bytes; the bound is {bound_bytes}").into());
     }

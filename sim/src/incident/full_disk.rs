@@ -43,7 +43,7 @@ pub async fn play(mut stage: Stage) -> Checked {
         at_leader.set_topic(change_of(&[("cleanup.policy", "compact")])).await?;
         write(&runaway, 1, 8 * segment_bytes, CONVERGE).await
     };
-    let held_back = stage.leader()?.held_back();
+    let held_back = stage.leader()?.status().held_back();
     resumed.map_err(|error| format!("writes did not resume: {error}; the leader reports {held_back:?}").into())
 }
 

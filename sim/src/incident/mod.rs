@@ -19,8 +19,8 @@ use futures_util::FutureExt as _;
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_api::v1::{ConfigChange, PartitionOffset};
+use seedlog_broker::Broker;
 use seedlog_client::{Cluster, ClusterOptions, Record, TopicChange};
-use seedlog_raft::Monitor;
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use std::sync::Arc;
@@ -115,9 +115,9 @@ impl Stage {
         Ok(topic)
     }
 
-    fn leader(&self) -> Checked<Monitor> {
+    fn leader(&self) -> Checked<Broker> {
         let (_, agent) = self.world.leader().ok_or("the cluster has no leader")?;
-        Ok(agent.node().monitor().clone())
+        Ok(agent.broker().clone())
     }
 
     fn follower(&self) -> Checked<Node> {

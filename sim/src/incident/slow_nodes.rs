@@ -6,8 +6,8 @@ use madsim::time::{Instant, sleep};
 use prost::Message as _;
 use rand::RngExt as _;
 use seedlog_api::raft_v1::AppendRequest;
+use seedlog_broker::Obstacle;
 use seedlog_client::Cluster;
-use seedlog_raft::Obstacle;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::{Task, sim};
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub async fn slow_follower(mut stage: Stage) -> Checked {
 }
 
 fn check_disk_usage(stage: &Stage, slow: &Node) -> Checked {
-    let bound_bytes = stage.leader()?.live_bytes() / 2 * 5 + 19 * stage.plan.config.segment_bytes_max;
+    let bound_bytes = stage.leader()?.node().monitor().live_bytes() / 2 * 5 + 19 * stage.plan.config.segment_bytes_max;
     for healthy in stage.nodes.iter().filter(|node| node.number != slow.number) {
         // The other files of such small segments take a good part of the disk.
         let used_bytes = healthy.disk.used_bytes();
@@ -73,8 +73,8 @@ pub async fn slow_replacement(mut stage: Stage) -> Checked {
     expect("the status named the member for which compaction waited", was_named, true)?;
 
     let leader = stage.leader()?;
-    let passes = leader.compaction().passes;
-    expect("compaction has resumed", wait_until(|| leader.compaction().passes > passes).await, true)
+    let passes = leader.status().compaction().passes;
+    expect("compaction has resumed", wait_until(|| leader.status().compaction().passes > passes).await, true)
 }
 
 pub async fn slow_snapshots(mut stage: Stage) -> Checked {
@@ -99,12 +99,12 @@ async fn catch_up(stage: &Stage, node: &Node, wait_max: Duration) -> Checked<boo
     let mut was_named = false;
     while began.elapsed() < wait_max {
         let leader = stage.leader()?;
-        let wanted_index = leader.status().applied_index;
+        let wanted_index = leader.node().monitor().status().applied_index;
         sleep(LAG_MAX).await;
-        was_named |= leader.held_back().is_some_and(|it| matches!(it.obstacle, Obstacle::Member { .. }));
+        was_named |= leader.status().held_back().is_some_and(|it| matches!(it.obstacle, Obstacle::Member { .. }));
 
         // Readiness is not enough: it tolerates a number of missing entries, however old or large they are.
-        let members = leader.status().members;
+        let members = leader.node().monitor().status().members;
         if node.is_ready() && members.iter().all(|member| member.matched_index >= wanted_index) {
             stage.world.event(format!("node {number} has caught up"));
             return Ok(was_named);

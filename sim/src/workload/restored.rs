@@ -79,7 +79,7 @@ async fn register(plan: Plan) -> Vec<u64> {
 
 /// A producer writes across the last sequence, and a second run of it sends the same records and some more.
 async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
-    let topics = agent.node().topics();
+    let topics = agent.broker().topics();
     topics.create(WRAPPING, seedlog_state::settings::TopicChange::default()).await?;
     topics.confirm().await?;
     let topic = topics.local(WRAPPING).ok_or("the new topic is missing")?;

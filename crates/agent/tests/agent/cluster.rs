@@ -5,6 +5,7 @@ use seedlog_agent::{Agent, Config, GossipKeys, StartError};
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{ConsumeRequest, GetServersRequest, ProduceRequest, Record};
 use seedlog_api::{ApiError, raft_v1};
+use seedlog_broker::Partition;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
 use seedlog_runtime::{clock, watch};
@@ -90,7 +91,7 @@ async fn the_books_scenario_nodes_join_replicate_and_one_leaves() {
         let consumed = client!(agent).consume(at(1, 0)).await.unwrap().into_inner();
         assert_eq!(consumed.record.unwrap().value, "bar");
     }
-    assert_eq!(second.node().default_partition().range(), (0, 1));
+    assert_eq!(Partition::of_default_topic(second.node()).range(), (0, 1));
     first.shutdown().await;
     third.shutdown().await;
 }
@@ -228,7 +229,7 @@ async fn an_uncommitted_entry_keeps_some_memory_after_its_caller_has_gone() {
     let second = start(Config { heartbeat, ..config("node-1", &[&first]) }).await;
     until("two voters", || voters(&first) == 2 && voters(&second) == 2).await;
     second.shutdown().await;
-    drop(first.node().default_partition().propose(vec![vec![0; 9_000].into()]).await.unwrap());
+    drop(Partition::of_default_topic(first.node()).propose(vec![vec![0; 9_000].into()]).await.unwrap());
     until("the entry is on the disk", || first.node().monitor().in_flight_bytes() < 9_000).await;
     assert!(first.node().monitor().in_flight_bytes() > 0);
     first.shutdown().await;

@@ -5,6 +5,7 @@ use crate::cluster::{SOON, gossip_addr, until, voters};
 use seedlog_agent::{Agent, Config, NewCluster};
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{ProduceRequest, Record};
+use seedlog_broker::Partition;
 use seedlog_log::{DataDir, Identity, OpenError, verify_data_dir};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::sim::CrashAt;
@@ -42,10 +43,10 @@ async fn survivor() -> (Arc<SimDisk>, Identity, u64) {
     let first = start(began(config("node-1", "/old", &[])), &disks[0]).await;
     let second = start(config("node-2", "/old", &[&first]), &disks[1]).await;
     until("two voters", || voters(&first) == 2 && voters(&second) == 2).await;
-    let id = first.node().topics().register_producer().await.unwrap();
+    let id = first.broker().topics().register_producer().await.unwrap();
     assert_eq!(produce(&first, id, 0, "a").await, (0, false));
     assert_eq!(produce(&first, id, 1, "b").await, (1, false));
-    until("the follower has the records", || second.node().default_partition().range() == (0, 2)).await;
+    until("the follower has the records", || Partition::of_default_topic(second.node()).range() == (0, 2)).await;
     let identity = second.identity();
     // Without the first node there is no majority.
     first.shutdown().await;
@@ -80,8 +81,8 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
     let mistaken = start(config("node-2", "/old", &[&founder]), &copy).await;
     until("two voters", || voters(&founder) == 2 && voters(&joined) == 2).await;
     assert_eq!(produce(&joined, id, 3, "d").await, (3, false));
-    until("the new node has all records", || joined.node().default_partition().range() == (0, 4)).await;
-    assert_eq!((mistaken.identity(), mistaken.node().default_partition().range()), (old, (0, 2)));
+    until("the new node has all records", || Partition::of_default_topic(joined.node()).range() == (0, 4)).await;
+    assert_eq!((mistaken.identity(), Partition::of_default_topic(mistaken.node()).range()), (old, (0, 2)));
     assert_eq!(voters(&founder), 2);
     for agent in [mistaken, joined, founder] {
         agent.shutdown().await;

@@ -1,6 +1,7 @@
 //! A start that fails says why and what to do, and leaves nothing behind.
 
 use seedlog_agent::{Agent, Config, StopReason};
+use seedlog_broker::Partition;
 use seedlog_log::{DataDir, Identity};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk, SimDisk};
@@ -73,7 +74,7 @@ async fn a_damaged_log_is_refused_with_file_position_and_entries() {
     let agent = Agent::start(config(), disk.clone()).await.unwrap();
     agent.node().monitor().ready().await.unwrap();
     for _ in 0..20 {
-        agent.node().default_partition().produce(vec!["x".repeat(100).into()]).await.unwrap();
+        Partition::of_default_topic(agent.node()).produce(vec!["x".repeat(100).into()]).await.unwrap();
     }
     agent.shutdown().await;
     let store = disk.paths().into_iter().find(|path| path.extension().is_some_and(|e| e == "store")).unwrap();
@@ -95,7 +96,7 @@ async fn a_failed_sync_stops_the_agent_and_says_why() {
     let agent = Agent::start(config(), disk.clone()).await.unwrap();
     agent.node().monitor().ready().await.unwrap();
     disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 });
-    agent.node().default_partition().produce(vec!["lost".into()]).await.unwrap_err();
+    Partition::of_default_topic(agent.node()).produce(vec!["lost".into()]).await.unwrap_err();
     let reason = clock::timeout(Duration::from_secs(20), agent.stopped()).await.expect("it stops by itself");
     let StopReason::Failed(why) = reason else { panic!("it was not asked to stop") };
     assert!(why.contains(".store"), "{why}");

@@ -13,10 +13,11 @@ const FILTER_BYTES_MAX: usize = 4096;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The crates of a node. Further targets are `requests` for all calls, and `audit` for refused ones.
-const MODULES: [&str; 9] = [
+const MODULES: [&str; 10] = [
     "seedlog",
     "seedlog_agent",
     "seedlog_auth",
+    "seedlog_broker",
     "seedlog_client",
     "seedlog_gossip",
     "seedlog_log",

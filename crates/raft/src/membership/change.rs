@@ -4,9 +4,9 @@
 use super::joint::joint_membership;
 use super::replace::voters;
 use crate::error::ChangeError;
-use crate::leader::Leading;
+use crate::leader::{AttemptError, Leading};
 use crate::membership::Membership;
-use crate::types::{Payload, Peer, StoredMembership, TypeConfig};
+use crate::types::{Payload, Peer, StoredMembership, TypeConfig, WriteError};
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -29,8 +29,6 @@ const CHANGE_MAX: Duration = Duration::from_secs(10);
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a transfer waits for the new leader.
 const TRANSFER_MAX: Duration = Duration::from_secs(5);
-
-type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 /// The right to change the membership. A change of voters takes two log entries. Without this lock, another task could
 /// see only the first entry, and try to finish a change that is not abandoned.
@@ -101,23 +99,21 @@ impl Membership {
 
     /// Asks the leader for a change. Tries again as long as it is certain that no node has made the change.
     pub(crate) fn ask_leader(&self, change: Change) -> BoxFuture<'_, Result<(), ChangeError>> {
-        Box::pin(async move {
-            let deadline = clock::now() + TRANSFER_MAX;
-            let mut tried = None;
-            loop {
-                let leading = self.node.next_leader(tried.as_ref(), deadline).await;
-                self.node.check_request_is_fresh()?;
-                let done = match &leading {
-                    Leading::ThisNode => self.change_here(change.clone()).await,
-                    Leading::OtherNode(leader) => self.node.peers().change(leader, change.clone()).await,
-                    // There was no leader in time, or this node has stopped.
-                    Leading::Unknown => return Err(ChangeError::NotLeader { leader: None }),
-                };
-                match done {
-                    Err(ChangeError::NotLeader { .. }) if clock::now() < deadline => tried = Some(leading),
-                    done => return done,
-                }
-            }
+        let attempt = move |leading| self.attempt_change(leading, change.clone());
+        Box::pin(self.node.call_leader(clock::now() + TRANSFER_MAX, attempt))
+    }
+
+    async fn attempt_change(&self, leading: Leading, change: Change) -> Result<(), AttemptError<ChangeError>> {
+        self.node.check_request_is_fresh().map_err(|stale| AttemptError::Final(stale.into()))?;
+        let done = match &leading {
+            Leading::ThisNode => self.change_here(change).await,
+            Leading::OtherNode(leader) => self.node.peers().change(leader, change).await,
+            // There was no leader in time, or this node has stopped.
+            Leading::Unknown => return Err(AttemptError::Final(ChangeError::NotLeader { leader: None })),
+        };
+        done.map_err(|error| match error {
+            ChangeError::NotLeader { .. } => AttemptError::Retriable(error),
+            _ => AttemptError::Final(error),
         })
     }
 

@@ -7,7 +7,7 @@ use crate::error::{ChangeError, ProduceError, ReadError};
 use crate::membership::Membership;
 use crate::node::Node;
 use crate::status::{Member, broker_id};
-use crate::types::{Payload, Peer, Proposal, RaftEntry};
+use crate::types::{Payload, Peer, RaftEntry};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
@@ -59,17 +59,16 @@ impl Membership {
 
         // The command may take effect even if this call fails.
         self.node.group.level_proposed.fetch_max(level.0, Ordering::Relaxed);
-        let payload = Command::RaiseLevel { term, level }.encode().into();
-        let proposal = Proposal::new(true, 0, payload);
+        let raising = self.node.write_without_admission(Command::RaiseLevel { term, level });
         let unknown = |reason: String| ChangeError::Unknown { reason };
         let raised = select! {
             reason = self.node.stopped() => return Err(unknown(reason.to_string())),
-            raised = clock::timeout(RAISE_MAX, self.node.raft().client_write(proposal)) => raised,
+            raised = clock::timeout(RAISE_MAX, raising) => raised,
         };
 
         let written = raised.map_err(|late| unknown(late.to_string()))?;
-        let response = written.map_err(|error| self.change_error(error))?;
-        match response.data {
+        let outcome = written.map_err(|error| self.change_error(error))?;
+        match outcome {
             Outcome::LevelRaised { level } => {
                 tracing::info!("the cluster has feature level {level}");
                 Ok(())

@@ -72,7 +72,7 @@ fn check_stores_entries(node: &Node) -> Result<(), Status> {
 fn response(node: &Node, result: &AppendResult<TypeConfig>) -> v1::AppendResponse {
     let no_space = node.disk_space().shortage().map(|shortage| {
         let Full { wanted_bytes, free_bytes, reserve_bytes } = shortage.full;
-        let reader = node.log_store().reader();
+        let reader = node.log_reader();
         let log_bytes = reader.bytes_before(reader.next_index().saturating_sub(1));
         v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
     });

@@ -22,6 +22,7 @@ mod call_limit;
 mod clocks;
 mod connection;
 pub mod contact;
+pub(crate) mod coordinate;
 mod entries;
 mod forward;
 mod history;
@@ -33,6 +34,7 @@ mod service;
 mod session;
 pub mod stuck;
 
+pub use coordinate::{CoordinatorCall, CoordinatorHandler};
 pub use entries::{EntryQuery, take_entries};
 pub use forward::{Applied, AppliedEntry, Forwarder};
 pub use network::Network;

@@ -1,5 +1,6 @@
 //! [`Peers`]: this node's connections to the other nodes, and its own calls to them.
 
+use super::CoordinatorCall;
 use super::acknowledged::Acknowledged;
 use super::call_limit::CallLimit;
 use super::clocks::PeerClocks;
@@ -10,8 +11,8 @@ use crate::error::{ChangeError, LeaderHint};
 use crate::peer::addresses::Addresses;
 use crate::types::LogId;
 use crate::wire;
+use bytes::Bytes;
 use seedlog_api::raft_v1 as v1;
-use seedlog_groups as groups;
 use seedlog_log::Identity;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
@@ -125,20 +126,20 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not lead, or does not respond in time. A join and a sync have no time limit.
-    pub async fn coordinate(&self, leader: &LeaderHint, request: &groups::Request) -> Result<groups::Response, Status> {
-        let bytes = Some(request.bytes()).filter(|bytes| *bytes >= LARGE_GROUP_CALL_BYTES).unwrap_or(0);
+    pub async fn coordinate(&self, leader: &LeaderHint, call: CoordinatorCall) -> Result<Bytes, Status> {
+        let bytes = Some(call.memory_bytes).filter(|bytes| *bytes >= LARGE_GROUP_CALL_BYTES).unwrap_or(0);
         let _counted =
             self.group_call_bytes.try_acquire_many(bytes.min(GROUP_CALL_BYTES_MAX) as u32).map_err(|_| {
                 let max = Budget::current().per_gib(GROUP_CALL_BYTES_MAX);
                 Status::unavailable(format!("pending consumer group requests have reached the limit of {max} bytes"))
             })?;
         let peer = self.group_connection(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
-        let longest = if request.waits() { Duration::MAX } else { 2 * self.patience };
-        let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: request.encode().into() };
+        let longest = if call.may_wait { Duration::MAX } else { 2 * self.patience };
+        let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: call.request };
         self.call_limit.begin(leader.node_id)?;
         let response = as_encoded(peer.response(longest, peer.client().coordinate(request)).await?)?;
         self.call_limit.note_response(leader.node_id);
-        groups::Response::decode(&response.response).ok_or_else(|| Status::internal("cannot decode the response"))
+        Ok(response.response)
     }
 
     /// Each call holds a reference to its connection.

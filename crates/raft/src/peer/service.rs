@@ -1,7 +1,7 @@
 //! Responds to the calls of other nodes.
 
 use super::entries::{self, EntryQuery, SentStart};
-use super::{append, serve_forward};
+use super::{CoordinatorHandler, append, serve_forward};
 use crate::node::Node;
 use crate::repair::context::Repairing;
 use crate::repair::counters::RepairCounters;
@@ -26,10 +26,10 @@ use tonic::{Request, Response, Status, Streaming};
 pub const PEER_SERVICE: &str = "raft.v1.RaftService";
 
 /// Adds `raft.v1.RaftService` to the services of a listener.
-pub fn add_peer_service(services: Services, node: Node) -> Services {
+pub fn add_peer_service(services: Services, node: Node, coordinator: CoordinatorHandler) -> Services {
     let me = Identity { cluster_id: node.config().cluster_id, node_id: node.config().node_id };
     let counters = node.monitor().repair_counters().clone();
-    add(services, me, Backend::Node(node), counters)
+    add(services, me, Backend::Node { node, coordinator }, counters)
 }
 
 /// Adds the part of `raft.v1.RaftService` that a node offers during its start-up repair: it serves entries.
@@ -56,7 +56,7 @@ struct Service {
 
 #[derive(Clone)]
 enum Backend {
-    Node(Node),
+    Node { node: Node, coordinator: CoordinatorHandler },
     EntrySource(Arc<EntrySource>),
 }
 
@@ -66,8 +66,8 @@ impl Service {
     fn node(&self, route: Option<&v1::Route>) -> Result<&Node, Status> {
         self.check(route)?;
         match &self.backend {
-            Backend::Node(node) => Ok(node),
-            Backend::EntrySource(_) => Err(Status::unavailable("this node is repairing its log")),
+            Backend::Node { node, .. } => Ok(node),
+            Backend::EntrySource(_) => Err(still_repairing()),
         }
     }
 
@@ -84,6 +84,10 @@ impl Service {
         }
         Ok(())
     }
+}
+
+fn still_repairing() -> Status {
+    Status::unavailable("this node is repairing its log")
 }
 
 fn stopped(node: &Node, fatal: &Fatal<TypeConfig>) -> Status {
@@ -227,17 +231,13 @@ impl Raft for Service {
         request: Request<v1::CoordinateRequest>,
     ) -> Result<Response<v1::CoordinateResponse>, Status> {
         let v1::CoordinateRequest { route, request } = received(request)?;
-        let node = self.node(route.as_ref())?.for_request(clock::now());
-        let forwarded = node.group.coordinator.forwarded.clone().try_acquire_owned();
-        let _turn =
-            forwarded.map_err(|_| Status::unavailable("the leader has too many pending consumer group requests"))?;
-        let request = seedlog_groups::Request::decode(&{ request });
-        let request = request.ok_or_else(|| Status::invalid_argument("cannot decode the request"))?;
+        self.check(route.as_ref())?;
+        let Backend::Node { node, coordinator } = &self.backend else { return Err(still_repairing()) };
         let response = select! {
-            response = node.coordinate_here(request) => response.map_err(|error| error.to_string()),
-            () = node.clone().peer_streams_ended() => Err("this node is stopping".to_owned()),
+            response = coordinator(request) => response?,
+            () = node.clone().peer_streams_ended() => return Err(Status::unavailable("this node is stopping")),
         };
-        respond(v1::CoordinateResponse { response: response.map_err(Status::unavailable)?.encode().into() })
+        respond(v1::CoordinateResponse { response })
     }
 
     async fn room(&self, request: Request<v1::RoomRequest>) -> Result<Response<v1::RoomResponse>, Status> {
@@ -282,7 +282,7 @@ impl Raft for Service {
         self.check(request.route.as_ref())?;
         let query = EntryQuery::of(&request)?;
         let served = match &self.backend {
-            Backend::Node(node) => entries::respond(node.log_store(), &query, &self.sent_start).await,
+            Backend::Node { node, .. } => entries::respond(node.log_store(), &query, &self.sent_start).await,
             Backend::EntrySource(source) => entries::respond(source, &query, &self.sent_start).await,
         };
         self.counters.lock().served_entries += served.entries.len() as u64;

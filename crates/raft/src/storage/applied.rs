@@ -60,12 +60,12 @@ pub struct Progress {
 }
 
 impl Progress {
-    pub fn new(applied: Applied) -> Progress {
+    pub(crate) fn new(applied: Applied) -> Progress {
         Progress { sender: Arc::new(watch::channel(applied).0), waiting: Arc::default(), access: Default::default() }
     }
 
     /// Wakes the readers of the partitions that have `grown`. After a trim or a deletion, wakes all readers.
-    pub fn publish(&self, applied: Applied, grown: impl IntoIterator<Item = PartitionId>) {
+    pub(crate) fn publish(&self, applied: Applied, grown: impl IntoIterator<Item = PartitionId>) {
         let before = self.now();
         assert!(
             before.last <= applied.last,
@@ -85,15 +85,20 @@ impl Progress {
     }
 
     /// Call it before [`Progress::publish`], so that whoever waits for an entry also sees its users and ACLs.
-    pub fn publish_access(&self, access: &Arc<Access>) {
+    pub(crate) fn publish_access(&self, access: &Arc<Access>) {
         let is_new = !Arc::ptr_eq(&self.access.borrow(), access);
         if is_new {
             self.access.send(access.clone());
         }
     }
 
-    pub fn access(&self) -> &watch::Sender<Arc<Access>> {
-        &self.access
+    /// The applied users and ACL bindings.
+    pub fn access(&self) -> Arc<Access> {
+        self.access.borrow().clone()
+    }
+
+    pub fn watch_access(&self) -> watch::Receiver<Arc<Access>> {
+        self.access.subscribe()
     }
 
     /// The channel closes when the partition may have changed after this call.

@@ -1,7 +1,7 @@
 //! Removes the segments that no partition needs. Each node does this by itself, from its applied state.
 
+use crate::disk_use::Disks;
 use crate::node::Node;
-use crate::rewriting::Disks;
 use crate::storage::applied::Applied;
 use crate::storage::state_machine::CurrentSnapshot;
 use crate::types;
@@ -96,8 +96,8 @@ fn waits_for_member(node: &Node, first_index: u64) -> bool {
     }
 
     let config = node.config();
-    let reader = node.log_store().reader();
-    let segment_bytes = config.log.segment_bytes(reader.checkpoint_bytes());
+    let reader = node.log_reader();
+    let segment_bytes = node.monitor().segment_bytes();
     let postponed_bytes_max = (POSTPONED_SEGMENTS_MAX * segment_bytes).max(config.reserve_bytes);
     let postponed_bytes = reader.bytes_before(first_index);
     let dead_bytes = reader.segment_sizes().sum::<u64>().saturating_sub(node.monitor().live_bytes());

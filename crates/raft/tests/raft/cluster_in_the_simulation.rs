@@ -5,8 +5,9 @@ use bytes::Bytes;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
+use seedlog_broker::{Broker, Partition};
 use seedlog_log::values;
-use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, Unready, add_peer_service};
+use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, Unready};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use seedlog_runtime::rpc::{Listener, Services};
 use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_stalled_disk, set_versions};
@@ -65,7 +66,7 @@ impl Machine {
         let node = self.node().await;
         let record = Bytes::from(text.to_owned());
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { node.default_partition().produce(vec![record]).await.unwrap().first_offset })
+        host.spawn(async move { Partition::of_default_topic(&node).produce(vec![record]).await.unwrap().first_offset })
             .await
             .unwrap()
     }
@@ -75,7 +76,9 @@ impl Machine {
         let node = self.node().await;
         let record = Bytes::from(text.to_owned());
         let host = Handle::current().get_node(self.id).unwrap();
-        host.spawn(async move { Ok(node.default_partition().produce(vec![record]).await?.first_offset) }).await.unwrap()
+        host.spawn(async move { Ok(Partition::of_default_topic(&node).produce(vec![record]).await?.first_offset) })
+            .await
+            .unwrap()
     }
 
     /// Another program fills the disk and leaves half of the reserve.
@@ -87,7 +90,9 @@ impl Machine {
         let node = self.node().await;
         let host = Handle::current().get_node(self.id).unwrap();
         host.spawn(async move {
-            values(&node.default_partition().read(offset, 1, 1).await.unwrap().batches, offset)[0].bytes.clone()
+            values(&Partition::of_default_topic(&node).read(offset, 1, 1).await.unwrap().batches, offset)[0]
+                .bytes
+                .clone()
         })
         .await
         .unwrap()
@@ -106,7 +111,7 @@ async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
     config.recent_bytes_max = 300;
     let node = Node::start(Arc::new(disk), "/raft/0".into(), config).await.unwrap();
     *running.lock().unwrap() = Some(node.clone());
-    listener.serve(add_peer_service(Services::new(), node), std::future::pending()).await.unwrap();
+    listener.serve(Broker::start(node).add_peer_service(Services::new()), std::future::pending()).await.unwrap();
 }
 
 async fn cluster() -> Vec<Machine> {
@@ -182,9 +187,9 @@ async fn a_leader_that_is_cut_off_answers_no_miss_and_takes_no_record() {
     let host = Handle::current().get_node(machines[cut].id).unwrap();
     let node = machines[cut].node().await;
     let alone = host.spawn(async move {
-        let produced = node.default_partition().produce(vec![Bytes::from_static(b"alone")]).await;
+        let produced = Partition::of_default_topic(&node).produce(vec![Bytes::from_static(b"alone")]).await;
         assert!(produced.is_err(), "{produced:?}");
-        let missed = node.default_partition().read(1, 1, 1).await;
+        let missed = Partition::of_default_topic(&node).read(1, 1, 1).await;
         assert!(!matches!(missed, Err(seedlog_raft::ReadError::OutOfRange { .. })), "{missed:?}");
     });
     assert_eq!(machines[(cut + 1) % 3].produce("record 1").await, 1);
@@ -206,7 +211,9 @@ async fn a_leader_that_cannot_commit_takes_a_limited_backlog_although_its_caller
     let proposing = Handle::current().get_node(cut.id).unwrap().spawn(async move {
         let fitting = NodeConfig::new(1, 7, "").in_flight_bytes_max >> 20;
         let mut taken = 0;
-        while taken <= fitting && node.default_partition().propose(vec![Bytes::from(vec![0; 1 << 20])]).await.is_ok() {
+        while taken <= fitting
+            && Partition::of_default_topic(&node).propose(vec![Bytes::from(vec![0; 1 << 20])]).await.is_ok()
+        {
             taken += 1;
         }
         assert_eq!(taken, fitting - 1, "each entry has some bytes beside its record");
@@ -226,10 +233,13 @@ async fn a_follower_behind_the_trim_point_gets_the_fold_and_then_the_rest() {
     }
     let node = machines[here].node().await;
     let host = Handle::current().get_node(machines[here].id).unwrap();
-    assert_eq!(host.spawn(async move { node.default_partition().trim(250).await.unwrap() }).await.unwrap(), 250);
+    assert_eq!(
+        host.spawn(async move { Partition::of_default_topic(&node).trim(250).await.unwrap() }).await.unwrap(),
+        250
+    );
     Handle::current().restart(machines[away].id);
     assert_eq!(machines[away].read(299).await, "record 299");
-    assert_eq!(machines[away].node().await.default_partition().range(), (250, 300));
+    assert_eq!(Partition::of_default_topic(&machines[away].node().await).range(), (250, 300));
 }
 
 #[tokio::test]
@@ -465,7 +475,10 @@ async fn a_cluster_with_equal_logs_trims_after_a_restart_on_full_disks() {
     let machine = &machines[leader(&machines).await];
     let node = machine.node().await;
     let host = Handle::current().get_node(machine.id).unwrap();
-    assert_eq!(host.spawn(async move { node.default_partition().trim(20).await.unwrap() }).await.unwrap(), 20);
+    assert_eq!(
+        host.spawn(async move { Partition::of_default_topic(&node).trim(20).await.unwrap() }).await.unwrap(),
+        20
+    );
 }
 
 #[tokio::test]
@@ -536,7 +549,7 @@ async fn changes_of_topics_leave_full_followers_the_space_for_a_trim() {
             answer = node.submit_command(change()).await;
         }
         assert!(matches!(answer, Err(ProduceError::DiskFull { .. })), "{answer:?}");
-        node.default_partition().trim(1).await.unwrap()
+        Partition::of_default_topic(&node).trim(1).await.unwrap()
     });
     assert_eq!(flooding.await.unwrap(), 1);
 }

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use madsim::runtime::Handle;
 use rand::RngExt;
+use seedlog_broker::{Broker, Partition};
 use seedlog_log::values;
 use seedlog_raft::{Node, NodeConfig, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
@@ -26,6 +27,7 @@ fn config() -> NodeConfig {
 
 async fn start(disk: &SimDisk) -> Node {
     let node = Node::start(Arc::new(disk.clone()), "/raft/0".into(), config()).await.unwrap();
+    Broker::start(node.clone());
     node.monitor().ready().await.unwrap();
     node
 }
@@ -40,7 +42,7 @@ struct Acked {
 }
 
 async fn check(node: &Node, acked: &Mutex<Acked>) {
-    let (first, next) = node.default_partition().range();
+    let (first, next) = Partition::of_default_topic(&node).range();
     let (records, trim_asked, trimmed) = {
         let acked = acked.lock().unwrap();
         (acked.records.clone(), acked.trim_asked, acked.trimmed)
@@ -50,7 +52,7 @@ async fn check(node: &Node, acked: &Mutex<Acked>) {
     assert!(last.is_none_or(|last| *last < next), "acked up to {last:?}, and the log ends before {next}");
     for (offset, bytes) in records.range(first..) {
         assert_eq!(
-            values(&node.default_partition().read(*offset, 1, 1).await.unwrap().batches, *offset)[0].bytes,
+            values(&Partition::of_default_topic(&node).read(*offset, 1, 1).await.unwrap().batches, *offset)[0].bytes,
             *bytes,
             "at {offset}"
         );
@@ -68,7 +70,8 @@ async fn live(disk: SimDisk, acked: Arc<Mutex<Acked>>, life: u64) {
         seedlog_runtime::spawn(async move {
             for number in 0.. {
                 let record = Bytes::from(format!("life {life}, producer {producer}, record {number}"));
-                let produced = node.default_partition().produce(vec![record.clone(); 1 + number % 3]).await.unwrap();
+                let produced =
+                    Partition::of_default_topic(&node).produce(vec![record.clone(); 1 + number % 3]).await.unwrap();
                 let mut acked = acked.lock().unwrap();
                 for offset in produced.first_offset..produced.first_offset + u64::from(produced.count) {
                     assert_eq!(acked.records.insert(offset, record.clone()), None, "{offset} was acked twice");
@@ -78,10 +81,10 @@ async fn live(disk: SimDisk, acked: Arc<Mutex<Acked>>, life: u64) {
     }
     loop {
         clock::sleep(Duration::from_millis(20)).await;
-        let (first, next) = node.default_partition().range();
+        let (first, next) = Partition::of_default_topic(&node).range();
         let upto = first + (next - first) / 2;
         acked.lock().unwrap().trim_asked = upto;
-        let trimmed = node.default_partition().trim(upto).await.unwrap();
+        let trimmed = Partition::of_default_topic(&node).trim(upto).await.unwrap();
         acked.lock().unwrap().trimmed = trimmed;
     }
 }
@@ -126,10 +129,10 @@ async fn a_failed_sync_stops_the_node_and_the_next_start_has_all_that_was_acked(
     let node = start(&disk).await;
     let record = |number: u64| Bytes::from(format!("record {number}"));
     for number in 0..20 {
-        node.default_partition().produce(vec![record(number)]).await.unwrap();
+        Partition::of_default_topic(&node).produce(vec![record(number)]).await.unwrap();
     }
     disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(".store".into()), skip: 0, times: 1 });
-    let partition = node.default_partition();
+    let partition = Partition::of_default_topic(&node);
     let failed = partition.produce(vec![record(20)]);
     let waiter = partition.wait_for(1000);
     let failed = failed.await.unwrap_err();
@@ -138,21 +141,21 @@ async fn a_failed_sync_stops_the_node_and_the_next_start_has_all_that_was_acked(
     let StopReason::Failed(reason) = node.stopped().await else { panic!("it has failed") };
     assert!(reason.contains("sync") && reason.contains(".store"), "{reason}");
     assert!(matches!(
-        node.default_partition().produce(vec![record(21)]).await,
+        Partition::of_default_topic(&node).produce(vec![record(21)]).await,
         Err(seedlog_raft::ProduceError::Stopped(StopReason::Failed(_)))
     ));
-    assert!(matches!(node.default_partition().read(1000, 1, 1).await, Err(ReadError::Stopped(_))));
+    assert!(matches!(Partition::of_default_topic(&node).read(1000, 1, 1).await, Err(ReadError::Stopped(_))));
     assert_eq!(node.monitor().status().role, Role::Stopped);
     node.shutdown().await;
     disk.power_loss(1);
     let node = start(&disk).await;
     for number in 0..20 {
         assert_eq!(
-            values(&node.default_partition().read(number, 1, 1).await.unwrap().batches, number)[0].bytes,
+            values(&Partition::of_default_topic(&node).read(number, 1, 1).await.unwrap().batches, number)[0].bytes,
             record(number)
         );
     }
-    assert!((20..=21).contains(&node.default_partition().range().1));
+    assert!((20..=21).contains(&Partition::of_default_topic(&node).range().1));
 }
 
 #[tokio::test]
@@ -169,7 +172,7 @@ async fn calls_that_arrive_together_share_syncs() {
     }));
     let mut proposed = Vec::new();
     for number in 0..CALLS {
-        proposed.push(node.default_partition().propose(vec![Bytes::from(number.to_string())]).await.unwrap());
+        proposed.push(Partition::of_default_topic(&node).propose(vec![Bytes::from(number.to_string())]).await.unwrap());
     }
     for (number, pending) in proposed.into_iter().enumerate() {
         assert_eq!(pending.outcome().await.unwrap().first_offset, number as u64, "not in the order proposed");
@@ -185,7 +188,7 @@ async fn a_lone_voter_waits_for_no_timeout_at_its_restart() {
         let before = clock::now();
         let node = start(&disk).await;
         assert!(before.elapsed() < Duration::from_millis(500), "life {life} took {:?}", before.elapsed());
-        node.default_partition().produce(vec![Bytes::from_static(b"x")]).await.unwrap();
+        Partition::of_default_topic(&node).produce(vec![Bytes::from_static(b"x")]).await.unwrap();
         node.shutdown().await;
         disk.crash_process();
     }
@@ -198,13 +201,14 @@ async fn a_clock_that_jumps_back_an_hour_stops_the_append_times_and_nothing_else
     let record = |number: u64| Bytes::from(number.to_string());
     let jump = |wall_offset_ms| set_skew(madsim::plugin::node(), Skew { rate: 1.0, wall_offset_ms });
     jump(3_600_000);
-    node.default_partition().produce(vec![record(0)]).await.unwrap();
-    let before_ms = values(&node.default_partition().read(0, 1, 1).await.unwrap().batches, 0)[0].append_time_ms;
+    Partition::of_default_topic(&node).produce(vec![record(0)]).await.unwrap();
+    let before_ms =
+        values(&Partition::of_default_topic(&node).read(0, 1, 1).await.unwrap().batches, 0)[0].append_time_ms;
 
     jump(0);
     assert!(clock::wall_ms() < before_ms - 3_000_000);
     for number in 1..20 {
-        node.default_partition().produce(vec![record(number)]).await.unwrap();
+        Partition::of_default_topic(&node).produce(vec![record(number)]).await.unwrap();
         if number == 10 {
             node.shutdown().await;
             disk.crash_process();
@@ -212,14 +216,14 @@ async fn a_clock_that_jumps_back_an_hour_stops_the_append_times_and_nothing_else
         }
     }
     for number in 0..20 {
-        let read = &values(&node.default_partition().read(number, 1, 1).await.unwrap().batches, number)[0];
+        let read = &values(&Partition::of_default_topic(&node).read(number, 1, 1).await.unwrap().batches, number)[0];
         assert_eq!((&read.bytes, read.append_time_ms), (&record(number), before_ms), "at {number}");
     }
 
     jump(3_700_000);
-    node.default_partition().produce(vec![record(20)]).await.unwrap();
+    Partition::of_default_topic(&node).produce(vec![record(20)]).await.unwrap();
     assert!(
-        values(&node.default_partition().read(20, 1, 1).await.unwrap().batches, 20)[0].append_time_ms
+        values(&Partition::of_default_topic(&node).read(20, 1, 1).await.unwrap().batches, 20)[0].append_time_ms
             > before_ms + 90_000
     );
 }

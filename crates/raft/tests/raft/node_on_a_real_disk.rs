@@ -2,6 +2,7 @@
 #![cfg(not(madsim))]
 
 use bytes::Bytes;
+use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{ChangeError, Node, NodeConfig, ProduceError, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk, OpenMode, RealDisk};
@@ -21,6 +22,7 @@ fn config() -> NodeConfig {
 
 async fn start(dir: &Path, config: NodeConfig) -> Node {
     let node = Node::start(Arc::new(RealDisk), dir.join("raft/0"), config).await.unwrap();
+    Broker::start(node.clone());
     node.monitor().ready().await.unwrap();
     node
 }
@@ -31,14 +33,19 @@ fn record(number: u64) -> Bytes {
 
 async fn produce(node: &Node, numbers: std::ops::Range<u64>) {
     for number in numbers {
-        assert_eq!(node.default_partition().produce(vec![record(number)]).await.unwrap().first_offset, number);
+        assert_eq!(
+            Partition::of_default_topic(&node).produce(vec![record(number)]).await.unwrap().first_offset,
+            number
+        );
     }
 }
 
 async fn assert_holds(node: &Node, offsets: std::ops::Range<u64>) {
     let mut at = offsets.start;
     while at < offsets.end {
-        for read in seedlog_log::values(&node.default_partition().read(at, 7, 1 << 20).await.unwrap().batches, at) {
+        for read in
+            seedlog_log::values(&Partition::of_default_topic(&node).read(at, 7, 1 << 20).await.unwrap().batches, at)
+        {
             assert_eq!((read.offset, read.bytes), (at, record(at)));
             at += 1;
         }
@@ -59,32 +66,32 @@ async fn produced_records_are_read_also_after_restarts_and_a_trim() {
     node.shutdown().await;
 
     let node = start(dir.path(), config()).await;
-    assert_eq!(node.default_partition().range(), (0, 100));
+    assert_eq!(Partition::of_default_topic(&node).range(), (0, 100));
     assert_holds(&node, 0..100).await;
     produce(&node, 100..120).await;
     let before = files(dir.path());
-    assert_eq!(node.default_partition().trim(60).await.unwrap(), 60);
+    assert_eq!(Partition::of_default_topic(&node).trim(60).await.unwrap(), 60);
     assert!(files(dir.path()) < before, "{before} files before the trim and no fewer after it");
-    assert_eq!(node.default_partition().range(), (60, 120));
+    assert_eq!(Partition::of_default_topic(&node).range(), (60, 120));
     assert!(matches!(
-        node.default_partition().read(59, 1, 1).await,
+        Partition::of_default_topic(&node).read(59, 1, 1).await,
         Err(ReadError::OutOfRange { asked: 59, first: 60, next: 120 })
     ));
     assert_holds(&node, 60..120).await;
     node.shutdown().await;
 
     let node = start(dir.path(), config()).await;
-    assert_eq!(node.default_partition().range(), (60, 120));
+    assert_eq!(Partition::of_default_topic(&node).range(), (60, 120));
     assert_holds(&node, 60..120).await;
     produce(&node, 120..125).await;
     // A trim to the end of the log, and a second one that changes nothing.
-    assert_eq!(node.default_partition().trim(u64::MAX).await.unwrap(), 125);
-    assert_eq!(node.default_partition().trim(10).await.unwrap(), 125);
+    assert_eq!(Partition::of_default_topic(&node).trim(u64::MAX).await.unwrap(), 125);
+    assert_eq!(Partition::of_default_topic(&node).trim(10).await.unwrap(), 125);
     produce(&node, 125..130).await;
     assert_holds(&node, 125..130).await;
     node.shutdown().await;
     let node = start(dir.path(), config()).await;
-    assert_eq!(node.default_partition().range(), (125, 130));
+    assert_eq!(Partition::of_default_topic(&node).range(), (125, 130));
     node.shutdown().await;
 }
 
@@ -115,7 +122,10 @@ async fn a_node_acknowledges_nothing_after_its_files_were_removed_or_replaced() 
         produce(&node, 0..5).await;
         let mut shell = std::process::Command::new("sh");
         assert!(shell.args(["-ec", change]).current_dir(dir.path().join("raft/0")).status().unwrap().success());
-        node.default_partition().produce(vec![record(5)]).await.expect_err("nobody would find this record again");
+        Partition::of_default_topic(&node)
+            .produce(vec![record(5)])
+            .await
+            .expect_err("nobody would find this record again");
         let StopReason::Failed(reason) = node.stopped().await else { panic!("it was not shut down") };
         assert!(reason.contains("another program has removed or replaced the file"), "{change}: {reason}");
         node.shutdown().await;
@@ -131,7 +141,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
         .map(|number| {
             let node = node.clone();
             tokio::spawn(async move {
-                (number, node.default_partition().produce(vec![record(number), record(number + 1)]).await)
+                (number, Partition::of_default_topic(&node).produce(vec![record(number), record(number + 1)]).await)
             })
         })
         .collect();
@@ -141,7 +151,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
         let produced = produced.unwrap();
         assert_eq!(produced.count, 2);
         let read = seedlog_log::values(
-            &node.default_partition().read(produced.first_offset, 2, usize::MAX).await.unwrap().batches,
+            &Partition::of_default_topic(&node).read(produced.first_offset, 2, usize::MAX).await.unwrap().batches,
             produced.first_offset,
         );
         assert_eq!(read.iter().map(|r| r.bytes.clone()).collect::<Vec<_>>(), [record(number), record(number + 1)]);
@@ -171,7 +181,7 @@ fn refused_changes_of_the_membership_do_not_hang_the_node() {
             };
             let changes = [(); 3].map(|()| tokio::spawn(change(node.clone())));
             while changes.iter().any(|change| !change.is_finished()) {
-                node.default_partition().produce(vec![record(0)]).await.unwrap();
+                Partition::of_default_topic(&node).produce(vec![record(0)]).await.unwrap();
             }
             for change in changes {
                 change.await.unwrap();
@@ -189,9 +199,9 @@ async fn a_cancelled_call_disturbs_no_other() {
     let node = start(dir.path(), config()).await;
     for number in 0..20 {
         // The record is proposed, and the caller does not wait for it.
-        drop(node.default_partition().propose(vec![record(number)]).await.unwrap());
+        drop(Partition::of_default_topic(&node).propose(vec![record(number)]).await.unwrap());
     }
-    assert_eq!(node.default_partition().produce(vec![record(20)]).await.unwrap().first_offset, 20);
+    assert_eq!(Partition::of_default_topic(&node).produce(vec![record(20)]).await.unwrap().first_offset, 20);
     assert_holds(&node, 0..21).await;
     node.shutdown().await;
 }
@@ -203,8 +213,8 @@ async fn a_new_record_wakes_a_waiting_reader() {
     let waiting = tokio::spawn({
         let node = node.clone();
         async move {
-            node.default_partition().wait_for(2).await;
-            node.default_partition().range()
+            Partition::of_default_topic(&node).wait_for(2).await;
+            Partition::of_default_topic(&node).range()
         }
     });
     produce(&node, 0..3).await;
@@ -212,7 +222,7 @@ async fn a_new_record_wakes_a_waiting_reader() {
     // A shutdown wakes it, too.
     let waiting = tokio::spawn({
         let node = node.clone();
-        async move { node.default_partition().wait_for(1000).await }
+        async move { Partition::of_default_topic(&node).wait_for(1000).await }
     });
     node.shutdown().await;
     waiting.await.unwrap();
@@ -223,15 +233,15 @@ async fn a_miss_is_confirmed_and_names_the_range() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), config()).await;
     assert!(matches!(
-        node.default_partition().read(0, 1, 1).await,
+        Partition::of_default_topic(&node).read(0, 1, 1).await,
         Err(ReadError::OutOfRange { asked: 0, first: 0, next: 0 })
     ));
     produce(&node, 0..3).await;
     assert!(matches!(
-        node.default_partition().read(3, 1, 1).await,
+        Partition::of_default_topic(&node).read(3, 1, 1).await,
         Err(ReadError::OutOfRange { asked: 3, first: 0, next: 3 })
     ));
-    assert_eq!(node.default_partition().confirmed_range().await.unwrap(), (0, 3));
+    assert_eq!(Partition::of_default_topic(&node).confirmed_range().await.unwrap(), (0, 3));
     node.shutdown().await;
 }
 
@@ -239,13 +249,16 @@ async fn a_miss_is_confirmed_and_names_the_range() {
 async fn invalid_records_are_refused_before_they_are_proposed() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), NodeConfig { produce_bytes_max: 100, ..config() }).await;
-    assert_eq!(node.default_partition().produce(vec![]).await, Err(ProduceError::Empty));
+    assert_eq!(Partition::of_default_topic(&node).produce(vec![]).await, Err(ProduceError::Empty));
     let large = vec![Bytes::from(vec![0; 100])];
-    assert_eq!(node.default_partition().produce(large).await, Err(ProduceError::TooLarge { bytes: 170, max: 100 }));
-    assert_eq!(node.default_partition().range(), (0, 0));
+    assert_eq!(
+        Partition::of_default_topic(&node).produce(large).await,
+        Err(ProduceError::TooLarge { bytes: 170, max: 100 })
+    );
+    assert_eq!(Partition::of_default_topic(&node).range(), (0, 0));
     node.shutdown().await;
     assert_eq!(
-        node.default_partition().produce(vec![record(0)]).await,
+        Partition::of_default_topic(&node).produce(vec![record(0)]).await,
         Err(ProduceError::Stopped(StopReason::Shutdown))
     );
     assert_eq!(node.stopped().await, StopReason::Shutdown);
@@ -259,9 +272,12 @@ async fn a_disk_without_room_refuses_records_and_still_takes_a_trim() {
     produce(&node, 0..50).await;
     node.shutdown().await;
     let node = start(dir.path(), NodeConfig { reserve_bytes: u64::MAX, ..config() }).await;
-    assert!(matches!(node.default_partition().produce(vec![record(50)]).await, Err(ProduceError::DiskFull { .. })));
+    assert!(matches!(
+        Partition::of_default_topic(&node).produce(vec![record(50)]).await,
+        Err(ProduceError::DiskFull { .. })
+    ));
     assert_holds(&node, 0..50).await;
-    assert_eq!(node.default_partition().trim(40).await.unwrap(), 40);
+    assert_eq!(Partition::of_default_topic(&node).trim(40).await.unwrap(), 40);
     node.shutdown().await;
 }
 

@@ -1,6 +1,7 @@
 //! A disk that answers some operations only after a long time: writes must go on.
 #![cfg(not(madsim))]
 
+use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{Node, NodeConfig, ProduceError, Unready};
 use seedlog_runtime::disk::{Disk, File, Lock, Map, OpenMode, RealDisk};
 use seedlog_runtime::{blocking, clock};
@@ -115,6 +116,7 @@ async fn start(dir: &Path, disk: &SlowDisk, segment_bytes_max: u64) -> Node {
     config.log.segment_bytes_max = segment_bytes_max;
     config.log.prewrite_bytes = 0;
     let node = Node::start(Arc::new(disk.clone()), dir.join("raft/0"), config).await.unwrap();
+    Broker::start(node.clone());
     node.monitor().ready().await.unwrap();
     node
 }
@@ -124,21 +126,24 @@ async fn hundreds_of_slow_reads_do_not_delay_a_write() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
-    node.default_partition().produce(vec!["first".into()]).await.unwrap();
+    Partition::of_default_topic(&node).produce(vec!["first".into()]).await.unwrap();
 
     let stalled = stall(&disk.reads).await;
     let readers: Vec<_> = (0..READERS)
         .map(|_| {
             let node = node.clone();
             tokio::spawn(async move {
-                seedlog_log::values(&node.default_partition().read(0, 1, 1).await.unwrap().batches, 0)[0].bytes.clone()
+                seedlog_log::values(&Partition::of_default_topic(&node).read(0, 1, 1).await.unwrap().batches, 0)[0]
+                    .bytes
+                    .clone()
             })
         })
         .collect();
     // Lets all readers ask for the record.
     tokio::task::yield_now().await;
     let written =
-        clock::timeout(Duration::from_secs(20), node.default_partition().produce(vec!["second".into()])).await;
+        clock::timeout(Duration::from_secs(20), Partition::of_default_topic(&node).produce(vec!["second".into()]))
+            .await;
     assert_eq!(written.expect("the write does not wait for the reads").unwrap().first_offset, 1);
 
     drop(stalled);
@@ -154,17 +159,18 @@ async fn the_slow_removal_of_trimmed_segments_does_not_delay_a_write() {
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 2048).await;
     for _ in 0..20 {
-        node.default_partition().produce(vec![vec![0; 500].into()]).await.unwrap();
+        Partition::of_default_topic(&node).produce(vec![vec![0; 500].into()]).await.unwrap();
     }
     let stalled = stall(&disk.reads).await;
     let trimmed = tokio::spawn({
         let node = node.clone();
-        async move { node.default_partition().trim(15).await }
+        async move { Partition::of_default_topic(&node).trim(15).await }
     });
     // The removal begins during these writes.
     for offset in 20..60 {
         let written =
-            clock::timeout(Duration::from_secs(20), node.default_partition().produce(vec!["new".into()])).await;
+            clock::timeout(Duration::from_secs(20), Partition::of_default_topic(&node).produce(vec!["new".into()]))
+                .await;
         assert_eq!(written.expect("the write does not wait for the removal").unwrap().first_offset, offset);
     }
     assert!(!trimmed.is_finished());
@@ -185,15 +191,16 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
         ..NodeConfig::new(1, 7, "127.0.0.1:8400")
     };
     let node = Node::start(Arc::new(disk.clone()), dir.path().join("raft/0"), config).await.unwrap();
+    Broker::start(node.clone());
     node.monitor().ready().await.unwrap();
     // The first change of a process also waits for its run id.
     while node.submit_command(seedlog_state::Command::Trim(vec![(0, 0)])).await.is_err() {}
     let large = || vec![vec![0; 9_000].into()];
 
     let stalled = stall(&disk.syncs).await;
-    let late = node.default_partition().produce(large()).await;
+    let late = Partition::of_default_topic(&node).produce(large()).await;
     assert!(matches!(late, Err(ProduceError::Unknown { .. })), "{late:?}");
-    let busy = node.default_partition().produce(large()).await;
+    let busy = Partition::of_default_topic(&node).produce(large()).await;
     let Err(ProduceError::Busy { reason }) = busy else { panic!("{busy:?}") };
     assert_eq!(reason, "the memory for pending requests (10000 bytes) has been exhausted for 200ms");
 
@@ -205,7 +212,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
     );
     // A small record would fit.
     assert_eq!(
-        node.default_partition().produce(vec!["small".into()]).await,
+        Partition::of_default_topic(&node).produce(vec!["small".into()]).await,
         Err(ProduceError::NotLeader { leader: None })
     );
 
@@ -214,7 +221,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
     let written = clock::timeout(Duration::from_secs(20), async {
         loop {
             // The first sync after the stall may take longer than `response_timeout` on a busy machine.
-            if let Ok(produced) = node.default_partition().produce(large()).await {
+            if let Ok(produced) = Partition::of_default_topic(&node).produce(large()).await {
                 break produced;
             }
         }
@@ -228,9 +235,9 @@ async fn a_node_whose_reads_hang_is_not_ready_also_after_the_reader_has_left() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
-    node.default_partition().produce(vec!["first".into()]).await.unwrap();
+    Partition::of_default_topic(&node).produce(vec!["first".into()]).await.unwrap();
     let stalled = stall(&disk.reads).await;
-    clock::timeout(Duration::from_millis(100), node.default_partition().read(0, 1, 1)).await.unwrap_err();
+    clock::timeout(Duration::from_millis(100), Partition::of_default_topic(&node).read(0, 1, 1)).await.unwrap_err();
     let becomes = async |is_stalled| {
         while matches!(node.monitor().why_not_ready(), Some(Unready::DiskStalled { .. })) != is_stalled {
             clock::sleep(Duration::from_millis(50)).await;
@@ -246,8 +253,8 @@ async fn trims_that_are_not_committed_have_a_limit_of_memory_too() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
-    node.default_partition().produce(vec!["first".into()]).await.unwrap();
-    let trim = seedlog_state::Command::Trim(vec![(node.default_partition().id(), u64::MAX); 20_000]);
+    Partition::of_default_topic(&node).produce(vec!["first".into()]).await.unwrap();
+    let trim = seedlog_state::Command::Trim(vec![(Partition::of_default_topic(&node).id(), u64::MAX); 20_000]);
     let _stalled = stall(&disk.syncs).await;
     let calls = (0..8).map(|_| Box::pin(node.submit_command(trim.clone())));
     let (first, ..) = futures_util::future::select_all(calls).await;

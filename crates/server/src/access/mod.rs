@@ -7,6 +7,7 @@ use crate::guard::address_of;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Permission};
+use seedlog_broker::Broker;
 use seedlog_raft::{Node, ProduceError};
 use seedlog_runtime::clock;
 use seedlog_state::access::{Access, AccessChange};
@@ -37,7 +38,7 @@ impl Service {
         loop {
             let access = self.read_access(Permission::ALTER).await?;
             // The confirmation may have brought the revocation of the caller.
-            let node = self.open_cluster()?;
+            let broker = self.open_cluster_for(Permission::ALTER)?;
             let mut changes = Vec::new();
             let result = plan(&access, &mut changes)?;
             if changes.is_empty() {
@@ -45,11 +46,11 @@ impl Service {
             }
 
             // The task writes the audit log even if the client goes away.
-            let commit = seedlog_runtime::spawn(self.clone().commit_access(node.clone(), access, changes));
+            let commit = seedlog_runtime::spawn(self.clone().commit_access(broker.clone(), access, changes));
             match commit.await.map_err(|_| ApiError::OutcomeUnknown)? {
                 Ok(()) => {
                     // The client may use the change at this node next. A failure here does not undo the commit.
-                    let _ = node.access().confirmed().await;
+                    let _ = broker.access().confirmed().await;
                     return Ok(result);
                 }
                 Err(ProduceError::Refused(Refusal::Access(BadAccess::Outdated))) if clock::now() < deadline => {}
@@ -60,11 +61,11 @@ impl Service {
 
     async fn commit_access(
         self,
-        node: Node,
+        broker: Broker,
         access: Arc<Access>,
         changes: Vec<AccessChange>,
     ) -> Result<(), ProduceError> {
-        let committed = node.access().update(&access, changes.clone()).await;
+        let committed = broker.access().update(&access, changes.clone()).await;
         let outcome = match &committed {
             Ok(()) => "committed",
             Err(ProduceError::Unknown { .. }) => "unknown",

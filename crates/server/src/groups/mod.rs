@@ -20,7 +20,8 @@ use seedlog_api::v1::{
     PartitionOffset, TopicOffsets,
 };
 use seedlog_auth::Permission;
-use seedlog_raft::{ProduceError, Topic};
+use seedlog_broker::Topic;
+use seedlog_raft::ProduceError;
 use seedlog_state::groups::{Committed, Committer};
 use seedlog_state::refusal::Refusal;
 use seedlog_state::topics::PartitionId;

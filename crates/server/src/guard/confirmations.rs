@@ -1,6 +1,6 @@
 //! Anyone can start a login, so all logins that wait share one request to the leader.
 
-use seedlog_raft::AccessStore;
+use seedlog_broker::AccessStore;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Mutex;
 

@@ -7,7 +7,7 @@
 use super::confirmations::Confirmations;
 use super::failed_logins::{Attempt, FailedLogins};
 use super::password_checks::PasswordChecks;
-use super::{GuardedNode, address_of, state_unknown};
+use super::{GuardedBroker, address_of, state_unknown};
 use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::scram::{self, Challenge, ClientFirst};
@@ -50,7 +50,7 @@ pub struct ScramLogin {
     pub challenge: Challenge,
 }
 
-impl GuardedNode {
+impl GuardedBroker {
     pub(super) async fn verify(
         &self,
         caller: &Caller,
@@ -79,7 +79,7 @@ impl GuardedNode {
 
     /// The credential that this password has matched before, if it is still the user's.
     pub(super) fn remembered_serial(&self, password: &Password) -> Option<u64> {
-        let store = self.node.access();
+        let store = self.broker.access();
         let access = store.applied();
         let stored = access.user(&password.user)?.newest()?;
         (store.is_current() && self.logins.checks.is_remembered(password, stored)).then_some(stored.serial)
@@ -131,9 +131,9 @@ impl GuardedNode {
     async fn confirmed_access(&self) -> Result<Arc<Access>, ApiError> {
         let is_confirmed = select! {
             _ = self.monitor().out_of_service() => false,
-            is_confirmed = self.logins.confirmations.confirm(self.node.access()) => is_confirmed,
+            is_confirmed = self.logins.confirmations.confirm(self.broker.access()) => is_confirmed,
         };
-        if is_confirmed { Ok(self.node.access().applied()) } else { Err(state_unknown()) }
+        if is_confirmed { Ok(self.broker.access().applied()) } else { Err(state_unknown()) }
     }
 
     fn decoy(&self, access: &Access, user: &str, mechanism: Mechanism) -> StoredCredential {

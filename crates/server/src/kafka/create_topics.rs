@@ -9,12 +9,12 @@ use super::topics;
 use crate::topic_configs::key_named;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
+use seedlog_broker::Topic;
 use seedlog_kafka::messages::{
     Config, CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
     CreatedConfig, CreatedTopic, DescribedConfig, NewPartitions, NewTopic, TopicResult,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID};
-use seedlog_raft::Topic;
 use seedlog_state::settings::{ConfigChange, TopicChange};
 use seedlog_state::topics::TopicInfo;
 

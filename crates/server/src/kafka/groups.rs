@@ -102,7 +102,7 @@ pub async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Gene
 }
 
 fn state(service: &Service, name: &str, generation: &Generation) -> &'static str {
-    if service.monitor().waits_for_joins(name) {
+    if service.broker_status().waits_for_joins(name) {
         PREPARING
     } else if generation.members.is_empty() {
         "Empty"

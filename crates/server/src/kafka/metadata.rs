@@ -10,13 +10,13 @@ use super::topic_id::{identify, uuid};
 use crate::servers::shown_cluster_id;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
+use seedlog_broker::Topic;
 use seedlog_kafka::messages::{
     BROKER_ENDPOINTS, Broker, CONTROLLER_ENDPOINTS, DescribeClusterRequest, DescribeClusterResponse, DescribedBroker,
     FindCoordinatorRequest, FindCoordinatorResponse, MetadataRequest, MetadataResponse, MetadataTopic,
     PartitionMetadata, TopicMetadata,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID, Uuid};
-use seedlog_raft::Topic;
 use seedlog_state::topics::is_reserved;
 use std::io;
 

@@ -23,12 +23,12 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
+use seedlog_broker::Partition;
 use seedlog_kafka::messages::{
     ByTopic, InitProducerIdRequest, InitProducerIdResponse, ProduceOptions, ProduceResponse, ProducedPartition,
     RecordError,
 };
 use seedlog_kafka::{Api, ErrorCode};
-use seedlog_raft::Partition;
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
 use seedlog_runtime::memory::Reservation;

@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use seedlog_api::ApiError;
 use seedlog_api::v1::DeleteTopicRequest;
 use seedlog_auth::Permission;
+use seedlog_broker::Topic;
 use seedlog_kafka::messages::{
     ByTopic, DeleteRecordsRequest, DeleteRecordsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic,
     DescribeLogDirsRequest, DescribeLogDirsResponse, LATEST, ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse, LogDir, PartitionSize, TopicToDelete, TrimPoint, TrimmedPartition,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID};
-use seedlog_raft::Topic;
 use seedlog_state::settings::TopicChange;
 use std::collections::BTreeSet;
 

@@ -6,13 +6,14 @@ use super::handler::Handler;
 use super::turns::Seen;
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
 use seedlog_auth::Permission;
+use seedlog_broker::Transaction;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ByTopic,
     CommitResult, EndTxnRequest, EndTxnResponse, InitProducerIdRequest, OffsetToCommit, TxnOffset,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use seedlog_raft::{ProduceError, Transaction};
+use seedlog_raft::ProduceError;
 use seedlog_state::groups::{Committer, TransactionOffsets};
 use seedlog_state::refusal::{BadTransaction, Refusal};
 use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange};

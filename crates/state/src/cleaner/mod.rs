@@ -7,4 +7,4 @@ pub(crate) mod relocation;
 
 pub use compaction::{Compacted, CompactionState, PassEnd, WaitingTombstones};
 pub use extents::{Extent, Extents, Location, Span};
-pub use relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
+pub use relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, RELOCATION_TARGET_BYTES_MIN, Relocation};

@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 
 /// The most bytes of frames in a relocation, unless it has only one frame.
 pub const RELOCATION_BYTES_MAX: usize = 4 << 20;
+/// The leader aims for at least this many bytes of frames in a relocation. Small entries delay the producers less, but
+/// need more extents.
+pub const RELOCATION_TARGET_BYTES_MIN: u64 = 256 << 10;
 /// The most bytes before the frames.
 pub const RELOCATION_HEAD_BYTES_MAX: usize = 2000;
 

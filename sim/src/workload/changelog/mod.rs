@@ -10,7 +10,7 @@ use crate::histories::CHANGELOG;
 use crate::model;
 use crate::plan::Compaction;
 use crate::run::CONVERGE;
-use seedlog_raft::CompactionProblem;
+use seedlog_broker::CompactionProblem;
 use seedlog_runtime::clock;
 
 // The numbers of the clients. Each partition has a producer and a consumer.
@@ -69,7 +69,7 @@ async fn wait_for_a_pass(world: &World, place: Place) {
 
     while !before.is_empty() && dirty().start == before.start && !world.complained() {
         // After a failed pass, the leader pauses ten times as long as the pass took.
-        let problems = world.leader().map(|(_, leader)| leader.node().monitor().compaction().problems);
+        let problems = world.leader().map(|(_, leader)| leader.broker().status().compaction().problems);
         if problems.unwrap_or_default().values().any(|problem| *problem != CompactionProblem::TooManyKeys) {
             wait_max = 10 * CONVERGE;
         }

@@ -2,10 +2,11 @@
 
 use super::page::Page;
 use crate::compaction::is_blocking;
+use seedlog_broker::BrokerStatus;
 use seedlog_raft::Monitor;
 
-pub fn add(page: &mut Page, node: &Monitor) {
-    let status = node.compaction();
+pub fn add(page: &mut Page, broker: &BrokerStatus) {
+    let status = broker.compaction();
     page.counter("compaction_passes", "Compaction passes that this node has completed as leader", status.passes);
     page.byte_counter("compaction_removed", "Bytes that this node's compaction has removed", status.removed_bytes);
 

@@ -1,6 +1,7 @@
 //! Memory and disk: what is reserved and free, and how long writes and syncs take.
 
 use super::page::Page;
+use seedlog_broker::BrokerStatus;
 use seedlog_raft::{DiskUse, Monitor, Unready};
 use seedlog_runtime::clock;
 use std::time::Duration;
@@ -22,11 +23,11 @@ fn is_stalled(node: &Monitor) -> bool {
     matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }))
 }
 
-pub fn add(page: &mut Page, node: &Monitor, disk: Option<DiskUse>) {
+pub fn add(page: &mut Page, node: &Monitor, broker: &BrokerStatus, disk: Option<DiskUse>) {
     let live_bytes = node.live_bytes();
     page.bytes("live", "Size of the records retained in all topics. An estimate after a trim", live_bytes);
     let help = "On the leader: dead bytes that relocation cannot free";
-    page.bytes("held_back", help, node.held_back().map_or(0, |held| held.dead_bytes));
+    page.bytes("held_back", help, broker.held_back().map_or(0, |held| held.dead_bytes));
 
     let (relocated_bytes, extents) = node.relocated();
     let help = "Bytes of live records that were rewritten so that old segments could be deleted";

@@ -55,9 +55,9 @@ fn build(service: &Service, disk: Option<DiskUse>) -> Page {
     raft::add(&mut page, service);
     raft::add_gossip(&mut page, &service.gossip_view());
     calls::add(&mut page, service);
-    disk::add(&mut page, node, disk);
+    disk::add(&mut page, node, service.broker_status(), disk);
     topics::add(&mut page, service);
-    compaction::add(&mut page, node);
+    compaction::add(&mut page, service.broker_status());
     groups::add(&mut page, service);
     transactions::add(&mut page, node);
     limits::add(&mut page, node);

@@ -9,6 +9,7 @@ use crate::testing::{serving, serving_from};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header;
+use seedlog_broker::Partition;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_state::settings::TopicChange;
 use seedlog_trace::TRACEPARENT;
@@ -224,7 +225,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
     let disk = SimDisk::new(1);
     let service = serving_from(&disk).await;
     for _ in 0..3 {
-        service.open_cluster().unwrap().default_partition().produce(vec![vec![0; 3000].into()]).await.unwrap();
+        Partition::of_default_topic(service.open_cluster().unwrap()).produce(vec![vec![0; 3000].into()]).await.unwrap();
     }
     let stores = disk.paths().into_iter().filter(|path| path.extension().is_some_and(|it| it == "store"));
     let first = stores.min().unwrap();

@@ -1,40 +1,32 @@
 //! [`AccessStore`]: reads and changes the users and ACL bindings of the cluster.
 
-use crate::error::{ProduceError, ReadError};
-use crate::node::Node;
 use rand::RngExt as _;
+use seedlog_raft::{Node, ProduceError, ReadError};
 use seedlog_runtime::watch;
 use seedlog_state::Command;
 use seedlog_state::access::{Access, AccessChange, AccessUpdate, Secret};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 #[derive(Clone, Copy)]
 pub struct AccessStore<'a> {
-    node: &'a Node,
-}
-
-impl Node {
-    pub fn access(&self) -> AccessStore<'_> {
-        AccessStore { node: self }
-    }
+    pub(crate) node: &'a Node,
 }
 
 impl AccessStore<'_> {
     /// The applied state of this node, which may be old: see [`AccessStore::is_current`].
     pub fn applied(self) -> Arc<Access> {
-        self.node.progress().access().borrow().clone()
+        self.node.progress().access()
     }
 
     /// Follows the applied state.
     pub fn watch(self) -> watch::Receiver<Arc<Access>> {
-        self.node.progress().access().subscribe()
+        self.node.progress().watch_access()
     }
 
     /// Whether this node follows the changes of the cluster. False from its start, and from the moment when it goes out
     /// of service, until it has caught up. An election alone does not change it.
     pub fn is_current(self) -> bool {
-        self.node.group.readiness.has_caught_up.load(Ordering::Relaxed) || self.node.monitor().is_ready()
+        self.node.monitor().has_caught_up()
     }
 
     /// The state with all changes that were acknowledged before this call. Asks the leader.
@@ -42,11 +34,7 @@ impl AccessStore<'_> {
     /// # Errors
     /// If there is no leader, or no majority responds to the leader.
     pub async fn confirmed(self) -> Result<Arc<Access>, ReadError> {
-        self.node.linearize().await?;
-        let readiness = &self.node.group.readiness;
-        if !*readiness.is_out_of_service.borrow() {
-            readiness.has_caught_up.store(true, Ordering::Relaxed);
-        }
+        self.node.catch_up_with_leader().await?;
         Ok(self.applied())
     }
 

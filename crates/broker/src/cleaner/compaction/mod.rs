@@ -13,20 +13,19 @@ pub(crate) use drain::Backlog;
 pub(crate) use schedule::shortest_awaited_age_ms;
 pub use status::{CompactionProblem, CompactionStatus};
 
-use crate::admission::Draft;
-use crate::error::{ProduceError, ReadError};
-use crate::held_back::{HeldBack, Obstacle};
-use crate::node::Node;
-use crate::rewriting::{Disks, entry_bytes, wait_for_repair};
-use crate::storage::reserve::bytes_beside_relocation;
+use crate::cleaner::entry_size::entry_bytes;
+use crate::cleaner::held_back::{HeldBack, Obstacle};
+use crate::status::BrokerStatus;
 use rand::RngExt as _;
 use schedule::{Due, Schedule, Survey, compacted_partitions};
 use seedlog_log::{self as log, CompactionEntry, Pass, PassError, PassPlan};
+use seedlog_raft::{Disks, Draft, Node, ProduceError, ReadError, bytes_beside_relocation};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
 use seedlog_state::entry::Kind;
 use seedlog_state::{Command, Outcome, State};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A partition with few dirty bytes waits for this many retention checks: 30 s.
@@ -36,6 +35,7 @@ const TIME_PARTS: u32 = 10;
 
 pub(crate) struct Compactor {
     node: Node,
+    status: Arc<BrokerStatus>,
     schedule: Schedule,
     round: VecDeque<Due>,
     next_round_at: Instant,
@@ -96,10 +96,11 @@ impl Failure {
 }
 
 impl Compactor {
-    pub fn new(node: Node) -> Compactor {
+    pub fn new(node: Node, status: Arc<BrokerStatus>) -> Compactor {
         let now = clock::now();
         Compactor {
             node,
+            status,
             schedule: Schedule::default(),
             round: VecDeque::new(),
             next_round_at: now,
@@ -113,7 +114,7 @@ impl Compactor {
 
     /// Gives up the pass and the schedule, because this node does not lead or has no records.
     pub fn reset(&mut self) {
-        *self = Compactor { stale: self.stale.take(), ..Compactor::new(self.node.clone()) };
+        *self = Compactor { stale: self.stale.take(), ..Compactor::new(self.node.clone(), self.status.clone()) };
         self.publish();
     }
 
@@ -166,7 +167,7 @@ impl Compactor {
         }
 
         let state = self.durable_state().await.ok()?;
-        let reader = self.node.log_store().reader().clone();
+        let reader = self.node.log_reader().clone();
         let patience = PATIENCE_CHECKS * self.node.config().retention_check;
         let spared_bytes_max = self.spared_bytes_max();
         Some(Survey { reader, state, now: clock::now(), patience, ranges_max, spared_bytes_max })
@@ -175,7 +176,7 @@ impl Compactor {
     /// Half of the free space. A follower reports its space only when none is left, and must then get a part of its log
     /// back. Small partitions keep their records in any case, because compacting them would free next to nothing.
     fn spared_bytes_max(&self) -> u64 {
-        let mut full = self.node.peers().contact().full();
+        let mut full = self.node.monitor().full_followers();
         full.retain(|node_id, _| self.node.monitor().is_reachable(*node_id));
         let by_followers = full.values().map(|follower| follower.log_bytes / 4);
         let bytes_max = by_followers.fold(Disks::of(&self.node).room_bytes / 2, u64::min);
@@ -244,7 +245,7 @@ impl Compactor {
             Ok(Progress::Completed { clean_end }) => {
                 tracing::debug!(partition_id, clean_end, "compacted a partition");
                 self.schedule.note_completed(&due, clean_end);
-                self.node.group.compaction.send_modify(|status| status.passes += 1);
+                self.status.compaction.send_modify(|status| status.passes += 1);
                 let has_advanced = clean_end > due.partition.compaction.clean_end;
                 if has_advanced && clean_end < due.cleanable_end {
                     self.next_round_at = clock::now();
@@ -276,10 +277,10 @@ impl Compactor {
 
     async fn step(&mut self, mut pass: Box<Pass>, mode: Mode<'_>) -> Result<Progress, Failure> {
         let topics = self.durable_state().await?.topics;
-        let reader = self.node.log_store().reader().clone();
+        let reader = self.node.log_reader().clone();
         let (built, mut pass) = blocking(move || (pass.step(&reader, &topics), pass)).await;
         if let Err(PassError::Read(error)) = &built {
-            wait_for_repair(&self.node, error).await;
+            self.node.wait_for_repair(error).await;
         }
         let Some(mut entry) = built? else { return Ok(Progress::Continues(pass)) };
 
@@ -302,14 +303,14 @@ impl Compactor {
         }
 
         let removed_bytes = u64::try_from(compacted.removed_bytes).unwrap_or(0);
-        self.node.group.compaction.send_modify(|status| status.removed_bytes += removed_bytes);
+        self.status.compaction.send_modify(|status| status.removed_bytes += removed_bytes);
         Ok(if pass.is_complete() { Progress::Completed { clean_end: pass.end() } } else { Progress::Continues(pass) })
     }
 
     /// An ordinary pass leaves most of the reserve and a quarter of the extents to the entries that free the disk.
     fn check_limits(&self, entry: &CompactionEntry, mode: &Mode<'_>) -> Result<(), CompactionProblem> {
         let is_drain = matches!(mode, Mode::Drain { .. });
-        let reserve_bytes = self.node.disk_space().reserve_bytes();
+        let reserve_bytes = self.node.monitor().reserve_bytes();
         let kept_bytes = if is_drain { 0 } else { reserve_bytes - bytes_beside_relocation(reserve_bytes) };
         let room_bytes = Disks::of(&self.node).freeing_room_bytes.saturating_sub(kept_bytes);
         if entry.relocation.bytes > room_bytes {
@@ -347,7 +348,7 @@ impl Compactor {
     fn publish(&self) {
         let problems = self.schedule.problems(&self.node.monitor().state());
         let due_since = self.schedule.due_since();
-        self.node.group.compaction.send_modify(|status| {
+        self.status.compaction.send_modify(|status| {
             status.problems = problems;
             status.due_since = due_since;
         });

@@ -1,11 +1,20 @@
 //! Deletes records. The deletion is a committed command, so all nodes agree on it. `storage/purge.rs` then frees the
 //! disk space.
 
-use crate::error::{ProduceError, TrimError};
-use crate::partition::Partition;
+use crate::topics::partition::Partition;
+use seedlog_raft::{ProduceError, StopReason};
 use seedlog_runtime::select;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{Command, Outcome};
+
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum TrimError {
+    #[error(transparent)]
+    Produce(#[from] ProduceError),
+    /// The trim is committed. The next start frees the disk space.
+    #[error("{0}")]
+    Stopped(StopReason),
+}
 
 impl Partition {
     /// Deletes the records before `first_offset`, and returns the new first offset. It can be smaller than
@@ -19,7 +28,7 @@ impl Partition {
         self.wait_until(|partition| partition.first_offset >= first_offset).await;
 
         let deleted_end = self.node.applied().state.deleted_end;
-        let mut freed = self.node.group.freed.subscribe();
+        let mut freed = self.node.watch_freed();
         select! {
             reason = self.node.stopped() => Err(TrimError::Stopped(reason)),
             // The channel closes only when the node stops.

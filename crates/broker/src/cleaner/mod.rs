@@ -1,31 +1,37 @@
 //! The leader's task that rewrites records: `relocation.rs` frees old segments, and `compaction/` removes overwritten
 //! records. They take turns, because a compaction makes the state machine refuse the relocations that are in progress.
 
-use crate::compaction::Compactor;
-use crate::leader::Leading;
-use crate::node::Node;
-use crate::relocation::{Relocator, Step};
+pub(crate) mod compaction;
+pub(crate) mod entry_size;
+pub(crate) mod held_back;
+pub(crate) mod relocation;
+
+use crate::cleaner::compaction::Compactor;
+use crate::cleaner::relocation::{Relocator, Step};
+use crate::status::BrokerStatus;
+use seedlog_raft::{Leading, Node};
 use seedlog_runtime::{clock, select};
+use std::sync::Arc;
 
 /// The caller drops this future when the node stops.
-pub async fn run(node: Node) {
-    let mut freed = node.group.freed.subscribe();
+pub async fn run(node: Node, status: Arc<BrokerStatus>) {
+    let mut freed = node.watch_freed();
     let mut relocator = Relocator::new(node.clone());
-    let mut compactor = Compactor::new(node.clone());
+    let mut compactor = Compactor::new(node.clone(), status.clone());
 
     loop {
         drop(freed.borrow_and_update());
         let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
         if !leads {
-            node.group.held_back.send(None);
+            status.held_back.send(None);
             relocator.forget_live_bytes();
             compactor.reset();
-        } else if take_turns(&node, &mut relocator, &mut compactor).await {
+        } else if take_turns(&node, &status, &mut relocator, &mut compactor).await {
             continue;
         }
 
         if node.progress().now().kept_records == 0 {
-            node.group.held_back.send(None);
+            status.held_back.send(None);
             compactor.reset();
             node.progress().wait_for(|applied| applied.kept_records > 0).await;
         }
@@ -37,7 +43,7 @@ pub async fn run(node: Node) {
 }
 
 /// Returns whether there was work.
-async fn take_turns(node: &Node, relocator: &mut Relocator, compactor: &mut Compactor) -> bool {
+async fn take_turns(node: &Node, status: &BrokerStatus, relocator: &mut Relocator, compactor: &mut Compactor) -> bool {
     let began = clock::now();
     let step = relocator.step(compactor).await.unwrap_or_else(|error| {
         tracing::debug!(%error, "cannot relocate records now; trying again");
@@ -45,7 +51,7 @@ async fn take_turns(node: &Node, relocator: &mut Relocator, compactor: &mut Comp
     });
     let has_relocated = matches!(step, Step::Relocated);
     let held_back = if let Step::Idle(held_back) = step { held_back } else { None };
-    node.group.held_back.send(held_back.or_else(|| compactor.held_back()).or_else(|| relocator.oversize()));
+    status.held_back.send(held_back.or_else(|| compactor.held_back()).or_else(|| relocator.oversize()));
 
     // While both have work, each gets about half of the time.
     let turn = if has_relocated { began.elapsed() } else { node.config().retention_check };

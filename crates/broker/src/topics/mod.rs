@@ -1,11 +1,14 @@
 //! [`Topics`] finds and creates topics, and registers producers. A [`Topic`] gives its partitions and is changed or
 //! deleted.
 
-use crate::error::{ProduceError, ReadError};
-use crate::monitor::Monitor;
-use crate::node::Node;
-use crate::partition::Partition;
+pub(crate) mod partition;
+pub(crate) mod produce;
+pub(crate) mod read;
+pub(crate) mod trim;
+
+use crate::topics::partition::Partition;
 use rand::Rng as _;
+use seedlog_raft::{Node, ProduceError, ReadError};
 use seedlog_runtime::clock;
 use seedlog_state::limits::Growth;
 use seedlog_state::producers::ProducerSequence;
@@ -14,6 +17,7 @@ use seedlog_state::settings::{Settings, TopicChange};
 use seedlog_state::topics::{PartitionId, TopicId, TopicInfo};
 use seedlog_state::{Command, Outcome};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// How many topic changes a node runs at once. The outcome of each has all partitions of its topic: up to 1.5 MB.
 pub(crate) const CHANGES_MAX: usize = 4;
@@ -21,34 +25,16 @@ pub(crate) const CHANGES_MAX: usize = 4;
 #[derive(Clone)]
 pub struct Topics {
     node: Node,
+    /// Has a permit for each topic change that may be in progress.
+    change_permits: Arc<Semaphore>,
 }
 
 /// A topic with the partitions that it had when it was found. The handle never refers to a later topic of the same
 /// name.
 #[derive(Clone)]
 pub struct Topic {
-    node: Node,
+    topics: Topics,
     partitions: Arc<[PartitionId]>,
-}
-
-impl Node {
-    pub fn topics(&self) -> Topics {
-        Topics { node: self.clone() }
-    }
-
-    async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProduceError> {
-        let longest = self.config().leader_wait_max;
-        let Ok(turn) = clock::timeout(longest, self.group.process.topic_changes.clone().acquire_owned()).await else {
-            let reason = format!("{CHANGES_MAX} other topic changes have been in progress for {longest:?}");
-            return Err(ProduceError::Busy { reason });
-        };
-
-        // The change continues if its caller stops waiting, so a task holds the turn.
-        let node = self.clone();
-        let task = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) });
-        let (outcome, _turn) = task.await.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?;
-        topic_of(outcome?)
-    }
 }
 
 /// Producer ids are random, so that a restored or new cluster does not hand out an id that a client still uses.
@@ -64,11 +50,15 @@ fn topic_of(outcome: Outcome) -> Result<TopicInfo, ProduceError> {
 }
 
 impl Topics {
+    pub(crate) fn new(node: Node, change_permits: Arc<Semaphore>) -> Topics {
+        Topics { node, change_permits }
+    }
+
     /// The topic with this name in the applied state of this node, which may be old.
     pub fn local(&self, name: &str) -> Option<Topic> {
         let topics = &self.node.applied().state.topics;
         let topic = topics.get(topics.find(name)?)?;
-        Some(Topic { node: self.node.clone(), partitions: topic.partitions.clone() })
+        Some(Topic { topics: self.clone(), partitions: topic.partitions.clone() })
     }
 
     /// Returns when this node has applied all entries that were committed before this call.
@@ -85,7 +75,7 @@ impl Topics {
     /// [`Refusal::TopicExists`], [`Refusal::Topic`], and those of [`Partition::produce`].
     pub async fn create(&self, name: &str, settings: TopicChange) -> Result<TopicInfo, ProduceError> {
         settings.check()?;
-        self.node.change_topic(Command::CreateTopic { name: name.to_owned(), settings }).await
+        self.change_topic(Command::CreateTopic { name: name.to_owned(), settings }).await
     }
 
     /// Checks the creation of a topic, or the change of the topic `existing`, against the applied state of this node.
@@ -121,6 +111,20 @@ impl Topics {
             }
         }
     }
+
+    async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProduceError> {
+        let longest = self.node.config().leader_wait_max;
+        let Ok(turn) = clock::timeout(longest, self.change_permits.clone().acquire_owned()).await else {
+            let reason = format!("{CHANGES_MAX} other topic changes have been in progress for {longest:?}");
+            return Err(ProduceError::Busy { reason });
+        };
+
+        // The change continues if its caller stops waiting, so a task holds the turn.
+        let node = self.node.clone();
+        let task = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) });
+        let (outcome, _turn) = task.await.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?;
+        topic_of(outcome?)
+    }
 }
 
 impl Topic {
@@ -134,23 +138,23 @@ impl Topic {
     }
 
     pub fn partition(&self, number: u32) -> Option<Partition> {
-        Some(Partition::new(&self.node, *self.partitions.get(number as usize)?))
+        Some(Partition::new(&self.topics.node, *self.partitions.get(number as usize)?))
     }
 
     /// The topic in the applied state of this node. `None` if it was deleted.
     pub fn info(&self) -> Option<TopicInfo> {
-        self.node.applied().state.topics.info(self.id())
+        self.topics.node.applied().state.topics.info(self.id())
     }
 
     /// As [`Topic::info`], without the partitions.
     pub fn settings(&self) -> Option<Settings> {
-        Some(self.node.applied().state.topics.get(self.id())?.settings.clone())
+        Some(self.topics.node.applied().state.topics.get(self.id())?.settings.clone())
     }
 
     /// The epoch and the next sequence of a producer in each partition, in the applied state of this node. `None` if
     /// the log does not know the producer, or if the topic was deleted.
     pub fn producer(&self, id: u64) -> Option<Vec<ProducerSequence>> {
-        let state = &self.node.applied().state;
+        let state = &self.topics.node.applied().state;
         state.topics.get(self.id())?.partitions.iter().map(|it| state.producers.position(id, *it)).collect()
     }
 
@@ -160,7 +164,7 @@ impl Topic {
     /// [`Refusal::Fenced`] if the topic has a newer token, [`Refusal::Topic`], and those of [`Partition::produce`].
     pub async fn set(&self, change: TopicChange) -> Result<TopicInfo, ProduceError> {
         change.check()?;
-        self.node.change_topic(Command::SetTopic { topic: self.id(), change }).await
+        self.topics.change_topic(Command::SetTopic { topic: self.id(), change }).await
     }
 
     /// Deletes the topic with its records, and returns it as it was. The nodes free the disk space afterwards.
@@ -168,38 +172,6 @@ impl Topic {
     /// # Errors
     /// [`Refusal::Topic`] for the topic `default`, and those of [`Partition::produce`].
     pub async fn delete(&self) -> Result<TopicInfo, ProduceError> {
-        self.node.change_topic(Command::DeleteTopic { topic: self.id() }).await
-    }
-}
-
-/// These methods show the applied state of this node.
-impl Monitor {
-    /// Sorted by name.
-    pub fn topics(&self) -> Vec<TopicInfo> {
-        self.state().topics.infos()
-    }
-
-    /// Sorted.
-    pub fn topic_names(&self) -> Vec<String> {
-        self.state().topics.iter().map(|topic| topic.name.to_string()).collect()
-    }
-
-    pub fn topic_name(&self, id: TopicId) -> Option<Arc<str>> {
-        Some(self.node.applied().state.topics.get(id)?.name.clone())
-    }
-
-    /// For how many milliseconds the leaders have counted the age of records.
-    pub fn counted_ms(&self) -> u64 {
-        self.node.applied().state.ages.counted_ms()
-    }
-
-    /// The length of the frames of all records. After a trim, this is an estimate.
-    pub fn live_bytes(&self) -> u64 {
-        self.state().topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add)
-    }
-
-    /// How many producers the log remembers.
-    pub fn producers(&self) -> usize {
-        self.node.applied().state.producers.len()
+        self.topics.change_topic(Command::DeleteTopic { topic: self.id() }).await
     }
 }

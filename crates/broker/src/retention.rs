@@ -1,12 +1,65 @@
-//! Finds the partitions that exceed the limits of their topics. A partition causes a read only if it may need a trim.
+//! Retention: the leader trims the partitions that exceed the size or age limit of their topic. It reads the log only for
+//! the partitions that may need a trim.
 
 use seedlog_log::{ReadError, Reader};
+use seedlog_raft::{Node, payload_bytes_max};
+use seedlog_runtime::blocking;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::cleaner::Location;
 use seedlog_state::entry::EntryId;
 use seedlog_state::settings::Retention;
 use seedlog_state::topics::{PartitionId, PartitionState};
+use seedlog_state::{Command, Outcome};
 use std::collections::BTreeMap;
+use std::error::Error;
+
+/// The most partitions in one trim, and the most bytes that each of them takes there.
+const TRIM_PARTITIONS_MAX: usize = 10_000;
+const TRIM_PARTITION_BYTES: usize = 40;
+
+/// Trims the partitions that exceed a limit.
+pub(crate) async fn trim_partitions(
+    node: &Node,
+    trim_points: &mut TrimPoints,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let applied = node.applied().clone();
+    if !trim_points.needs_search(&applied) {
+        return Ok(());
+    }
+
+    node.durable(applied.last).await?;
+    let reader = node.log_reader().clone();
+    let mut searching = std::mem::take(trim_points);
+    let search = move || {
+        let found = searching.find(&reader, &applied);
+        (found, searching)
+    };
+    let (found, searched) = blocking(search).await;
+    *trim_points = searched;
+
+    let partitions_max = TRIM_PARTITIONS_MAX.min(payload_bytes_max() / TRIM_PARTITION_BYTES);
+    for points in found.points.chunks(partitions_max) {
+        let outcome = node.submit_command(Command::ApplyRetention(points.to_vec())).await?;
+        if let Outcome::Trimmed(trimmed) = outcome
+            && !trimmed.is_empty()
+        {
+            tracing::info!(partitions = trimmed.len(), "trimmed by retention");
+        }
+    }
+    found.unreadable.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// The shortest age limit among the topics that have records.
+pub(crate) fn shortest_age_limit_ms(node: &Node) -> Option<u64> {
+    let topics = node.monitor().state().topics;
+    let has_records = |id: &u32| topics.partition(*id).is_some_and(|partition| partition.kept_records() > 0);
+    let limits = topics.iter().filter_map(|topic| {
+        let age_ms_max = topic.settings.limits().age_ms_max;
+        let applies = age_ms_max > 0 && topic.partitions.iter().any(has_records);
+        applies.then_some(age_ms_max)
+    });
+    limits.min()
+}
 
 /// Remembers what earlier searches have found.
 #[derive(Default)]

@@ -24,11 +24,3 @@ pub enum Obstacle {
     /// Relocation runs, but the log has been larger than `bound_bytes`, its documented bound, for a while.
     TooSlow { log_bytes: u64, bound_bytes: u64 },
 }
-
-/// A member that is catching up: see `lagging.rs`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct AwaitedMember {
-    pub node_id: u64,
-    /// The first entry that it lacks.
-    pub next_index: u64,
-}

@@ -1,18 +1,18 @@
 //! Runs the coordinator of the consumer groups while this node leads and is ready. The crate `groups` has the rules.
 
-use crate::error::{ProduceError, ReadError};
-use crate::group_queue::{Queued, Reply};
-use crate::leader::Leading;
-use crate::node::Node;
+use crate::groups::queue::{Queue, Queued, Reply};
+use crate::status::BrokerStatus;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
+use seedlog_raft::{Leading, Node, ProduceError, ReadError};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::select;
 use seedlog_state::groups::GroupChange;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{Command, Outcome};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -31,37 +31,35 @@ struct Running {
     read_at: Instant,
 }
 
-impl Node {
-    /// # Errors
-    /// If this node does not lead, or stops leading before the response.
-    pub(crate) async fn coordinate_here(&self, request: Request) -> Result<Response, ReadError> {
-        self.check_join_is_fresh(&request)?;
-        let pending = self.group.coordinator.push(request)?;
-        let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
-        if response.makes_the_member_join() {
-            // A leader that was cut off sees all sessions end. Its refusals would start a rebalance at the next leader.
-            self.read_log_id_here().await?;
-        }
-        Ok(response)
+/// # Errors
+/// If this node does not lead, or stops leading before the response.
+pub(super) async fn coordinate_here(node: &Node, queue: &Queue, request: Request) -> Result<Response, ReadError> {
+    check_join_is_fresh(node, &request)?;
+    let pending = queue.push(request)?;
+    let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
+    if response.makes_the_member_join() {
+        // A leader that was cut off sees all sessions end. Its refusals would start a rebalance at the next leader.
+        node.read_log_id_here().await?;
     }
+    Ok(response)
+}
 
-    /// A stale join would start a rebalance, or fence the next instance of a static member.
-    pub(crate) fn check_join_is_fresh(&self, request: &Request) -> Result<(), ReadError> {
-        if matches!(request, Request::Join(..)) && self.check_request_is_fresh().is_err() {
-            return Err(ReadError::NotLeader { leader: None });
-        }
-        Ok(())
+/// A stale join would start a rebalance, or fence the next instance of a static member.
+pub(super) fn check_join_is_fresh(node: &Node, request: &Request) -> Result<(), ReadError> {
+    if matches!(request, Request::Join(..)) && node.check_request_is_fresh().is_err() {
+        return Err(ReadError::NotLeader { leader: None });
     }
+    Ok(())
+}
 
-    /// The term, if this node leads and has applied all entries of earlier leaders.
-    fn coordinated_term(&self) -> Option<u64> {
-        let leads = self.leader_now() == Leading::ThisNode && self.monitor().is_ready();
-        self.progress().now().last.filter(|_| leads).map(|last| last.term)
-    }
+/// The term, if this node leads and has applied all entries of earlier leaders.
+fn coordinated_term(node: &Node) -> Option<u64> {
+    let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
+    node.progress().now().last.filter(|_| leads).map(|last| last.term)
 }
 
 /// The caller drops this future when the node stops.
-pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
+pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::UnboundedReceiver<Queued>) {
     let mut running: Option<Running> = None;
     let mut tick_at = clock::now();
     loop {
@@ -80,16 +78,16 @@ pub async fn run(node: Node, mut requests: mpsc::UnboundedReceiver<Queued>) {
             tick_at = clock::now() + TICK;
         }
 
-        let term = node.coordinated_term();
+        let term = coordinated_term(&node);
         if running.as_ref().map(|running| running.term) != term {
             running = term.map(|term| Running::new(&node, term));
-            *node.group.coordinator.waiting_for_joins.lock().expect("no holder panics") = Default::default();
+            *status.waiting_for_joins.lock().expect("no holder panics") = Default::default();
             if matches!(event, Event::Proposed { .. }) {
                 continue;
             }
         }
         if let Some(running) = &mut running {
-            running.handle(&node, event);
+            running.handle(&node, &status, event);
         }
     }
 }
@@ -100,12 +98,11 @@ impl Running {
         Running { term, coordinator, proposals: FuturesUnordered::new(), now: Duration::ZERO, read_at: clock::now() }
     }
 
-    fn handle(&mut self, node: &Node, event: Event<Reply>) {
+    fn handle(&mut self, node: &Node, status: &BrokerStatus, event: Event<Reply>) {
         let read_at = std::mem::replace(&mut self.read_at, clock::now());
         self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
         let actions = self.coordinator.handle(self.now, &node.monitor().state(), event);
-        *node.group.coordinator.waiting_for_joins.lock().expect("no holder panics") =
-            self.coordinator.waiting_for_joins();
+        *status.waiting_for_joins.lock().expect("no holder panics") = self.coordinator.waiting_for_joins();
         for action in actions {
             match action {
                 // The member may be gone.

@@ -4,17 +4,13 @@
 //! The state machine takes the newest copy of a record, so two leaders may relocate the same records. It refuses a copy
 //! that was read before a compaction.
 
-use crate::admission::Draft;
-use crate::compaction::{Backlog, Compactor};
-use crate::error::ProduceError;
-use crate::held_back::{HeldBack, Obstacle};
-use crate::monitor::Monitor;
-use crate::node::Node;
-use crate::produce::Pending;
-use crate::rewriting::{Disks, entry_bytes, step_bytes_max, wait_for_repair};
+use crate::cleaner::compaction::{Backlog, Compactor};
+use crate::cleaner::entry_size::{entry_bytes, step_bytes_max};
+use crate::cleaner::held_back::{HeldBack, Obstacle};
 use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{MERGED_BYTES_MAX, Need, ReadError, Reader, Space, TrimmedBytes};
+use seedlog_raft::{Disks, Draft, Node, Pending, ProduceError};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
 use seedlog_state::cleaner::Relocation;
@@ -37,19 +33,6 @@ const OVERSIZE_CHECKS_MAX: u32 = 30;
 const ENTRIES_MAX: usize = 256;
 /// [`HeldBack`] names this many topics.
 const TOPICS_MAX: usize = 10;
-
-impl Monitor {
-    /// Only the leader knows this.
-    pub fn held_back(&self) -> Option<HeldBack> {
-        self.node.group.held_back.borrow().clone()
-    }
-
-    /// The length of all frames that were ever relocated, and the number of extents now.
-    pub fn relocated(&self) -> (u64, usize) {
-        let state = &self.node.applied().state;
-        (state.relocated_bytes, state.topics.extents())
-    }
-}
 
 pub(crate) enum Step {
     Relocated,
@@ -111,11 +94,11 @@ impl Facts {
         drop(applied);
 
         let log = &node.config().log;
-        let checkpoint_bytes = node.log_store().reader().checkpoint_bytes();
+        let checkpoint_bytes = node.log_reader().checkpoint_bytes();
         let usual_min = log.segment_bytes(checkpoint_bytes).saturating_mul(DEAD_SEGMENTS_MIN);
         let worth_min = log.worth_freeing_bytes(checkpoint_bytes);
         // A full follower that the majority does not need is no reason to rewrite more bytes than are freed.
-        let has_full_follower = !node.peers().contact().full().is_empty();
+        let has_full_follower = !node.monitor().full_followers().is_empty();
         let dead_min = if has_full_follower { worth_min } else { usual_min };
         Facts { state, last, disks: Disks::of(node), has_full_follower, dead_min, worth_min }
     }
@@ -186,7 +169,7 @@ impl Relocator {
 
     /// The dirty records, if a disk is nearly full, and compacting them may free enough of it.
     async fn backlog_to_drain(&mut self, facts: &Facts, compactor: &mut Compactor) -> Option<Backlog> {
-        if facts.disks.room_bytes > self.node.disk_space().reserve_bytes() {
+        if facts.disks.room_bytes > self.node.monitor().reserve_bytes() {
             return None;
         }
         let backlog = compactor.backlog().await;
@@ -198,7 +181,7 @@ impl Relocator {
         if has_new_records {
             self.rotation = Rotation { end_index: facts.index() + 1, ends: backlog.ends().collect() };
         }
-        (self.node.log_store().reader().first_index() < self.rotation.end_index).then_some(backlog)
+        (self.node.log_reader().first_index() < self.rotation.end_index).then_some(backlog)
     }
 
     /// Compacts the records of the oldest segment, and relocates those that cannot be compacted.
@@ -219,7 +202,7 @@ impl Relocator {
         let is_any_disk_full = facts.disks.is_full || facts.has_full_follower;
         let is_measured = self.measured.deleted_end == facts.state.deleted_end && !is_any_disk_full;
         let live_min = if is_measured { self.measured.live_bytes } else { 0 };
-        let dead_max = self.node.log_store().reader().bytes_before(facts.index()).saturating_sub(live_min);
+        let dead_max = self.node.log_reader().bytes_before(facts.index()).saturating_sub(live_min);
         dead_max > facts.dead_min.max(live_min) || dead_max > facts.disks.room_bytes.max(facts.worth_min)
     }
 
@@ -229,7 +212,7 @@ impl Relocator {
         let mut trimmed = std::mem::take(&mut self.trimmed);
         let topics = facts.state.topics.clone();
         let index = facts.index();
-        let reader = self.node.log_store().reader().clone();
+        let reader = self.node.log_reader().clone();
         let extents_max = self.node.config().limits.extents;
         let measure = move || {
             let space = reader.space(&topics, index, extents_max, &mut trimmed);
@@ -245,7 +228,7 @@ impl Relocator {
     }
 
     fn check_bound(&mut self, &Space { live_bytes, dead_bytes, .. }: &Space) {
-        let segment_bytes = self.node.config().log.segment_bytes(self.node.log_store().reader().checkpoint_bytes());
+        let segment_bytes = self.node.monitor().segment_bytes();
         let bound_bytes = (live_bytes / 2).saturating_mul(5).saturating_add(BOUND_SEGMENTS * segment_bytes);
         let log_bytes = live_bytes.saturating_add(dead_bytes);
 
@@ -282,15 +265,15 @@ impl Relocator {
 
         let is_late = is_short || dead_bytes / 9 > facts.dead_min.max(live_bytes) / 8;
         // Records that are copied early must leave room for the next segment, which may be all live.
-        let oldest_bytes = self.node.log_store().reader().bytes_before(oldest_end.unwrap_or(facts.index()));
-        let kept_bytes = self.node.disk_space().relocation_room_bytes().saturating_sub(oldest_bytes);
+        let oldest_bytes = self.node.log_reader().bytes_before(oldest_end.unwrap_or(facts.index()));
+        let kept_bytes = self.node.monitor().relocation_room_bytes().saturating_sub(oldest_bytes);
         let left_bytes = left_bytes.saturating_sub(kept_bytes);
         // On a full disk, a further copy of each small extent for each segment would take more space than it frees.
         let spare_bytes = if is_short { left_bytes / 2 } else { left_bytes.min(facts.disks.room_bytes) };
         let limits = self.limits(&facts.state, live_bytes, needs.len(), is_late, spare_bytes);
         let begins_segment = oldest_end.is_none() || (is_short && !self.has_closed);
 
-        let reader = self.node.log_store().reader().clone();
+        let reader = self.node.log_reader().clone();
         let state = facts.state.clone();
         let payloads = blocking(move || read(&reader, state, needs, limits, begins_segment)).await;
         let payloads = match self.repaired(payloads).await {
@@ -313,7 +296,7 @@ impl Relocator {
     /// After damage, waits for its repair.
     async fn repaired<T>(&self, read: Result<T, ReadError>) -> Result<T, ReadError> {
         if let Err(error) = &read {
-            wait_for_repair(&self.node, error).await;
+            self.node.wait_for_repair(error).await;
         }
         read
     }
@@ -322,8 +305,8 @@ impl Relocator {
     /// their end, and then needs room for all live records. This is worth the work if it frees a quarter of its log.
     fn frees_a_follower(&self, live_bytes: u64, worth_min: u64) -> bool {
         let members = self.node.monitor().status().members;
-        let full = self.node.peers().contact().full();
-        let first_index = self.node.log_store().reader().first_index();
+        let full = self.node.monitor().full_followers();
+        let first_index = self.node.log_reader().first_index();
         let keeps_its_log = members.iter().filter(|it| it.matched_index.is_some_and(|last| last + 1 >= first_index));
         keeps_its_log.filter_map(|it| full.get(&it.node_id)).any(|it| it.log_bytes / 4 * 3 > live_bytes + worth_min)
     }

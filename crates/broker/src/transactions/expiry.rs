@@ -3,9 +3,9 @@
 //! It measures a timeout with its monotonic clock, from the check at which it first saw the transaction. A new leader
 //! begins again, so a timeout can come late, but never early.
 
-use crate::node::Node;
-use crate::peer::budget::payload_bytes_max;
+use super::Transaction;
 use futures_util::future::join_all;
+use seedlog_raft::{Node, payload_bytes_max};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::Command;
 use seedlog_state::transactions::{TransactionChange, Transactions};
@@ -96,7 +96,7 @@ impl TransactionExpiry {
 /// Returns whether the transaction was aborted.
 async fn abort(node: &Node, overdue: &Overdue<'_>) -> bool {
     let &Overdue { name, index, timeout_ms } = overdue;
-    let is_aborted = node.transaction(name).change(TransactionChange::Expire { index }).await.is_ok();
+    let is_aborted = Transaction { node, name }.change(TransactionChange::Expire { index }).await.is_ok();
     if is_aborted {
         tracing::info!(transactional_id = name, timeout_ms, "aborted a transaction that exceeded its timeout");
     }

@@ -1,10 +1,9 @@
 //! [`Queue`]: the requests of members on their way to the coordinator, and the limits of their memory.
 
-use crate::error::ReadError;
 use seedlog_groups::{Event, Request, Response};
+use seedlog_raft::ReadError;
 use seedlog_runtime::memory::Budget;
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The memory of the requests that wait for the coordinator, for each GiB. Their connections may have closed, and count
@@ -24,8 +23,6 @@ pub struct Queue {
     bytes: Arc<Semaphore>,
     /// Has a permit for each call that other nodes may have open. No connection counts their memory.
     pub forwarded: Arc<Semaphore>,
-    /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
-    pub waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
 }
 
 impl Queue {
@@ -33,7 +30,7 @@ impl Queue {
         let (requests, received) = mpsc::unbounded_channel();
         let forwarded = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
         let bytes = Arc::new(Semaphore::new(Budget::current().per_gib(QUEUED_BYTES_MAX)));
-        (Queue { requests, bytes, forwarded, waiting_for_joins: Mutex::default() }, received)
+        (Queue { requests, bytes, forwarded }, received)
     }
 
     /// # Errors

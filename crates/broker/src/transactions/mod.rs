@@ -1,21 +1,16 @@
 //! [`Transaction`]: the commands of one transactional id. Any node proposes them, and the state machine decides.
 
-use crate::error::ProduceError;
-use crate::node::Node;
+pub(crate) mod expiry;
+
 use crate::topics::random_producer_id;
+use seedlog_raft::{Node, ProduceError};
 use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionProgress};
 use seedlog_state::{Command, Outcome};
 
 /// The transactional id need not exist.
 pub struct Transaction<'a> {
-    node: &'a Node,
-    name: &'a str,
-}
-
-impl Node {
-    pub fn transaction<'a>(&'a self, name: &'a str) -> Transaction<'a> {
-        Transaction { node: self, name }
-    }
+    pub(crate) node: &'a Node,
+    pub(crate) name: &'a str,
 }
 
 impl Transaction<'_> {

@@ -1,7 +1,6 @@
 //! [`Partition`]: a sequence of records. Further methods are in `produce.rs`, `read.rs` and `trim.rs`.
 
-use crate::error::ReadError;
-use crate::node::Node;
+use seedlog_raft::{Node, ReadError};
 use seedlog_runtime::select;
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::settings::WriteLimits;
@@ -17,14 +16,12 @@ pub struct Partition {
     pub(crate) isolation: Isolation,
 }
 
-impl Node {
-    /// The only partition of the topic `default`.
-    pub fn default_partition(&self) -> Partition {
-        Partition::new(self, DEFAULT_PARTITION)
-    }
-}
-
 impl Partition {
+    /// The only partition of the topic `default`.
+    pub fn of_default_topic(node: &Node) -> Partition {
+        Partition::new(node, DEFAULT_PARTITION)
+    }
+
     pub(crate) fn new(node: &Node, id: PartitionId) -> Partition {
         Partition { node: node.clone(), id, isolation: Isolation::Committed }
     }

@@ -1,0 +1,84 @@
+//! [`Broker`]: starts the leader's tasks, and opens the handles of topics, groups, transactions and users.
+
+use crate::access::AccessStore;
+use crate::groups::queue::Queue;
+use crate::groups::{Group, coordinator, forward};
+use crate::status::BrokerStatus;
+use crate::topics::{self, Topics};
+use crate::transactions::Transaction;
+use crate::{cleaner, housekeeping};
+use seedlog_raft::{CoordinatorHandler, Node};
+use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::rpc::Services;
+use seedlog_runtime::spawn;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The topics, groups, transactions and users of one node. Cheap to clone.
+#[derive(Clone)]
+pub struct Broker {
+    node: Node,
+    inner: Arc<BrokerInner>,
+}
+
+struct BrokerInner {
+    coordinator_queue: Queue,
+    topic_change_permits: Arc<Semaphore>,
+    status: Arc<BrokerStatus>,
+}
+
+impl Broker {
+    /// Starts the tasks that work while `node` leads. They end when it stops. Call this once for each node.
+    pub fn start(node: Node) -> Broker {
+        let status = Arc::new(BrokerStatus::default());
+        let (coordinator_queue, group_requests) = Queue::new();
+        drop(spawn(housekeeping::run(node.clone())));
+        node.spawn_until_stopped(cleaner::run(node.clone(), status.clone()));
+        node.spawn_until_stopped(coordinator::run(node.clone(), status.clone(), group_requests));
+
+        let topic_change_permits = Arc::new(Semaphore::new(topics::CHANGES_MAX));
+        Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status }) }
+    }
+
+    /// Adds the service that other nodes call to the services of a listener.
+    pub fn add_peer_service(&self, services: Services) -> Services {
+        let broker = self.clone();
+        let handler: CoordinatorHandler = Arc::new(move |request| {
+            let Broker { node, inner } = broker.for_request(clock::now());
+            Box::pin(async move { forward::serve(&node, &inner.coordinator_queue, request).await })
+        });
+        seedlog_raft::add_peer_service(services, self.node.clone(), handler)
+    }
+
+    /// The same broker for one request, which is refused if it may be stale. See [`Node::for_request`].
+    #[must_use]
+    pub fn for_request(&self, received_at: Instant) -> Broker {
+        Broker { node: self.node.for_request(received_at), inner: self.inner.clone() }
+    }
+
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub fn status(&self) -> &BrokerStatus {
+        &self.inner.status
+    }
+
+    pub fn topics(&self) -> Topics {
+        Topics::new(self.node.clone(), self.inner.topic_change_permits.clone())
+    }
+
+    /// The group need not exist.
+    pub fn consumer_group<'a>(&'a self, name: &'a str) -> Group<'a> {
+        Group { node: &self.node, queue: &self.inner.coordinator_queue, name }
+    }
+
+    /// The transactional id `name` need not exist.
+    pub fn transaction<'a>(&'a self, name: &'a str) -> Transaction<'a> {
+        Transaction { node: &self.node, name }
+    }
+
+    pub fn access(&self) -> AccessStore<'_> {
+        AccessStore { node: &self.node }
+    }
+}

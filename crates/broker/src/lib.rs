@@ -1,0 +1,35 @@
+//! Topics, consumer groups, transactions and users on top of the replicated log.
+//!
+//! A [`Broker`] turns requests into entries, and asks its [`seedlog_raft::Node`] to commit them and to confirm reads.
+//! `seedlog-state` has the rules of these entries, in modules with the same names as here.
+//!
+//! - `topics/`: creates topics; writes, reads and trims their partitions.
+//! - `groups/`: commits offsets, runs the coordinator on the leader, and deletes idle groups.
+//! - `transactions/`: begins and ends transactions, and enforces their timeouts.
+//! - `access.rs`: reads and changes the users and ACL bindings.
+//! - `retention.rs`: trims the partitions that exceed their limits.
+//! - `cleaner/`: relocates and compacts records to free disk space.
+//! - `housekeeping.rs`: the leader's loop that counts the time, and runs the retention and all expiries.
+
+mod access;
+mod broker;
+mod cleaner;
+mod groups;
+mod housekeeping;
+mod retention;
+mod status;
+mod topics;
+mod transactions;
+
+pub use access::AccessStore;
+pub use broker::Broker;
+pub use cleaner::compaction::{CompactionProblem, CompactionStatus};
+pub use cleaner::held_back::{HeldBack, Obstacle};
+pub use groups::Group;
+pub use status::BrokerStatus;
+pub use topics::partition::Partition;
+pub use topics::produce::{PendingBatch, Produced};
+pub use topics::read::Read;
+pub use topics::trim::TrimError;
+pub use topics::{Topic, Topics};
+pub use transactions::Transaction;

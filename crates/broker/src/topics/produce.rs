@@ -1,0 +1,129 @@
+//! Writes records. One produce call is one Raft entry.
+
+use crate::topics::partition::Partition;
+use seedlog_raft::{AppliedEntry, Draft, Pending, ProduceError};
+use seedlog_state::Outcome;
+use seedlog_state::entry::{Append, Conditions, Kind};
+use seedlog_state::history::Bookmark;
+use seedlog_trace::Call;
+use std::sync::Arc;
+
+/// The position of records that are committed: a majority of the voters has synced them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Produced {
+    /// With a gap, these two include its offsets.
+    pub first_offset: u64,
+    pub count: u32,
+    pub term: u64,
+    /// The log already had these records: an earlier call had the same producer and sequence.
+    pub repeated: bool,
+    /// The leader's bookmark after these records.
+    pub bookmark: Option<Bookmark>,
+}
+
+/// A proposed batch. Dropping this value does not withdraw the batch.
+pub struct PendingBatch(Pending);
+
+impl Partition {
+    /// Appends all records of the batch or none, and returns when they are committed and applied. A node that is not
+    /// the leader forwards the batch to the leader, and waits for one if none is known. The batch goes to this
+    /// partition, whichever one it names.
+    ///
+    /// # Errors
+    /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
+    pub async fn produce(&self, batch: impl Into<Append>) -> Result<Produced, ProduceError> {
+        self.produce_for(None, batch).await
+    }
+
+    /// As [`Partition::produce`], for a call that may be traced.
+    ///
+    /// # Errors
+    /// As [`Partition::produce`].
+    pub async fn produce_for(
+        &self,
+        call: Option<&Arc<Call>>,
+        batch: impl Into<Append>,
+    ) -> Result<Produced, ProduceError> {
+        let draft = self.encode(batch.into())?;
+        produced(self.node.persist(call, &draft).await?)
+    }
+
+    /// Proposes the batch and returns without waiting for the outcome. If one task proposes two batches in turn, the
+    /// log has them in this order. Unlike [`Partition::produce`], this function does not try again.
+    ///
+    /// # Errors
+    /// As [`Partition::produce`].
+    pub async fn propose(&self, batch: impl Into<Append>) -> Result<PendingBatch, ProduceError> {
+        self.propose_for(None, batch).await
+    }
+
+    /// As [`Partition::propose`], for a call that may be traced.
+    ///
+    /// # Errors
+    /// As [`Partition::produce`].
+    pub async fn propose_for(
+        &self,
+        call: Option<&Arc<Call>>,
+        batch: impl Into<Append>,
+    ) -> Result<PendingBatch, ProduceError> {
+        let draft = self.encode(batch.into())?;
+        self.node.propose(call, &draft).await.map(PendingBatch)
+    }
+
+    fn encode(&self, batch: Append) -> Result<Draft, ProduceError> {
+        if batch.batch.count() == 0 && batch.gap == 0 {
+            return Err(ProduceError::Empty);
+        }
+        let max = self.node.config().produce_bytes_max;
+        // This check comes before the encoding, so that the limit also bounds the memory for the copy.
+        let bytes = batch.batch.bytes().len();
+        if bytes > max {
+            return Err(ProduceError::TooLarge { bytes, max });
+        }
+
+        let Append { conditions, gap, batch, .. } = batch;
+        // The batch of an idempotent producer may be a retry, which is not refused.
+        let will_be_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
+        // The state machine still decides, because this node's state may be stale. It needs no records for that.
+        let batch = if will_be_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
+
+        let payload = Append { partition: self.id, conditions, gap, batch }.encode();
+        Ok(Draft::decode(Kind::Records, payload.into())?)
+    }
+
+    /// The next offset and the fencing token only grow, and a deleted partition never returns.
+    fn can_never_hold(&self, conditions: &Conditions) -> bool {
+        if *conditions == Conditions::default() {
+            return false;
+        }
+
+        let applied = self.node.applied();
+        let Some((partition, settings)) = applied.state.topics.with_settings(self.id) else { return true };
+        let is_past = conditions.expected_offset.is_some_and(|expected| expected < partition.next_offset);
+        let is_fenced = conditions.fencing_token.is_some_and(|token| token < settings.fence.token);
+        is_past || is_fenced
+    }
+}
+
+impl PendingBatch {
+    /// Returns when the batch is committed and applied.
+    ///
+    /// # Errors
+    /// As [`Partition::produce`].
+    pub async fn outcome(self) -> Result<Produced, ProduceError> {
+        produced(self.0.applied().await?)
+    }
+}
+
+fn produced(AppliedEntry { term, outcome, bookmark }: AppliedEntry) -> Result<Produced, ProduceError> {
+    match outcome {
+        Outcome::Appended { first_offset, count } => {
+            Ok(Produced { first_offset, count, term, bookmark, repeated: false })
+        }
+        Outcome::Repeated { first_offset, count } => {
+            Ok(Produced { first_offset, count, term, bookmark, repeated: true })
+        }
+        Outcome::Refused(refusal) => Err(refusal.into()),
+        other => Err(ProduceError::unexpected(&other)),
+    }
+}
