@@ -62,18 +62,18 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a local node or cluster to try out seedlog
-    Dev(crate::dev::Dev),
+    Dev(crate::commands::dev::Dev),
     /// Run a node as a service
-    Agent(crate::agent::args::Agent),
+    Agent(crate::commands::agent::args::Agent),
     /// Append the lines of a file or of stdin as records
-    Produce(crate::produce::Produce),
+    Produce(crate::commands::produce::Produce),
     /// Print or search the records of a topic
-    Consume(crate::consume::args::Consume),
+    Consume(crate::commands::consume::args::Consume),
     /// Show the health of the cluster and of each node
-    #[command(after_help = crate::status::HELP)]
+    #[command(after_help = crate::commands::status::HELP)]
     Status(Connection),
     /// Diagnose a cluster or a node, and suggest fixes
-    Doctor(crate::doctor::Doctor),
+    Doctor(crate::commands::doctor::Doctor),
     /// Create, list, describe, change, empty or delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -102,45 +102,45 @@ pub enum Command {
     #[command(subcommand)]
     Debug(DebugCommand),
     /// Copy the topics of another cluster into this one
-    Mirror(crate::mirror::Mirror),
+    Mirror(crate::commands::mirror::Mirror),
     /// Create and show certificates, keys and policy files
-    Certs(crate::certs::Certs),
+    Certs(crate::commands::certs::Certs),
     /// Measure produce and consume throughput and latency
-    Bench(crate::bench::args::Bench),
+    Bench(crate::commands::bench::args::Bench),
     /// Serve the Metacontroller hooks that create a Kubernetes service for each pod
     #[command(hide = true)]
-    K8sHook(crate::k8s_hook::Hook),
+    K8sHook(crate::commands::k8s_hook::Hook),
     /// Print a completion script for a shell
     #[command(hide = true)]
-    Completions(crate::shell::Completions),
+    Completions(crate::commands::completions::Completions),
     /// Print a man page
     #[command(hide = true)]
-    Man(crate::shell::Man),
+    Man(crate::commands::completions::Man),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum TopicCommand {
     /// Create a topic
-    Create(crate::topic::settings::Create),
+    Create(crate::commands::topic::settings::Create),
     /// List topics and their sizes
-    #[command(after_help = crate::topic::show::LIST_HELP)]
+    #[command(after_help = crate::commands::topic::show::LIST_HELP)]
     List(Connection),
     /// Show a topic's settings and partition offsets
-    Describe(crate::topic::show::Describe),
+    Describe(crate::commands::topic::show::Describe),
     /// Change a topic's retention or partitions, or make it writable
-    Set(crate::topic::settings::Set),
+    Set(crate::commands::topic::settings::Set),
     /// Delete the records before an offset
-    Trim(crate::topic::delete::Trim),
+    Trim(crate::commands::topic::delete::Trim),
     /// Delete all records, and keep the topic
     #[command(aliases = ["purge", "truncate"])]
-    Empty(crate::topic::delete::Empty),
+    Empty(crate::commands::topic::delete::Empty),
     /// Reject writes from producers that have been replaced
-    Fence(crate::topic::settings::Fence),
+    Fence(crate::commands::topic::settings::Fence),
     /// Delete a topic with all its records
-    Delete(crate::topic::delete::Delete),
+    Delete(crate::commands::topic::delete::Delete),
     /// The same as `seedlog consume`
     #[command(hide = true)]
-    Consume(Box<crate::consume::args::Consume>),
+    Consume(Box<crate::commands::consume::args::Consume>),
     /// The same as `seedlog produce --topic TOPIC`
     #[command(hide = true)]
     Produce(Box<crate::habits::TopicProduce>),
@@ -149,100 +149,100 @@ pub enum TopicCommand {
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List consumer groups and their lag
-    #[command(after_help = crate::group::show::LIST_HELP)]
+    #[command(after_help = crate::commands::group::show::LIST_HELP)]
     List(Connection),
     /// Show a group's members, and its committed offset and lag for each partition
-    Describe(crate::group::show::Describe),
+    Describe(crate::commands::group::show::Describe),
     /// Reset a group's offsets
     #[command(alias = "reset-offsets")]
-    Seek(crate::group::seek::Seek),
+    Seek(crate::commands::group::seek::Seek),
     /// Delete an empty group and its committed offsets
-    Delete(crate::group::delete::Delete),
+    Delete(crate::commands::group::delete::Delete),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
     /// List open transactions
-    #[command(after_help = crate::transaction::LIST_HELP)]
+    #[command(after_help = crate::commands::transaction::LIST_HELP)]
     List(Connection),
     /// Abort an open transaction that holds back consumers
-    Abort(crate::transaction::Abort),
+    Abort(crate::commands::transaction::Abort),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
     /// Add a user, or replace its password
-    Add(crate::user::Add),
+    Add(crate::commands::user::Add),
     /// List the users
-    #[command(after_help = crate::user::LIST_HELP)]
+    #[command(after_help = crate::commands::user::LIST_HELP)]
     List(Connection),
     /// Delete a user and its ACLs, and disconnect its clients
-    Delete(crate::user::Delete),
+    Delete(crate::commands::user::Delete),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
     /// Grant access to a user or a certificate
-    Allow(crate::acl::change::Allow),
+    Allow(crate::commands::acl::change::Allow),
     /// Remove ACLs
-    Remove(crate::acl::change::Remove),
+    Remove(crate::commands::acl::change::Remove),
     /// List the ACLs that are stored in the cluster
-    List(crate::acl::show::List),
+    List(crate::commands::acl::show::List),
     /// Show which rule allows a request, or that none does
-    Check(crate::acl::show::Check),
+    Check(crate::commands::acl::show::Check),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the nodes with their roles and replication lag
-    #[command(after_help = crate::nodes::HELP)]
+    #[command(after_help = crate::commands::cluster::nodes::HELP)]
     Nodes(Connection),
     /// Remove a node from the cluster
-    Remove(crate::change::Remove),
+    Remove(crate::commands::cluster::change::Remove),
     /// Replace a voter with another node
-    Replace(crate::change::Replace),
+    Replace(crate::commands::cluster::change::Replace),
     /// Transfer leadership to another node
-    TransferLeader(crate::change::TransferLeader),
+    TransferLeader(crate::commands::cluster::change::TransferLeader),
     /// Raise the cluster's feature level after upgrading all nodes
-    #[command(after_help = crate::change::RAISE_LEVEL_HELP)]
+    #[command(after_help = crate::commands::cluster::change::RAISE_LEVEL_HELP)]
     RaiseLevel(Connection),
     /// Create a new cluster from a surviving node after a permanent loss of quorum
-    Recover(crate::recover::Recover),
+    Recover(crate::commands::cluster::recover::Recover),
     /// The same as `seedlog status`
-    #[command(hide = true, after_help = crate::status::HELP)]
+    #[command(hide = true, after_help = crate::commands::status::HELP)]
     Health(Connection),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Check whether a node responds
-    #[command(after_help = crate::ping::HELP)]
+    #[command(after_help = crate::commands::node::ping::HELP)]
     Ping(Connection),
     /// Check the log of a running node and repair damage
-    #[command(after_help = crate::scrub::HELP)]
+    #[command(after_help = crate::commands::node::scrub::HELP)]
     Scrub(Connection),
     /// Check the data directory of a stopped node (read-only)
-    Verify(crate::verify::Verify),
+    Verify(crate::commands::node::verify::Verify),
     /// Show or change the log levels of running nodes
-    LogLevel(crate::log_level::LogLevel),
+    LogLevel(crate::commands::node::log_level::LogLevel),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     /// Take an incremental backup to a directory or a bucket
-    Create(crate::backup::Backup),
+    Create(crate::commands::backup::Backup),
     /// Check the integrity of a backup
-    Verify(crate::backup::verify::VerifyBackup),
+    Verify(crate::commands::backup::verify::VerifyBackup),
     /// Restore a backup into a new cluster
-    Restore(crate::backup::restore::Restore),
+    Restore(crate::commands::backup::restore::Restore),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum DebugCommand {
     /// Collect diagnostics for a bug report into one file
-    Bundle(crate::debug_bundle::DebugBundle),
+    Bundle(crate::commands::debug::bundle::DebugBundle),
     /// Print the requests in a node's trace files as span trees with timings
-    Trace(crate::trace::Trace),
+    Trace(crate::commands::debug::trace::Trace),
 }
 
 /// The command line with its help texts. clap wraps each line for the terminal, so a paragraph becomes one line.

@@ -1,6 +1,6 @@
 //! What users of rpk, kcat and Kafka's scripts type, where a plain alias of a flag or a command is not enough.
 
-use crate::produce::Produce;
+use crate::commands::produce::Produce;
 use clap::Args;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
@@ -8,7 +8,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 #[derive(Debug, Args)]
 pub struct TopicProduce {
     /// Topic name
-    #[arg(value_name = "TOPIC", value_parser = crate::topic::name)]
+    #[arg(value_name = "TOPIC", value_parser = crate::commands::topic::name)]
     #[arg(conflicts_with = "topic", required_unless_present = "topic")]
     name: Option<String>,
 

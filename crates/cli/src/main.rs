@@ -1,62 +1,37 @@
 //! The `seedlog` command. Results go to stdout, everything else to stderr.
 
 mod access_drift;
-mod acl;
-mod agent;
 mod args;
-mod backup;
-mod bench;
-mod certs;
-mod change;
 #[cfg(target_os = "linux")]
 mod closed_streams;
+mod commands;
 mod connect;
-mod consume;
 mod credentials;
-mod debug_bundle;
-mod dev;
-mod doctor;
 mod escapes;
 mod failure;
-mod group;
+mod foreground_node;
 mod habits;
 mod host_names;
 mod host_port;
 mod http_server;
-mod k8s_hook;
 mod kafka_broker;
 mod local_path;
-mod log_level;
 mod logs;
-mod mirror;
 mod moment;
 mod new_dir;
-mod node;
-mod nodes;
 mod output;
 mod own_trace;
 mod password;
 mod permissions;
-mod ping;
-mod produce;
 mod progress;
 mod question;
-mod recover;
 #[cfg(test)]
 mod reference;
 mod runtime;
-mod scrub;
-mod shell;
 mod signals;
 mod size;
-mod status;
 mod stopped;
 mod table;
-mod topic;
-mod trace;
-mod transaction;
-mod user;
-mod verify;
 
 use args::{
     AclCommand, BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand,
@@ -64,6 +39,10 @@ use args::{
 };
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
+use commands::{
+    acl, agent, backup, bench, certs, cluster, completions, consume, debug, dev, doctor, group, k8s_hook, mirror, node,
+    produce, status, topic, transaction, user,
+};
 use failure::Exit;
 use logs::{Logs, print_message};
 use seedlog_runtime::memory::{self, Budget};
@@ -112,23 +91,25 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         Command::Status(args) | Command::Cluster(ClusterCommand::Health(args)) => {
             runtime::run(status::run(args, format))
         }
-        Command::Node(NodeCommand::Ping(args)) => runtime::run(ping::run(args, format)),
-        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(nodes::run(args, format)),
+        Command::Node(NodeCommand::Ping(args)) => runtime::run(node::ping::run(args, format)),
+        Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(cluster::nodes::run(args, format)),
         Command::Doctor(args) => runtime::run(doctor::run(args, given, format)),
-        Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug_bundle::run(args, format)),
-        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(log_level::run(args, format)),
-        Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(change::remove(args, format)),
-        Command::Cluster(ClusterCommand::Replace(args)) => runtime::run(change::replace(args, format)),
-        Command::Cluster(ClusterCommand::RaiseLevel(args)) => runtime::run(change::raise_level(args, format)),
-        Command::Cluster(ClusterCommand::TransferLeader(args)) => runtime::run(change::transfer_leader(args, format)),
+        Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug::bundle::run(args, format)),
+        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(node::log_level::run(args, format)),
+        Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(cluster::change::remove(args, format)),
+        Command::Cluster(ClusterCommand::Replace(args)) => runtime::run(cluster::change::replace(args, format)),
+        Command::Cluster(ClusterCommand::RaiseLevel(args)) => runtime::run(cluster::change::raise_level(args, format)),
+        Command::Cluster(ClusterCommand::TransferLeader(args)) => {
+            runtime::run(cluster::change::transfer_leader(args, format))
+        }
         Command::Mirror(args) => runtime::run(mirror::run(args, format)),
-        Command::Debug(DebugCommand::Trace(args)) => trace::run(args, format),
+        Command::Debug(DebugCommand::Trace(args)) => debug::trace::run(args, format),
         Command::Backup(BackupCommand::Create(args)) => runtime::run(backup::run(args, format)),
         Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, format)),
         Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, format)),
-        Command::Node(NodeCommand::Verify(args)) => verify::run(args, format),
-        Command::Cluster(ClusterCommand::Recover(args)) => recover::run(args, format),
-        Command::Node(NodeCommand::Scrub(args)) => runtime::run(scrub::run(args, format)),
+        Command::Node(NodeCommand::Verify(args)) => node::verify::run(args, format),
+        Command::Cluster(ClusterCommand::Recover(args)) => cluster::recover::run(args, format),
+        Command::Node(NodeCommand::Scrub(args)) => runtime::run(node::scrub::run(args, format)),
         Command::Topic(TopicCommand::Create(args)) => runtime::run(topic::settings::create(args, format)),
         Command::Topic(TopicCommand::List(args)) => runtime::run(topic::show::list(args, format)),
         Command::Topic(TopicCommand::Describe(args)) => runtime::run(topic::show::describe(args, format)),
@@ -152,8 +133,8 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         Command::Acl(AclCommand::Remove(args)) => runtime::run(acl::change::remove(args, format)),
         Command::Acl(AclCommand::List(args)) => runtime::run(acl::show::list(args, format)),
         Command::Acl(AclCommand::Check(args)) => runtime::run(acl::show::check(args, format)),
-        Command::Completions(args) => shell::completions(args, args::command()),
-        Command::Man(args) => shell::man(args, args::command().after_help(args::MANUAL)),
+        Command::Completions(args) => completions::completions(args, args::command()),
+        Command::Man(args) => completions::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, format),
         Command::K8sHook(args) => runtime::run_on_one_thread(k8s_hook::run(args)),
         Command::Bench(args) => runtime::run(bench::run(args, format)),

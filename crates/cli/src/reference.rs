@@ -1,6 +1,7 @@
 //! Generates the reference of commands and of node settings from their help texts.
 
-use crate::{agent, args};
+use crate::args;
+use crate::commands::agent;
 use clap::{Arg, Command, CommandFactory as _};
 use seedlog_reference::{Markdown, code, sentence};
 

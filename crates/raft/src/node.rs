@@ -1,14 +1,13 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
-use crate::backlog::Backlog;
-use crate::journal::Journal;
-use crate::lagging::AwaitedMember;
-use crate::late_clock::LateClock;
 use crate::membership::catch_up::CatchUp;
+use crate::membership::lagging::AwaitedMember;
 use crate::peer::addresses::{Addresses, peer_addresses};
 use crate::peer::{Forwarder, Peers};
-use crate::pending_growth::PendingGrowth;
 use crate::process::Process;
+use crate::propose::append_time::LateClock;
+use crate::propose::backlog::Backlog;
+use crate::propose::growth::PendingGrowth;
 use crate::readiness::Readiness;
 use crate::repair::tail_lost::TailLost;
 use crate::settings::NodeConfig;
@@ -19,6 +18,7 @@ use crate::storage::log_store::LogStore;
 use crate::storage::shared::SharedState;
 use crate::storage::state_machine::Raft;
 use crate::storage::writer::{Queue, Request};
+use crate::telemetry::journal::Journal;
 use crate::types::TypeConfig;
 use openraft::errors::Fatal;
 use openraft::type_config::alias::WatchReceiverOf;

@@ -1,13 +1,13 @@
 //! [`Process`]: the parts of a node that do not belong to its Raft group. Several groups would share them.
 
-use crate::journal::EndedCalls;
-use crate::pause_detector::PauseDetector;
+use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
 use crate::repair::counters::RepairCounters;
 use crate::settings::NodeConfig;
 use crate::stop::Stop;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::sync_latency::SyncLatency;
+use crate::telemetry::EndedCalls;
 use seedlog_runtime::watch;
 use std::sync::Arc;
 use tokio::sync::Semaphore;

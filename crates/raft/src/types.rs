@@ -29,7 +29,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as openraft::vote::RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = Rt;
-    type Responder<T: Send + 'static> = crate::responder::Responder<T>;
+    type Responder<T: Send + 'static> = crate::propose::responder::Responder<T>;
     type Batch<T: Send + 'static> = openraft::impls::InlineBatch<T>;
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }

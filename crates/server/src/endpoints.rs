@@ -69,7 +69,7 @@ impl Endpoints {
             Stage::Serving(_) => ApiError::NoLeader.into(),
         };
         let services = add(self.guarded(None)).refuse_others(Arc::new(refusal));
-        self.services.send(crate::add_standard(services, None, self.healthy.subscribe()));
+        self.services.send(crate::grpc::add_standard(services, None, self.healthy.subscribe()));
     }
 
     fn guarded(&self, service: Option<Service>) -> Services {
@@ -97,8 +97,8 @@ impl Endpoints {
         let serves = crate::add_log(add(self.guarded(Some(service.clone()))), service.clone())
             .with_kafka(crate::kafka::server(service.clone()));
         let Endpoints { stage, services, healthy, .. } = self;
-        services.send(crate::add_standard(serves, Some(&service), healthy.subscribe()));
-        crate::spawn_health(service.clone(), healthy);
+        services.send(crate::grpc::add_standard(serves, Some(&service), healthy.subscribe()));
+        crate::grpc::spawn_health(service.clone(), healthy);
         #[cfg(feature = "http")]
         drop(seedlog_runtime::spawn(crate::http::sample_activity(service.clone())));
         stage.send(Stage::Serving(service));

@@ -1,7 +1,7 @@
 //! Translates the errors of the node into those of the API.
 
+use crate::native::servers::shown_id;
 use crate::open::name_or_default;
-use crate::servers::shown_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;

@@ -7,7 +7,7 @@
 //! exists.
 
 use crate::service::Service;
-use crate::similar::similar;
+use crate::topics::similar_names::similar;
 use seedlog_api::{ApiError, DEFAULT_TOPIC, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, CLUSTER, Permission};
 use seedlog_broker::{Broker, Group, Partition, Topic, Transaction};

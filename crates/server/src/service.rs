@@ -1,17 +1,17 @@
 //! [`Service`]: the node, its limits and its state of stopping, shared by gRPC and HTTP.
 
-use crate::auto_create::AutoCreate;
+use crate::batches::decode::Decoder;
 use crate::call::{Call, Calls, Method};
 use crate::client_addrs::ClientAddrs;
-use crate::decode::Decoder;
+use crate::diagnostics::limit_warnings::LimitWarnings;
+use crate::diagnostics::program::Program;
+use crate::diagnostics::traffic::Traffic;
 use crate::guard::{GuardedBroker, Passwords, RequestBroker};
-use crate::limit_warnings::LimitWarnings;
+use crate::kafka::member_calls::MemberCalls;
 use crate::limits::Limits;
-use crate::member_calls::MemberCalls;
-use crate::partitioning::RoundRobin;
-use crate::program::Program;
+use crate::native::partitioning::RoundRobin;
 use crate::stopping::Stopping;
-use crate::traffic::Traffic;
+use crate::topics::auto_create::AutoCreate;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
@@ -83,7 +83,7 @@ struct Shared {
     /// Has one permit, so that the changes of users and ACLs through this node do not overtake each other.
     access_changes: Semaphore,
     #[cfg(feature = "http")]
-    activity: crate::activity::Activity,
+    activity: crate::diagnostics::activity::Activity,
 }
 
 impl Service {
@@ -298,7 +298,7 @@ impl Service {
     }
 
     #[cfg(feature = "http")]
-    pub(crate) fn activity(&self) -> &crate::activity::Activity {
+    pub(crate) fn activity(&self) -> &crate::diagnostics::activity::Activity {
         &self.shared.activity
     }
 

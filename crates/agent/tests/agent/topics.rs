@@ -144,7 +144,7 @@ async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one()
     let agent = start(&[("orders", 1)]).await;
     let broker = agent.broker().clone();
     let no_gossip = Box::new(seedlog_server::GossipView::default);
-    let old = node.topics().local("orders").unwrap();
+    let old = broker.topics().local("orders").unwrap();
     let service =
         seedlog_server::Service::new(broker, 0, String::new(), Default::default(), Default::default(), no_gossip, None);
     // The deletion is proposed first, and is not applied yet when the write looks for its topic.

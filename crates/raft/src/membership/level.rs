@@ -2,11 +2,11 @@
 //! so a member that is down counts with the level that it last reported.
 
 use super::change::ChangeLock;
-use crate::admission::Admission;
 use crate::error::{ChangeError, ProduceError, ReadError};
 use crate::membership::Membership;
+use crate::monitor::status::{Member, broker_id};
 use crate::node::Node;
-use crate::status::{Member, broker_id};
+use crate::propose::admission::Admission;
 use crate::types::{Payload, Peer, RaftEntry};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;

@@ -12,6 +12,7 @@ pub mod catch_up;
 pub mod change;
 pub mod changes;
 mod joint;
+pub(crate) mod lagging;
 mod level;
 pub mod replace;
 mod successor;

@@ -4,7 +4,7 @@
 
 use crate::error::ChangeError;
 use crate::membership::Membership;
-use crate::status::{Member, Status};
+use crate::monitor::status::{Member, Status};
 use crate::types::Peer;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;

@@ -4,8 +4,8 @@
 use super::catch_up::LAG_MAX;
 use crate::error::ChangeError;
 use crate::membership::Membership;
+use crate::monitor::status::{Member, Status};
 use crate::peer::status_reason;
-use crate::status::{Member, Status};
 use std::cmp::Reverse;
 use std::error::Error as _;
 use tonic::Code;

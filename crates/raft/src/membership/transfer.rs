@@ -6,8 +6,8 @@
 //! space, the leadership stays, so that full nodes do not pass it around. After each attempt there is a pause.
 
 use crate::error::ChangeError;
+use crate::monitor::status::{Member, Role, Status};
 use crate::node::Node;
-use crate::status::{Member, Role, Status};
 use crate::storage::reserve::Purpose;
 use seedlog_runtime::{blocking, clock, select};
 use std::sync::atomic::Ordering;

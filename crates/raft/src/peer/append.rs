@@ -3,14 +3,14 @@
 
 use super::append_window::AppendWindow;
 use super::history;
-use crate::admission::Admission;
 use crate::node::Node;
-use crate::produce::ENTRY_OVERHEAD_BYTES;
+use crate::peer::wire;
+use crate::propose::ENTRY_OVERHEAD_BYTES;
+use crate::propose::admission::Admission;
 use crate::storage::disk_space::{Full, Reservation};
 use crate::storage::reserve::Purpose;
 use crate::storage::reserved::Reserved;
 use crate::types::{Payload, RaftEntry, TypeConfig, entry_id};
-use crate::wire;
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendResult};

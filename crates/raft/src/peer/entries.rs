@@ -2,8 +2,8 @@
 //! that were committed in their place.
 
 use super::budget;
+use crate::peer::wire;
 use crate::storage::log_store::LogStore;
-use crate::wire;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::EntrySource;
 use seedlog_runtime::{blocking, spawn};

@@ -5,9 +5,9 @@ use super::ack_timeout::InFlight;
 use super::budget::payload_bytes_max;
 use super::peers::Peers;
 use super::session::{Session, cancellable};
-use crate::admission::Draft;
-use crate::backlog::Place;
 use crate::error::{LeaderHint, ProduceError};
+use crate::propose::admission::Draft;
+use crate::propose::backlog::Place;
 use crate::stop::StopReason;
 use crate::storage::reserved::Reserved;
 use futures_util::stream::{self, Stream, StreamExt};
@@ -228,7 +228,7 @@ fn from_response(response: Option<Response>) -> Applied {
     match response {
         Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
             Ok(outcome) => {
-                let bookmark = applied.bookmark.map(crate::wire::from_bookmark);
+                let bookmark = applied.bookmark.map(crate::peer::wire::from_bookmark);
                 Ok(AppliedEntry { term: applied.term, outcome, bookmark })
             }
             Err(_) => Err(unknown("cannot decode the leader's response")),
@@ -283,7 +283,7 @@ pub(super) fn response_of(id: u64, applied: Applied) -> v1::ForwardResponse {
     let result = match applied {
         Ok(AppliedEntry { term, outcome, bookmark }) => {
             let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
-            let bookmark = bookmark.map(crate::wire::bookmark);
+            let bookmark = bookmark.map(crate::peer::wire::bookmark);
             Response::Applied(v1::Applied { term, outcome, bookmark })
         }
         // For the follower, a refusal by the leader is the same as one by the state machine.

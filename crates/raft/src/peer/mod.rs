@@ -33,6 +33,7 @@ mod serve_forward;
 mod service;
 mod session;
 pub mod stuck;
+pub(crate) mod wire;
 
 pub use coordinate::{CoordinatorCall, CoordinatorHandler};
 pub use entries::{EntryQuery, take_entries};

@@ -2,11 +2,11 @@
 //! applied.
 
 use super::forward::response_of;
-use crate::admission::Draft;
 use crate::error::ProduceError;
-use crate::journal::from_wire;
 use crate::node::Node;
-use crate::produce::Pending;
+use crate::propose::Pending;
+use crate::propose::admission::Draft;
+use crate::telemetry::from_wire;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};

@@ -3,10 +3,10 @@
 use super::entries::{self, EntryQuery, SentStart};
 use super::{CoordinatorHandler, append, serve_forward};
 use crate::node::Node;
+use crate::peer::wire;
 use crate::repair::context::Repairing;
 use crate::repair::counters::RepairCounters;
 use crate::types::{self, TypeConfig};
-use crate::wire;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use openraft::errors::{Fatal, RaftError};

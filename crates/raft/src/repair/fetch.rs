@@ -1,7 +1,6 @@
 //! Asks one peer after another for missing entries. Both kinds of repair use it.
 
-use crate::peer::{EntryQuery, Peers, status_reason};
-use crate::wire;
+use crate::peer::{EntryQuery, Peers, status_reason, wire};
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::blocking;
 use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};

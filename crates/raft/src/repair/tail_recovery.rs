@@ -8,11 +8,11 @@
 //! with each append stream, it says up to which entry this node has acknowledged.
 
 use crate::leader::Leading;
+use crate::monitor::status::{Role, Status};
 use crate::node::Node;
 use crate::peer::status_reason;
-use crate::status::{Role, Status};
+use crate::peer::wire::from_log_id;
 use crate::types::{LogId, Vote, entry_id};
-use crate::wire::from_log_id;
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::{blocking, clock, select};
 use seedlog_state::Command;

@@ -1,7 +1,6 @@
 //! openraft's log store. It reads new entries from memory ([`RecentEntries`]) and older ones from the disk, and gives
 //! all writes to the writer.
 
-use crate::journal::Action;
 use crate::peer::budget::{self, entries_bytes_max};
 use crate::repair::queue::RepairQueue;
 use crate::storage::deferred_payloads::without_payload;
@@ -9,6 +8,7 @@ use crate::storage::recent_entries::{RecentEntries, View};
 use crate::storage::reserved::Reserved;
 use crate::storage::shared::SharedLog;
 use crate::storage::writer::{Queue, Request};
+use crate::telemetry::journal::Action;
 use crate::types::{self, LogId, Payload, RaftEntry, TypeConfig, Vote};
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::entry::RaftEntry as _;

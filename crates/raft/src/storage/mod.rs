@@ -20,6 +20,7 @@ pub mod purge;
 pub mod recent_entries;
 mod removal;
 pub mod reserve;
+pub(crate) mod reserve_size;
 pub mod reserved;
 pub mod shared;
 pub mod small_files;

@@ -1,6 +1,6 @@
 //! Removes the segments that no partition needs. Each node does this by itself, from its applied state.
 
-use crate::disk_use::Disks;
+use crate::monitor::disk_use::Disks;
 use crate::node::Node;
 use crate::storage::applied::Applied;
 use crate::storage::state_machine::CurrentSnapshot;

@@ -2,8 +2,8 @@
 //! applied entry.
 
 use super::recent_entries::RecentEntries;
-use crate::journal::Journal;
-use crate::measures::Measures;
+use crate::telemetry::journal::Journal;
+use crate::telemetry::measures::Measures;
 use crate::types::{LogId, Vote};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::ReadCounter;

@@ -3,11 +3,11 @@
 //! A snapshot contains no records. It is the state at a segment boundary, which the segment's `.state` file already
 //! contains. So building a snapshot writes nothing. A trim chooses the boundary.
 
-use crate::journal::Action;
 use crate::storage::applied::{Applied, Progress};
 use crate::storage::deferred_payloads::PayloadReader;
 use crate::storage::log_store::LogStore;
 use crate::storage::shared::SharedState;
+use crate::telemetry::journal::Action;
 use crate::types::{self, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};

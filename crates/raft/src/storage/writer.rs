@@ -4,13 +4,13 @@
 //! The writer writes all queued appends as one batch and syncs once. Meanwhile the next batch gathers in the queue. A
 //! failed write or sync is final: the writer tries nothing again, and all later requests fail with the same reason.
 
-use crate::journal::Action;
 use crate::stop::Stop;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::removal::Removal;
 use crate::storage::reserved::Reserved;
 use crate::storage::shared::SharedLog;
 use crate::storage::vote::VoteFile;
+use crate::telemetry::journal::Action;
 use crate::types::{TypeConfig, Vote};
 use openraft::storage::IOFlushed;
 use seedlog_log::{PurgedFiles, Reader, WriteError};

@@ -2,7 +2,7 @@
 
 use super::failure::Failure;
 use super::response;
-use crate::activity::{Step, Totals};
+use crate::diagnostics::activity::{Step, Totals};
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_runtime::clock;

@@ -6,7 +6,7 @@ use super::query::Query;
 use super::routes::ROUTES;
 use super::{admin, chapter_1, diagnose, events, groups, records, search, topics};
 use crate::limits::Limits;
-use crate::search::filter::{Filter, MatchLimits};
+use crate::native::search::filter::{Filter, MatchLimits};
 use axum::http::{HeaderMap, HeaderValue};
 use seedlog_api::v1::{Bookmark, ProduceRequest, Record, SearchRequest, StoredBatch};
 use seedlog_records::{Builder, Compression};

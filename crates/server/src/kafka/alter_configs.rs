@@ -5,7 +5,7 @@ use super::duplicates::Duplicates;
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topics;
-use crate::topic_configs::key_named;
+use crate::topics::configs::key_named;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{

@@ -3,7 +3,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::groups::{by_topic, committed};
+use crate::native::groups::{by_topic, committed};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{

@@ -6,7 +6,7 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::uuid;
 use super::topics;
-use crate::topic_configs::key_named;
+use crate::topics::configs::key_named;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;

@@ -7,7 +7,7 @@ use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::operations;
 use super::topic_id::{identify, uuid};
-use crate::servers::shown_cluster_id;
+use crate::native::servers::shown_cluster_id;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;

@@ -17,6 +17,7 @@ mod fetch;
 mod frame;
 mod groups;
 mod handler;
+pub(crate) mod member_calls;
 mod members;
 mod metadata;
 mod offsets;

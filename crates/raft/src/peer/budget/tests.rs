@@ -1,8 +1,8 @@
 //! Everything that a node sends fits into a message, whatever the sizes of the entries are.
 
 use super::*;
+use crate::peer::wire;
 use crate::types::{self, Vote};
-use crate::wire;
 use bytes::Bytes;
 use openraft::raft::AppendEntriesRequest;
 use proptest::prelude::*;

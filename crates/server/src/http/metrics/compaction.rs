@@ -1,7 +1,7 @@
 //! Compaction by key. Only the leader compacts, so the gauges of a follower are 0.
 
 use super::page::Page;
-use crate::compaction::is_blocking;
+use crate::diagnostics::compaction::is_blocking;
 use seedlog_broker::BrokerStatus;
 use seedlog_raft::Monitor;
 

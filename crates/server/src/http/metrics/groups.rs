@@ -1,7 +1,7 @@
 //! Consumer groups and their lag, as far as this node has applied the log. All nodes show about the same values.
 
 use super::page::Page;
-use crate::groups::{committed, lag, owners};
+use crate::native::groups::{committed, lag, owners};
 use crate::service::Service;
 use seedlog_state::groups::Group;
 use seedlog_state::topics::Topics;

@@ -1,7 +1,7 @@
 //! The node's position in the cluster: Raft, the other nodes, and gossip.
 
 use super::page::Page;
-use crate::servers::{shown_cluster_id, shown_id};
+use crate::native::servers::{shown_cluster_id, shown_id};
 use crate::service::{GossipView, Service};
 use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};

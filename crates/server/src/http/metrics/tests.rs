@@ -326,7 +326,7 @@ async fn the_older_format_has_the_same_metrics() {
 #[tokio::test]
 async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
     let service = serving().await;
-    let topics = service.open_cluster().unwrap().topics();
+    let topics = service.open_cluster_for(seedlog_auth::Permission::ALTER).unwrap().topics();
     for number in 1..NAMED_MAX + 2 {
         let settings = TopicChange { partitions: Some(2), ..TopicChange::default() };
         topics.create(&format!("t{number}"), settings).await.unwrap();

@@ -1,7 +1,7 @@
 //! The transactions, as far as this node has applied the log.
 
 use super::page::Page;
-use crate::transactions::age_ms;
+use crate::native::transactions::age_ms;
 use seedlog_raft::Monitor;
 use std::time::Duration;
 

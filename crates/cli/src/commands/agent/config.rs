@@ -1,0 +1,230 @@
+//! Makes the node's configuration from the settings.
+
+use super::error::BadSetting;
+use super::layers::Set;
+use super::settings::{Settings, machine_name, names};
+use super::source::Source;
+use crate::host_port::HostPort;
+use crate::size::Size;
+use seedlog_agent::{ClientAddrs, Config};
+use seedlog_runtime::clock;
+use seedlog_runtime::disk::file_bytes_max;
+use seedlog_runtime::memory::{self, Budget};
+use seedlog_runtime::network::is_in_container;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+const LOOKUP_WARN_EVERY: Duration = Duration::from_secs(10);
+
+impl Settings {
+    /// # Errors
+    /// If the memory is too small for a node, or more than its container allows.
+    pub fn budget(&self) -> Result<Budget, BadSetting> {
+        if let Some(limit) = memory::container_limit().filter(|limit| *limit < self.memory.value.0) {
+            let message = format!("memory is {}, and the container's limit is {}", self.memory.value, Size(limit));
+            return Err(BadSetting::OutOfRange { message, from: self.memory.from.clone() });
+        }
+        Budget::new(self.memory.value.0).ok_or_else(|| {
+            let given = &self.memory.value;
+            let least = Size(Budget::MIN.bytes() as u64);
+            let message = format!("memory is {given}, and a node and its container need at least {least}");
+            BadSetting::OutOfRange { message, from: self.memory.from.clone() }
+        })
+    }
+
+    /// # Errors
+    /// The first setting that a node cannot run with, with its source.
+    pub async fn config(&self) -> Result<Config, BadSetting> {
+        let data_dir = self.data_dir.as_ref().ok_or(BadSetting::NoDataDir)?;
+        let data_dir = std::path::absolute(&data_dir.value).map_err(BadSetting::Dir)?;
+        let rpc = HostPort { host: self.bind_addr.value.host.clone(), port: self.rpc_port.value };
+        let rpc_addr = resolved("bind-addr", &rpc, &self.bind_addr.from).await?;
+        let http_addr = match &self.http_addr.value.0 {
+            Some(http) => Some(resolved("http-addr", http, &self.http_addr.from).await?),
+            None => None,
+        };
+        self.check_not_exposed(rpc_addr, http_addr)?;
+
+        let mut config = Config::new(data_dir, rpc_addr);
+        config.http_addr = http_addr;
+        config.node_name = self.node_name.value.clone();
+        config.bootstrap = self.bootstrap.value;
+        config.bootstrap_expect = self.bootstrap_expect.as_ref().map_or_else(Vec::new, |names| names.value.0.clone());
+        config.dead_server_grace = Duration::from_millis(self.dead_server_grace.value.0);
+        config.leave_on_stop = self.leave_on_terminate.value;
+        config.auto_create.is_enabled = self.auto_create_topics.value;
+        config.auto_create.age_ms_max = self.auto_create_max_age.as_ref().map(|age| age.value.0);
+        config.auto_create.bytes_max = self.auto_create_max_bytes.as_ref().map(|size| size.value.0);
+        config.kafka_partitions = self.kafka_partitions.value;
+        config.group_retention = Duration::from_millis(self.group_retention.value.0);
+
+        let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
+        config.join = join.iter().map(ToString::to_string).collect();
+        self.gossip(&mut config).await?;
+        config.client_addrs = self.client_addrs(&config);
+        self.security().apply(&mut config).await?;
+        config.http_hosts = self.http_hosts(&config);
+
+        config.limits.record_bytes_max = bytes(&self.record_bytes_max);
+        config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
+        config.limits.transaction_timeout_ms_max = self.transaction_timeout_max.value.0.try_into().unwrap_or(u32::MAX);
+        config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
+        config.log.memory_bytes = self.memory.value.0;
+        config.state_limits = seedlog_log::state_limits(self.budget()?);
+        config.log.grown_segment_bytes_max = self.grown_segment_bytes_max()?;
+        config.log.segment_bytes_max = self.segment_bytes_max.value.0;
+        config.reserve_bytes = self.reserve_bytes.value.0;
+        config.reserve_grows = self.reserve_bytes.from == Source::Default;
+        config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
+        config.scrub_bytes_per_s = self.scrub_rate.value.0;
+
+        config.check().map_err(|bad| self.out_of_range(bad.name(), bad.to_string()))?;
+        self.check_segments_fit()?;
+        Ok(config)
+    }
+
+    /// Without TLS or `--insecure`, a node may listen only on loopback.
+    fn check_not_exposed(&self, rpc_addr: SocketAddr, http_addr: Option<SocketAddr>) -> Result<(), BadSetting> {
+        if self.insecure.value || self.security().has_tls() {
+            return Ok(());
+        }
+
+        // ::ffff:127.0.0.1 is loopback too.
+        let is_exposed = |addr: &SocketAddr| !addr.ip().to_canonical().is_loopback();
+        if is_exposed(&rpc_addr) {
+            let loopback = "--bind-addr 127.0.0.1:8401";
+            let from = self.bind_addr.from.clone();
+            return Err(BadSetting::Exposed { what: "gRPC", addr: rpc_addr, loopback, from });
+        }
+        if let Some(addr) = http_addr.filter(is_exposed) {
+            let loopback = "--http-addr 127.0.0.1:8080 (or `none`)";
+            let from = self.http_addr.from.clone();
+            return Err(BadSetting::Exposed { what: "HTTP", addr, loopback, from });
+        }
+        Ok(())
+    }
+
+    /// Rewords an error about a field of [`Config`] in terms of settings, and adds the source of the value.
+    fn out_of_range(&self, field: &str, mut message: String) -> BadSetting {
+        for name in names() {
+            message = message.replace(&name.replace('-', "_"), name);
+        }
+
+        let name = field.replace('_', "-");
+        let shown = self.shown.iter().find(|shown| shown.name == name);
+        let from = shown.map_or(Source::Default, |shown| shown.from.clone());
+        BadSetting::OutOfRange { message, from }
+    }
+
+    /// Only the default size of a segment grows with the checkpoints.
+    fn grown_segment_bytes_max(&self) -> Result<u64, BadSetting> {
+        if self.segment_bytes_max.from != Source::Default {
+            return Ok(self.segment_bytes_max.value.0);
+        }
+        let budget = self.budget()?;
+        let memory_limit = budget.segment_bytes().min(budget.for_state() as u64 / 16);
+        let file_limit = file_bytes_max().unwrap_or(u64::MAX);
+        Ok(memory_limit.min(file_limit))
+    }
+
+    /// A start and a repair hold up to two segments in memory.
+    fn check_segments_fit(&self) -> Result<(), BadSetting> {
+        let segment = &self.segment_bytes_max;
+        let memory = &self.memory.value;
+        if segment.value.0 <= self.budget()?.segment_bytes() {
+            return Ok(());
+        }
+        let message = format!(
+            "segment-bytes-max is {}, and the limit is a sixteenth of memory ({memory}), in whole MiB",
+            segment.value
+        );
+        Err(BadSetting::OutOfRange { message, from: segment.from.clone() })
+    }
+
+    /// Sets where gossip listens, and the address at which other nodes reach this node.
+    async fn gossip(&self, config: &mut Config) -> Result<(), BadSetting> {
+        let bind = &self.bind_addr.value;
+        let from = &self.bind_addr.from;
+        let listens = resolved("bind-addr", bind, from).await?;
+        config.gossip_addr = Some(listens);
+
+        let at = |host: &str, port| HostPort { host: host.to_owned(), port };
+        if let Some(ip) = &self.advertise_ip {
+            config.gossip_advertised = Some(ip.value);
+            let host = self.advertise_host.as_ref().map(|host| host.value.clone());
+            config.rpc_advertised = Some(host.unwrap_or_else(|| ip.value.to_string()));
+            return Ok(());
+        }
+
+        let (host, from) = match &self.advertise_host {
+            Some(host) => (host.value.clone(), &host.from),
+            // The node listens on all addresses: other nodes use the machine's name. A single node needs no name.
+            None if listens.ip().is_unspecified() => {
+                let host = machine_name();
+                let is_alone = config.join.is_empty() && config.bootstrap_expect.is_empty();
+                let is_known = at(&host, bind.port).resolve().await.is_ok();
+                (if is_alone && !is_known { Ipv4Addr::LOCALHOST.to_string() } else { host }, from)
+            }
+            None => return Ok(()),
+        };
+
+        // Gossip needs an IP address. For gRPC the peers look the name up at each connection.
+        let advertised = resolved("advertise-host", &at(&host, bind.port), from).await?;
+        config.gossip_advertised = Some(advertised.ip());
+        config.rpc_advertised = Some(host);
+        Ok(())
+    }
+
+    /// A single node in a container advertises the container's name, which the machine around it does not know. Unless
+    /// the settings have an address, this machine is expected to publish the port under the same number.
+    fn client_addrs(&self, config: &Config) -> Option<ClientAddrs> {
+        if let Some(addrs) = &self.advertise_client_addr {
+            return Some(addrs.value.clone());
+        }
+        let has_address = self.advertise_host.is_some() || self.advertise_ip.is_some();
+        let is_published =
+            !has_address && config.rpc_addr.ip().is_unspecified() && config.join.is_empty() && is_in_container();
+        if !is_published {
+            return None;
+        }
+        format!("{}:{}", Ipv4Addr::LOCALHOST, self.rpc_port.value).parse().ok()
+    }
+
+    /// The names by which clients reach HTTP.
+    fn http_hosts(&self, config: &Config) -> Vec<String> {
+        let listens = self.http_addr.value.0.as_ref().and_then(HostPort::name);
+        let is_open = config.http_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback());
+        let advertised = match &config.rpc_advertised {
+            Some(host) => HostPort { host: host.clone(), port: 0 }.name(),
+            None => self.bind_addr.value.name(),
+        };
+        let set = self.http_hosts.as_ref().map_or(&[][..], |names| &names.value.0);
+        set.iter().cloned().chain(listens).chain(advertised.filter(|_| is_open)).collect()
+    }
+
+    /// The sources of the settings that decide where `what` listens, for an error message.
+    pub fn of_listener(&self, what: &str) -> String {
+        let Settings { bind_addr, rpc_port, http_addr, .. } = self;
+        match what {
+            "gossip" => format!("bind-addr: {}", bind_addr.from),
+            "gRPC" => format!("bind-addr: {}; rpc-port: {}", bind_addr.from, rpc_port.from),
+            _ => format!("http-addr: {}", http_addr.from),
+        }
+    }
+}
+
+async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<SocketAddr, BadSetting> {
+    let no_address = |why| BadSetting::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
+    // A slow resolver may still respond, so the lookup has no time limit.
+    let mut lookup = std::pin::pin!(addr.resolve());
+    loop {
+        match clock::timeout(LOOKUP_WARN_EVERY, &mut lookup).await {
+            Ok(found) => return found.map_err(no_address),
+            Err(_) => tracing::warn!("still waiting for the DNS lookup of {name} {addr}"),
+        }
+    }
+}
+
+fn bytes(size: &Set<Size>) -> usize {
+    usize::try_from(size.value.0).unwrap_or(usize::MAX)
+}

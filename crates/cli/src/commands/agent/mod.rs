@@ -1,0 +1,119 @@
+//! `seedlog agent`: runs a node as a service.
+
+pub mod args;
+mod config;
+mod declare;
+mod environment;
+mod error;
+mod file;
+mod layers;
+mod print;
+pub mod security;
+mod settings;
+mod source;
+pub mod telemetry;
+mod value;
+
+use crate::commands::doctor::node::{Node, Running};
+use crate::failure::{Exit, Failure};
+use crate::foreground_node::{self, IfNotReady};
+use crate::logs::{Logs, print_message};
+use crate::output::{self, Output};
+use crate::runtime;
+use crate::signals::Signals;
+use clap::ArgMatches;
+use error::BadSetting;
+use seedlog_agent::{Agent, Config, StartError};
+use seedlog_runtime::clock;
+use serde_json::json;
+pub use settings::{ALL, Settings, machine_name};
+use std::path::Path;
+use std::time::Duration;
+
+/// A single node becomes the leader within a second. The command logs a warning each time this time has passed without
+/// a leader.
+const WARN_EVERY: Duration = Duration::from_secs(30);
+
+impl From<BadSetting> for Failure {
+    fn from(error: BadSetting) -> Failure {
+        Failure::usage(error)
+    }
+}
+
+pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Exit {
+    let matches = given.subcommand_matches("agent").expect("the subcommand is `agent`");
+    let settings = Settings::read(matches)?;
+    environment::warn_of_misspelt();
+    if args.print_config {
+        return print::print(&settings.shown, format);
+    }
+    runtime::run_node(settings.budget()?, serve(settings, logs, format))
+}
+
+async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
+    let mut signals = Signals::install()?;
+    let leaves = settings.leave_on_terminate.value;
+    let mut config = seedlog_runtime::select! {
+        config = resolved_config(&settings) => config?,
+        () = signals.next() => return foreground_node::not_started(leaves),
+    };
+
+    let telemetry = settings.telemetry().start(&mut config).await?;
+    let node = Node::new(&config, Some(&settings.security()))?;
+    let running = Running::start(node, print::settings(&settings.shown), logs);
+    config.program = Some(running.clone());
+
+    let data_dir = config.data_dir.clone();
+    let node_name = config.node_name.clone();
+    let print_ready = |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
+    let started = foreground_node::start(config, &mut signals).await.map_err(|error| match &error {
+        StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.of_listener(what))),
+        StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),
+        _ => error.into(),
+    });
+    let Some(agent) = started? else { return foreground_node::not_started(leaves) };
+
+    running.watch_files();
+    let serving = foreground_node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready);
+    telemetry.during(&agent, serving).await
+}
+
+/// The node's configuration. Waits for host names that do not resolve yet: at boot, the resolver may be late.
+async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
+    let mut next_warning = clock::now();
+    loop {
+        match settings.config().await {
+            Err(error @ BadSetting::NoAddress { .. }) => {
+                if clock::now() >= next_warning {
+                    tracing::warn!("{error}; the node starts as soon as this name resolves");
+                    next_warning = clock::now() + WARN_EVERY;
+                }
+                clock::sleep(Duration::from_secs(1)).await;
+            }
+            config => return config,
+        }
+    }
+}
+
+fn print_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) -> Result<(), Failure> {
+    let node_id = agent.identity().node_id;
+    let cluster_id = agent.identity().cluster_id;
+    if format == Output::Json {
+        let ready = json!({
+            "rpc_addr": agent.rpc_addr().to_string(),
+            "http_addr": agent.http_addr().map(|addr| addr.to_string()),
+            "data_dir": data_dir.display().to_string(),
+            "node_name": node_name,
+            "node_id": format!("{node_id:016x}"),
+            "cluster_id": format!("{cluster_id:032x}"),
+            "pid": std::process::id(),
+        });
+        output::json(&ready)?;
+    } else {
+        let http = agent.http_addr().map_or_else(String::new, |http| format!(", HTTP {http}"));
+        let rpc = agent.rpc_addr();
+        let dir = data_dir.display();
+        print_message("INFO", format_args!("ready: {node_name} serves gRPC and Kafka {rpc}{http}; data in {dir}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,172 @@
+use super::report;
+use crate::commands::agent::machine_name;
+use crate::failure::{Exit, Failure};
+use crate::logs::print_message;
+use crate::moment::{self, Moment};
+use crate::new_dir;
+use crate::output::{self, Output};
+use clap::Args;
+use seedlog_agent::NewCluster;
+use seedlog_backup::{Restored, Until, plan};
+use seedlog_client::DEFAULT_TOPIC;
+use seedlog_runtime::disk::{Disk, RealDisk};
+use seedlog_runtime::{blocking, clock};
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Creates the data directory of a new single-node cluster. Records keep their offsets, timestamps and producers. Start
+a node on this directory, then join other nodes with empty data directories. Nodes of the old cluster cannot join.
+Users, passwords and ACLs are restored too, including those that were revoked after the backup.
+
+Use the --until flags for point-in-time recovery: all topics are restored to their state at that point. To undo a
+trim, give the partition's end offset at the time of the trim. The offset must be on a batch boundary.
+
+Examples:
+  seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
+  seedlog backup restore /mnt/backup/seedlog ./before --until-offset 51200 -t orders -p 2
+  seedlog backup restore s3://my-bucket/seedlog ./before --until-time 2026-11-24T10:00:00Z")]
+pub struct Restore {
+    /// Backup location, as given to `seedlog backup create`
+    pub target: String,
+
+    /// The new data directory; must be empty or not exist yet
+    pub data_dir: PathBuf,
+
+    /// Restore all topics to the point when one partition reached this offset
+    #[arg(long, value_name = "N", conflicts_with = "until_time")]
+    pub until_offset: Option<u64>,
+
+    /// The topic of --until-offset [default: default]
+    #[arg(short, long, value_name = "NAME", requires = "until_offset", conflicts_with_all = ["until_time", "until_deletion"])]
+    pub topic: Option<String>,
+
+    /// The partition of --until-offset; required if the topic has several
+    #[arg(short, long, value_name = "N", requires = "until_offset", conflicts_with_all = ["until_time", "until_deletion"])]
+    pub partition: Option<u32>,
+
+    /// Restore only what happened before this time: 2026-11-24T10:00:00Z, @SECONDS since 1970, or -1h
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    pub until_time: Option<Moment>,
+
+    /// Restore all topics to the point just before this topic was last deleted
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["until_offset", "until_time"])]
+    pub until_deletion: Option<String>,
+
+    /// Restore even if records that existed at the chosen point would be missing
+    #[arg(long)]
+    pub partial: bool,
+
+    /// Remove the retention limits from all topics, so that the new cluster does not delete restored records
+    #[arg(long)]
+    pub without_retention: bool,
+
+    /// Name of the new node, as for `seedlog agent` [default: the host name]
+    #[arg(long, value_name = "NAME")]
+    pub node_name: Option<String>,
+}
+
+pub async fn run(args: Restore, format: Output) -> Exit {
+    let mut target = super::target(&args.target)?;
+    let dir = crate::local_path::absolute(&args.data_dir, "a local directory")?;
+
+    let mut plan = plan(&mut target, until(&args)).await.map_err(Failure::new)?;
+    if args.without_retention {
+        plan.remove_retention();
+    }
+    if !(plan.lacking().is_empty() || args.partial) {
+        let what = "nothing was restored: the cluster deleted a part of its log before a backup had it. Choose another \
+                    moment, or use --partial for a log without these records (`seedlog backup verify` shows whether \
+                    the backup has them):";
+        return Err(Failure::new(report::listed(what, plan.lacking())));
+    }
+
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
+    let begun = blocking({
+        let disk = disk.clone();
+        let dir = dir.clone();
+        move || begin(&disk, &dir)
+    });
+
+    let new = begun.await?;
+    let restored = plan.write(&disk, &new.log_dir()).await.map_err(|error| new_dir::incomplete(&dir, error))?;
+    let name = args.node_name.unwrap_or_else(machine_name);
+    // The node knows its address when it starts.
+    let founded = blocking(move || new.found(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
+
+    print_warnings(&restored);
+    let Restored { cluster_id: old, topics, lacking, aborted, users, acls, time_ms, .. } = restored;
+    let as_json = json!({
+        "data_dir": dir.display().to_string(),
+        "cluster_id": format!("{:032x}", founded.cluster_id),
+        "node_id": format!("{:016x}", founded.node_id),
+        "old_cluster_id": old,
+        "topics": report::topics_json(&topics),
+        "lacking": report::offsets_json(&lacking),
+        "aborted_transactions": aborted,
+        "users": users,
+        "acls": acls,
+        "last_time_ms": time_ms,
+    });
+
+    let text = format!(
+        "{}restored these records, up to {}\n\
+         start the first node of the new cluster: seedlog agent --data-dir {}\n",
+        report::topics_table(&topics),
+        moment::shown(time_ms as i64),
+        dir.display(),
+    );
+    output::change(format, &as_json, &text)
+}
+
+/// The point in time that the `--until` flags select.
+fn until(args: &Restore) -> Option<Until> {
+    if let Some(offset) = args.until_offset {
+        let topic = args.topic.as_deref().unwrap_or(DEFAULT_TOPIC).to_owned();
+        return Some(Until::Offset { topic, partition: args.partition, offset });
+    }
+    if let Some(time) = args.until_time {
+        let ms = time.unix_ms(clock::wall_ms());
+        // No record is from before 1970.
+        return Some(Until::Time(u64::try_from(ms).unwrap_or_default()));
+    }
+    args.until_deletion.clone().map(Until::Deletion)
+}
+
+fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
+    new_dir::check(&**disk, dir).map_err(Failure::new)?;
+    NewCluster::begin(disk, dir).map_err(Failure::new)
+}
+
+fn print_warnings(restored: &Restored) {
+    let Restored { topics, lacking, ends_early, aborted, users, acls, .. } = restored;
+    if *users > 0 || *acls > 0 {
+        let users = output::counted(*users as u64, "user");
+        let acls = output::counted(*acls as u64, "ACL");
+        let effect = "passwords and permissions that were revoked since then are valid again; check `seedlog user \
+                      list` and `seedlog acl list`";
+        print_message("WARN", format_args!("restored {users} and {acls} from the backup: {effect}"));
+    }
+    for id in aborted {
+        print_message("WARN", format_args!("the transaction of {id:?} was open at that time, so it is aborted"));
+    }
+    if *ends_early {
+        let result = "the deleted topic has all of its records, but other topics lack what happened later";
+        print_message("WARN", format_args!("the log ends before a gap of the backup, not at the deletion: {result}"));
+    }
+    if !lacking.is_empty() {
+        report::warn("the restored log lacks records that the cluster had at that time:", lacking);
+    } else if topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.first_offset > 0) {
+        let undo = "--until-time or --until-offset before the trim brings back the records that the backup has. The \
+                    trim has the time of the leader's clock";
+        print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
+    }
+
+    let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
+    if limited > 0 {
+        let what = "the new cluster applies it immediately, and may delete restored records; see --without-retention";
+        print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));
+    }
+}

@@ -1,0 +1,344 @@
+//! The records that `seedlog consume` reads: of one partition or of all, up to their ends or without an end.
+
+use super::in_turn::{InTurn, Part};
+use super::last::start_of_last;
+use super::local::Local;
+use super::start::StartAt;
+use super::until::Until;
+use crate::commands::topic;
+use crate::connect;
+use crate::failure::{Failure, origin};
+use seedlog_client::{
+    ApiError, Bookmarks, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic,
+    TopicTail,
+};
+use seedlog_runtime::{Task, clock};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::time::Duration;
+
+pub struct Source {
+    tails: Tails,
+    until: Option<Until>,
+    addr: String,
+    /// The topic has several partitions, or may get more. `--from` without `-p` would skip records of the others.
+    needs_partition: bool,
+    /// For each partition that has returned a record, the offset after the last one. Before its first record, a
+    /// partition has its start here if this start was counted from the end.
+    reached: BTreeMap<u32, u64>,
+    _warning: Option<Task<()>>,
+}
+
+enum Tails {
+    InTurn(InTurn),
+    /// All partitions at once, also those that the topic gets later.
+    Together(Box<TopicTail>),
+    Local(Box<Local>),
+}
+
+/// Where the command starts to read a partition.
+pub struct PartitionStart<'a> {
+    pub number: u32,
+    pub partition: &'a Partition,
+    pub start: Start,
+}
+
+impl PartitionStart<'_> {
+    /// The offsets from the start to the current end; all offsets if the start is a time. Warns of an open transaction.
+    ///
+    /// # Errors
+    /// If the partition ends before the start.
+    pub fn offsets(&self) -> Result<Range<u64>, Failure> {
+        let PartitionStart { number, partition, start } = *self;
+        let end = partition.stable_end();
+        let next = partition.next_offset;
+        if end < next {
+            tracing::warn!(partition = number, "offsets {end}..{next} are not shown until an open transaction ends");
+        }
+
+        match start {
+            Start::Offset(asked) if asked > next => Err(Failure::new(past_the_end(asked, number, next))),
+            Start::Offset(asked) => Ok(asked..end),
+            Start::Earliest | Start::Time(_) => Ok(partition.first_offset..end),
+            Start::Latest => Ok(end..end),
+        }
+    }
+}
+
+impl Source {
+    /// `cluster` addresses the topic `name`, and `addr` names its nodes in errors.
+    ///
+    /// # Errors
+    /// If the topic or the partition does not exist, or without `follow` if a partition ends before `from`.
+    pub async fn open(
+        cluster: &Cluster,
+        name: &str,
+        addr: &str,
+        partition: Option<u32>,
+        from: StartAt,
+        follow: bool,
+    ) -> Result<Source, Failure> {
+        let failed = |error| Failure::call(addr, error);
+        let cluster = cluster.with_bookmarks(Bookmarks::default());
+        // Only the topic `default` never gets more partitions.
+        let needs_partition = name != DEFAULT_TOPIC;
+
+        let topic = find_topic(&cluster, name, from, follow).await.map_err(failed)?;
+        let cluster = cluster.topic_id(topic.id);
+
+        let now_ms = clock::wall_ms();
+        let starts = partition_starts(&cluster, addr, &topic, partition, from, now_ms).await?;
+
+        let tails = if !follow {
+            read_to_ends(&cluster, addr, &starts).await?
+        } else if partition.is_none() && needs_partition {
+            follow_topic(&cluster, &starts, default_start(from, now_ms)).await.map_err(failed)?
+        } else {
+            follow_partition(&cluster, &starts[0])
+        };
+
+        let reached = match from {
+            StartAt::Latest | StartAt::Last(_) => start_offsets(&starts),
+            _ => BTreeMap::new(),
+        };
+        let warning = match from {
+            StartAt::Offset(asked @ 1..) if follow => Some(Task::spawn(warn_of_wait(cluster, partition, asked))),
+            _ => None,
+        };
+        Ok(Source { tails, until: None, addr: addr.to_owned(), needs_partition, reached, _warning: warning })
+    }
+
+    /// The records that the node of `client`, at `addr`, has applied now. Needs no leader.
+    ///
+    /// # Errors
+    /// If this node does not know the topic or the partition.
+    pub async fn open_local(
+        client: &Client,
+        addr: &str,
+        partition: Option<u32>,
+        from: StartAt,
+    ) -> Result<Source, Failure> {
+        let failed = |error| Failure::call(addr, error);
+        let topic = client.local_info().await.map_err(failed)?;
+
+        let now_ms = clock::wall_ms();
+        let client = client.topic_id(topic.id);
+        let mut local = Local::new(client.clone());
+        for (number, partition) in chosen_partitions(&topic, partition)? {
+            let start = match from {
+                StartAt::Last(count) if topic.may_have_gaps() => {
+                    let read = async |fetch| client.partition(number).fetch_page(fetch).await;
+                    start_of_last(partition, count, read).await.map_err(failed)?
+                }
+                _ => start_in(partition, from, now_ms),
+            };
+            local.add(number, partition, start);
+        }
+
+        Ok(Source {
+            tails: Tails::Local(Box::new(local)),
+            until: None,
+            addr: addr.to_owned(),
+            needs_partition: topic.name != DEFAULT_TOPIC,
+            reached: BTreeMap::new(),
+            _warning: None,
+        })
+    }
+
+    /// Ends each partition at `until`. Only for a source that was opened without `follow`.
+    pub fn until(self, until: Option<Until>) -> Source {
+        Source { until, ..self }
+    }
+
+    /// Waits for the next record. `None` is the end.
+    ///
+    /// # Errors
+    /// If no node responds in time, or if the next record or the topic was deleted.
+    pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
+        let next = loop {
+            let next = match &mut self.tails {
+                Tails::InTurn(parts) => parts.next().await,
+                Tails::Together(tail) => tail.next().await.map(Some),
+                Tails::Local(local) => local.next().await,
+            };
+            let is_past = matches!((&next, self.until), (Ok(Some(record)), Some(until)) if until.is_reached_by(record));
+            match &mut self.tails {
+                Tails::InTurn(parts) if is_past => parts.end_partition(),
+                Tails::Local(local) if is_past => local.end_partition(),
+                _ => break next,
+            }
+        };
+        if let Ok(Some(record)) = &next {
+            self.reached.insert(record.partition, record.offset + 1);
+        }
+        next.map_err(|error| self.failure(error))
+    }
+
+    /// Tells the user how to continue.
+    fn failure(&self, TailError { partition, error }: TailError) -> Failure {
+        let addr = &self.addr;
+        let flags = |number: u32, offset: u64| {
+            if self.needs_partition { format!("`-p {number} --from {offset}`") } else { format!("`--from {offset}`") }
+        };
+        if let (Some(number), Some(kept)) = (partition, error.out_of_range()) {
+            let hint = match error {
+                Error::Server(ApiError::OffsetOutOfRange { asked, .. }) if asked < kept.start => {
+                    let flags = flags(number, kept.start);
+                    format!("; the records {asked}..{} were trimmed, and {flags} continues after them", kept.start)
+                }
+                _ => String::new(),
+            };
+            return Failure::new(format!("{addr}: partition {number}: {error}{hint}"));
+        }
+        let is_deleted = matches!(error, Error::Server(ApiError::TopicDeleted { .. }));
+        if self.reached.is_empty() || is_deleted || error.is_other_history() {
+            return Failure::call(addr, error);
+        }
+
+        let flags: Vec<String> = self.reached.iter().map(|(number, offset)| flags(*number, *offset)).collect();
+        let hint = match &flags[..] {
+            [only] => format!("{only} continues from here"),
+            all => format!("one command for each partition continues from here: {}", all.join(", ")),
+        };
+        Failure::new(format!("{}no more records: {error}; in the same cluster, {hint}", origin(addr, &error)))
+    }
+}
+
+/// Asks the leader for the topic, unless the command needs nothing from the response.
+async fn find_topic(cluster: &Cluster, name: &str, from: StartAt, follow: bool) -> Result<Topic, Error> {
+    let needs_offsets = !follow || !matches!(from, StartAt::Earliest | StartAt::Offset(_));
+    if name == DEFAULT_TOPIC && !needs_offsets {
+        // The id and the partitions of `default` never change, so this tail also works without a leader.
+        return Ok(Topic { name: name.to_owned(), partitions: vec![Partition::default()], ..Topic::default() });
+    }
+
+    let _warning = connect::warn_if_slow(format!("waiting for a leader to confirm the topic {name:?}"));
+    cluster.info().await
+}
+
+/// Translates `--from` for the given partition of `topic`, or else for all.
+pub async fn partition_starts<'a>(
+    cluster: &Cluster,
+    addr: &str,
+    topic: &'a Topic,
+    partition: Option<u32>,
+    from: StartAt,
+    now_ms: u64,
+) -> Result<Vec<PartitionStart<'a>>, Failure> {
+    let mut starts = Vec::new();
+    for (number, partition) in chosen_partitions(topic, partition)? {
+        let start = match from {
+            StartAt::Last(count) if topic.may_have_gaps() => {
+                let read = async |fetch| cluster.partition(number).fetch_page(fetch).await;
+                start_of_last(partition, count, read).await.map_err(|error| Failure::call(addr, error))?
+            }
+            _ => start_in(partition, from, now_ms),
+        };
+        starts.push(PartitionStart { number, partition, start });
+    }
+    Ok(starts)
+}
+
+/// Reads the partitions one after another, each up to its current end.
+async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_>]) -> Result<Tails, Failure> {
+    let mut parts = VecDeque::new();
+    for chosen @ &PartitionStart { number, start, .. } in starts {
+        let reader = cluster.partition(number);
+        let Range { start: mut offset, end } = chosen.offsets()?;
+        if let Start::Time(ms) = start {
+            let first = first_since(&reader, ms).await.map_err(|error| Failure::call(addr, error))?;
+            offset = first.unwrap_or(end);
+        }
+
+        let tail = reader.tail(Start::Offset(offset));
+        parts.push_back(Part { number, tail, end: Some(end), seeks_earliest: start == Start::Earliest });
+    }
+    Ok(Tails::InTurn(InTurn::new(parts)))
+}
+
+/// Follows all partitions. Those without a known offset, such as future ones, start at `default`.
+async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default: Start) -> Result<Tails, Error> {
+    let mut tail = cluster.topic_tail(default);
+    for &PartitionStart { number, partition, start } in starts {
+        let offset = match start {
+            // The partition's turn may come much later, and only a read at an offset notices a trim.
+            Start::Time(ms) if ms <= partition.timestamp_ms_max => first_since(&cluster.partition(number), ms).await?,
+            Start::Offset(offset) => Some(offset),
+            _ => None,
+        };
+        if let Some(offset) = offset {
+            tail.seek(number, offset);
+        }
+    }
+    Ok(Tails::Together(Box::new(tail)))
+}
+
+fn follow_partition(cluster: &Cluster, only: &PartitionStart<'_>) -> Tails {
+    let tail = cluster.partition(only.number).tail(only.start);
+    let part = Part { number: only.number, tail, end: None, seeks_earliest: only.start == Start::Earliest };
+    Tails::InTurn(InTurn::new(VecDeque::from([part])))
+}
+
+/// The starts that are offsets, by partition.
+fn start_offsets(starts: &[PartitionStart<'_>]) -> BTreeMap<u32, u64> {
+    let mut offsets = BTreeMap::new();
+    for chosen in starts {
+        if let Start::Offset(offset) = chosen.start {
+            offsets.insert(chosen.number, offset);
+        }
+    }
+    offsets
+}
+
+/// Translates `--from` for a partition that may not exist yet.
+fn default_start(from: StartAt, now_ms: u64) -> Start {
+    match from {
+        StartAt::Earliest => Start::Earliest,
+        StartAt::Latest | StartAt::Last(_) => Start::Offset(0),
+        StartAt::Offset(offset) => Start::Offset(offset),
+        StartAt::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
+    }
+}
+
+/// The partition that `--partition` names, or else all, with their numbers.
+fn chosen_partitions(topic: &Topic, given: Option<u32>) -> Result<Vec<(u32, &Partition)>, Failure> {
+    match given {
+        Some(_) => Ok(vec![topic::partition(topic, given)?]),
+        None => Ok(topic::numbered(topic).collect()),
+    }
+}
+
+/// Translates `--from` into a position in `partition`.
+fn start_in(partition: &Partition, from: StartAt, now_ms: u64) -> Start {
+    match from {
+        StartAt::Earliest => Start::Earliest,
+        StartAt::Latest => Start::Offset(partition.stable_end()),
+        StartAt::Offset(offset) => Start::Offset(offset),
+        StartAt::Last(count) => Start::Offset(partition.stable_end().saturating_sub(count).max(partition.first_offset)),
+        StartAt::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
+    }
+}
+
+/// Warns if a tail from `asked` on skips future records of `partition`, or without it of any partition. This runs
+/// beside the tail, because the question needs a leader and the tail may not.
+async fn warn_of_wait(cluster: Cluster, partition: Option<u32>, asked: u64) {
+    let Ok(topic) = cluster.info().await else { return };
+    let mut chosen = topic::numbered(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
+    if let Some((number, short)) = chosen.find(|(_, partition)| partition.next_offset < asked) {
+        tracing::warn!("{}; the command skips the records before it", past_the_end(asked, number, short.next_offset));
+    }
+}
+
+fn past_the_end(asked: u64, partition: u32, end: u64) -> String {
+    format!("offset {asked} is past the end of partition {partition}, which is {end}")
+}
+
+/// The offset of the first record whose timestamp is `since_ms` or later, if there is one.
+async fn first_since(cluster: &Cluster, since_ms: i64) -> Result<Option<u64>, Error> {
+    let fetch = Fetch { start: Start::Time(since_ms), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
+    match cluster.fetch(fetch).await {
+        Ok(records) => Ok(records.first().map(|record| record.offset)),
+        Err(error) if error.out_of_range().is_some() => Ok(None),
+        Err(error) => Err(error),
+    }
+}

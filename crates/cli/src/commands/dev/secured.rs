@@ -1,0 +1,60 @@
+//! `seedlog dev --tls`: the certificates of the nodes, and how clients use them.
+
+use crate::commands::certs;
+use crate::credentials::Credentials;
+use crate::failure::Failure;
+use seedlog_client::tls::TlsFiles;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+/// The CA, and the certificate and the key of a client that may do everything.
+const CLIENT: [&str; 3] = ["ca.pem", "root-client.pem", "root-client-key.pem"];
+
+/// A directory as `seedlog certs init` makes it.
+pub struct Secured {
+    pub dir: PathBuf,
+}
+
+impl Secured {
+    /// Uses the certificates in the data directory, and creates them at the first start.
+    pub fn choose(data_dir: &Path) -> Result<Secured, Failure> {
+        let dir = data_dir.join("certs");
+        if !dir.join("ca.pem").exists() {
+            certs::create(&dir)?;
+        }
+        Ok(Secured { dir })
+    }
+
+    /// The flags with which a client may do everything.
+    pub fn credentials(&self) -> Credentials {
+        let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name));
+        Credentials::of_certificate(ca, TlsFiles { cert, key })
+    }
+
+    /// Lines to copy into a shell: all client commands then use TLS.
+    fn exports(&self) -> String {
+        let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name).display().to_string());
+        format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct NodeAddrs {
+    pub rpc: SocketAddr,
+    pub http: SocketAddr,
+}
+
+/// Commands that append a record on one node and read it from another.
+pub fn curl_lines(append: NodeAddrs, read: NodeAddrs, secured: Option<&Secured>) -> String {
+    let curl = |NodeAddrs { rpc, http }| match secured {
+        Some(_) => format!("--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY https://{rpc}"),
+        None => http.to_string(),
+    };
+    let exports = secured.map_or_else(String::new, |secured| format!("  {}\n", secured.exports()));
+    format!(
+        "{exports}  curl -X POST {} -d '{{\"record\":{{\"value\":\"TGV0J3MgR28gIzEK\"}}}}'\n  \
+         curl -X GET {} -d '{{\"offset\":0}}'\n",
+        curl(append),
+        curl(read)
+    )
+}

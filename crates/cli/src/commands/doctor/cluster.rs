@@ -1,0 +1,197 @@
+//! Asks all nodes of a cluster what is wrong, and adds what only a client of all of them can see.
+
+use super::found::{Located, Response};
+use super::{addresses, certificates, compare};
+use crate::commands::status::{self, Member};
+use crate::connect::{self, Connection, Found};
+use crate::failure::{Failure, USAGE};
+use futures_util::future::{join, join_all};
+use seedlog_agent::finding;
+use seedlog_client::{ApiError, Certainty, Dialer, Error, Finding};
+use seedlog_runtime::clock;
+use tonic::Code;
+
+#[derive(Debug, Default)]
+pub struct Report {
+    pub members: Vec<Member>,
+    pub responses: Vec<Response>,
+    pub findings: Vec<Located>,
+}
+
+/// `with_details` is for a bug report.
+///
+/// # Errors
+/// If an argument is wrong, or this client may not administer the nodes. Nodes need not respond.
+pub async fn examine(connection: &Connection, with_details: bool) -> Result<Report, Failure> {
+    let dialer = connection.credentials.dialer()?;
+    let mut report = Report::default();
+    let own = connection.credentials.tls_cert.iter().chain(&connection.credentials.tls_ca).map(|path| &**path);
+    report.add(certificates::expiring(own));
+
+    let given = match connect::responding(connection).await {
+        Ok(found) => {
+            let advice =
+                "list only the nodes of one cluster; a node joins another cluster only with an empty data directory";
+            let mixed = connect::check_one_cluster(&found).err();
+            report.add(mixed.map(|what| finding("OTHER_CLUSTER", Certainty::Certain, what.to_string(), advice)));
+            found
+        }
+        Err(failure) if failure.exit_code() == USAGE => return Err(failure),
+        Err(failure) => {
+            report.add([connection_failed(&failure)]);
+            return Ok(report);
+        }
+    };
+
+    let first = &given[0];
+    report.members = status::all(first.members.clone(), &dialer).await;
+    report.members.sort_by_key(Member::shown);
+    // Behind a load balancer, only the first connection leads to a known node.
+    let is_balanced = status::have_one_address(&report.members);
+    let responding = report.members.iter().filter(|it| it.own.is_ok() && (!is_balanced || is_first(it, first)));
+    let diagnoses = join_all(responding.map(|member| ask(member, first, &dialer, is_balanced, with_details)));
+    let address_checks = addresses::findings(&given, &report.members, &dialer);
+    let (diagnoses, misleading) = join(diagnoses, address_checks).await;
+    for diagnosis in diagnoses {
+        let (found, response) = diagnosis?;
+        report.findings.extend(found);
+        report.responses.extend(response);
+    }
+
+    report.findings.extend(report.members.iter().filter(|it| !(is_balanced && it.is_alive())).filter_map(silent));
+    // An address that fails for both protocols is one finding.
+    let is_repeated = |member: &&Member| misleading.iter().any(|(address, _)| *address == member.listed.rpc_addr);
+    let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.shown())).collect();
+    report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
+    report.findings.extend(misleading.into_iter().map(|(_, located)| located));
+
+    for (nth, response) in report.responses.iter().enumerate() {
+        for finding in &response.diagnosis.findings {
+            if !finding.reason.starts_with("GROUP_") {
+                report.findings.push(Located { node: Some(response.node.clone()), finding: finding.clone() });
+            } else if nth == 0 {
+                // All nodes report the same findings about groups.
+                report.findings.push(Located { node: None, finding: finding.clone() });
+            }
+        }
+    }
+
+    report.findings.extend(compare::findings(&report.members, &report.responses));
+    report.findings.sort_by_key(|located| std::cmp::Reverse(located.finding.certainty));
+    Ok(report)
+}
+
+/// The finding when none of the nodes at `--addr` can be used.
+fn connection_failed(failure: &Failure) -> Finding {
+    let what = failure.to_string();
+    if what.contains("the server's certificate") {
+        let advice = "check --addr and --tls-ca; if they are right, renew the node's certificate: `seedlog certs \
+                      issue DIR server --force`";
+        finding("CERTIFICATE_REFUSED", Certainty::Certain, what, advice)
+    } else if failure.is_refusal() {
+        let advice = "use the CA of the nodes, and the certificate or the password of an administrator of the \
+                      cluster: see --tls-ca, --tls-cert, --tls-key and --user";
+        finding("ACCESS_REFUSED", Certainty::Certain, what, advice)
+    } else {
+        let advice = "start a node, or specify another node with --addr; on the machine of a node that does not \
+                      start, run `seedlog doctor --config-file FILE`";
+        finding("NO_ANSWER", Certainty::Certain, what, advice)
+    }
+}
+
+impl Report {
+    /// Adds findings about the whole cluster or about this client.
+    fn add(&mut self, found: impl IntoIterator<Item = Finding>) {
+        self.findings.extend(found.into_iter().map(|finding| Located { node: None, finding }));
+    }
+}
+
+/// Asks a node at the address that it tells its clients. The first node may respond only at another one.
+async fn ask(
+    member: &Member,
+    first: &Found,
+    dialer: &Dialer,
+    is_balanced: bool,
+    with_details: bool,
+) -> Result<(Option<Located>, Option<Response>), Failure> {
+    let node = member.shown();
+    let advertised = &member.listed.rpc_addr;
+    let about = |finding| Some(Located { node: Some(node.clone()), finding });
+    let mut found = None;
+    let mut began = clock::now();
+    let client = connect::client(advertised, dialer).map_err(Failure::new)?;
+    let client = if is_balanced { &first.client } else { &client };
+    let mut response = client.diagnose(with_details).await;
+
+    let has_other_address = is_first(member, first) && first.addr != *advertised;
+    if has_other_address
+        && let Err(error) = &response
+        && is_unreachable(error)
+    {
+        let what = format!(
+            "the node responds at {}, but advertises {advertised}, which is unreachable from this machine: {error}",
+            first.addr
+        );
+        let advice = "correct advertise-host, or allow traffic to this address";
+        found = about(finding(addresses::UNREACHABLE, Certainty::Likely, what, advice));
+        began = clock::now();
+        response = first.client.diagnose(with_details).await;
+    }
+
+    let took_ms = began.elapsed().as_millis() as i64;
+    match response {
+        Ok(diagnosis) => {
+            // The node reads its clock between the request and the response.
+            let ahead_ms = diagnosis.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
+            Ok((found, Some(Response { node, diagnosis, ahead_ms, error_ms: took_ms / 2 + 1 })))
+        }
+        Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
+        Err(error) => {
+            let what = format!("the node returned no diagnostics: {error}");
+            let advice = "check the node's log; older versions do not support diagnostics";
+            Ok((found.or_else(|| about(finding("NO_DIAGNOSIS", Certainty::Possible, what, advice))), None))
+        }
+    }
+}
+
+fn is_first(member: &Member, first: &Found) -> bool {
+    first.members.servers.iter().any(|server| server.id == member.listed.id && connect::is_own(server))
+}
+
+fn is_unreachable(error: &Error) -> bool {
+    matches!(error, Error::Status { code: Code::Unavailable, .. } | Error::Deadline { .. })
+}
+
+/// Why a node does not respond.
+fn silent(member: &Member) -> Option<Located> {
+    let error = member.own.as_ref().err()?;
+    let addr = &member.listed.rpc_addr;
+    let finding = if error != status::UNREACHABLE {
+        finding(
+            "NOT_SERVING",
+            Certainty::Certain,
+            format!("the node is not serving yet: {error}"),
+            "wait, or run `seedlog doctor --config-file FILE` on the machine of this node",
+        )
+    } else if member.is_alive() {
+        finding(
+            addresses::UNREACHABLE,
+            Certainty::Likely,
+            format!("gossip reports the node as alive, but this machine cannot reach it at {addr}"),
+            "check again in 10 seconds, because the node may have just stopped; then correct advertise-host on this \
+             node, or allow traffic to this address; with TLS, check that the node's certificate names this host",
+        )
+    } else if !member.is_member() {
+        // A node that left is down on purpose.
+        return None;
+    } else {
+        finding(
+            "NODE_DOWN",
+            Certainty::Certain,
+            format!("the node is not responding at {addr}"),
+            "start the node; if it does not start, run `seedlog doctor --config-file FILE` on its machine; if it never \
+             comes back, run `seedlog cluster remove` or `seedlog cluster replace`",
+        )
+    };
+    Some(Located { node: Some(member.shown()), finding })
+}

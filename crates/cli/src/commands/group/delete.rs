@@ -1,0 +1,64 @@
+//! `seedlog group delete`.
+
+use super::show;
+use crate::connect::{self, Connection, Found};
+use crate::failure::{Exit, Failure};
+use crate::output::{self, Output, counted};
+use crate::question::confirm_current;
+use clap::Args;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+No records are deleted. A consumer that later uses the same group name starts a new group. Asks for confirmation;
+use --yes in scripts.
+
+Examples:
+  seedlog group delete workers
+  seedlog group delete workers -t orders --yes")]
+pub struct Delete {
+    /// Consumer group name
+    #[arg(value_parser = super::name)]
+    name: String,
+
+    /// Delete only the offsets of this topic
+    #[arg(long, short, value_name = "NAME", value_parser = crate::commands::topic::name)]
+    topic: Option<String>,
+
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    yes: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Delete, format: Output) -> Exit {
+    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
+    let describe = async || {
+        let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
+        if !group.members.is_empty() {
+            let members = counted(group.members.len() as u64, "member");
+            return Err(Failure::new(format!("nothing was deleted: the group {:?} has {members}", group.name)));
+        }
+        let offsets = |count| counted(count, "committed offset");
+        let what = match &args.topic {
+            Some(topic) => {
+                let chosen = show::partitions(&group).filter(|(of, it)| of.name == *topic && it.offset.is_some());
+                format!("{} of the group {:?} in {topic:?}", offsets(chosen.count() as u64), group.name)
+            }
+            None => format!("the group {:?} and its {}", group.name, offsets(group.offsets.into())),
+        };
+        Ok((group, what))
+    };
+    if !args.yes {
+        let deleted = async || {
+            let (_, what) = describe().await?;
+            Ok(Some(what))
+        };
+        confirm_current(deleted).await?;
+    }
+
+    let (group, what) = describe().await?;
+    client.delete_group(&args.name, args.topic.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
+    output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))
+}

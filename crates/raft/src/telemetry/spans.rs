@@ -1,0 +1,167 @@
+//! The spans of a proposed entry, made when its call is over and only if the tracer keeps the call:
+//!
+//! ```text
+//! on the leader   Produce                      on a follower   Produce
+//!                 ├─ propose                                   ├─ propose
+//!                 ├─ commit                                    └─ forward ──> on the leader   Forward
+//!                 │  ├─ queue                                                                 ├─ propose
+//!                 │  ├─ write                                                                 ├─ commit
+//!                 │  ├─ sync                                                                  :
+//!                 │  └─ replicate, for each peer
+//!                 └─ apply
+//! ```
+
+use super::ended_calls::EndedCall;
+use super::journal::{Action, Step};
+use crate::error::ProduceError;
+use crate::node::Node;
+use openraft::async_runtime::WatchReceiver as _;
+use seedlog_api::raft_v1 as v1;
+use seedlog_runtime::clock::{self, Instant, WallClock};
+use seedlog_state::entry::EntryId;
+use seedlog_trace::{Call, Context, Kind, Span, Value};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A proposal that belongs to a traced call.
+pub struct Traced {
+    pub call: Arc<Call>,
+    /// When openraft, or the stream to the leader, got the proposal.
+    pub proposed: Instant,
+    /// If another node leads.
+    pub forward: Option<Forward>,
+}
+
+/// The span `forward`, to which the spans of the leader belong.
+pub struct Forward {
+    span_id: u64,
+    leader: u64,
+}
+
+/// Begins the span of a call that `leader` gets. Returns also what this node tells the leader.
+pub fn to_leader(node: &Node, leader: u64, call: &Call) -> (Forward, v1::Trace) {
+    let span_id = node.monitor().tracer().span_id();
+    (Forward { span_id, leader }, to_wire(&Context { span_id, ..call.context.clone() }, call.age()))
+}
+
+impl Traced {
+    /// Exports the spans if the tracer keeps the call. `entry` is the committed entry if this node led.
+    pub fn end(self, node: &Node, entry: Option<EntryId>, error: Option<&ProduceError>) {
+        let Traced { call, proposed, forward } = self;
+        let Some(kept) = node.monitor().tracer().end(&call, clock::now()) else { return };
+        if let Some(entry) = entry {
+            let steps = node.journal().steps_of(entry, kept.call.began());
+            return node.group.process.ended_calls.add(EndedCall { kept, proposed, entry, steps });
+        }
+
+        let below_call = Spans::new(node, &kept.call.context);
+        let propose = below_call.span("propose", kept.call.began(), proposed);
+        let rest = match forward {
+            Some(Forward { span_id, leader }) => {
+                let attributes = vec![("peer", name_of(node, leader))];
+                let forward = below_call.span("forward", proposed, kept.ended);
+                Span { span_id, kind: Kind::Client, attributes, ..forward }
+            }
+            None => below_call.span("commit", proposed, kept.ended),
+        };
+        node.monitor().tracer().export(vec![propose, Span { error: error.map(ToString::to_string), ..rest }]);
+    }
+}
+
+fn name_of(node: &Node, peer: u64) -> Value {
+    let seen = node.server_metrics().borrow_watched();
+    let known = seen.membership_config.membership().get_node(&peer);
+    known.map_or_else(|| format!("{peer:016x}").as_str().into(), |known| known.name.as_str().into())
+}
+
+/// What a follower tells the leader about a call.
+fn to_wire(context: &Context, age: Duration) -> v1::Trace {
+    v1::Trace {
+        trace_id_high: (context.trace_id >> 64) as u64,
+        trace_id_low: context.trace_id as u64,
+        span_id: context.span_id,
+        sampled: context.sampled,
+        state: context.tracestate().to_owned(),
+        age_us: u64::try_from(age.as_micros()).unwrap_or(u64::MAX),
+    }
+}
+
+/// The context and the age of a call that a follower forwarded. `None` if the follower does not trace.
+pub fn from_wire(trace: Option<v1::Trace>) -> Option<(Context, Duration)> {
+    let v1::Trace { trace_id_high, trace_id_low, span_id, sampled, state, age_us } = trace?;
+    let trace_id = u128::from(trace_id_high) << 64 | u128::from(trace_id_low);
+    let state = (!state.is_empty()).then(|| state.into());
+    let context = Context { trace_id, span_id, sampled, state };
+    (trace_id != 0 && span_id != 0).then_some((context, Duration::from_micros(age_us)))
+}
+
+/// Makes the spans below one span.
+struct Spans<'a> {
+    node: &'a Node,
+    parent: &'a Context,
+    wall: WallClock,
+}
+
+impl<'a> Spans<'a> {
+    fn new(node: &'a Node, parent: &'a Context) -> Spans<'a> {
+        Spans { node, parent, wall: WallClock::now() }
+    }
+
+    /// The proposal and the first steps of its entry overlap by some microseconds. No step ends before it begins.
+    fn span(&self, name: &'static str, began: Instant, ended: Instant) -> Span {
+        Span {
+            trace_id: self.parent.trace_id,
+            span_id: self.node.monitor().tracer().span_id(),
+            parent_id: self.parent.span_id,
+            state: self.parent.state.clone(),
+            name,
+            kind: Kind::Internal,
+            start_ns: self.wall.nanos_at(began),
+            end_ns: self.wall.nanos_at(ended.max(began)),
+            attributes: Vec::new(),
+            error: None,
+        }
+    }
+}
+
+/// The spans of an entry that this node committed as leader. `silent` are the peers that have not responded.
+pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
+    let EndedCall { kept, proposed, entry, steps } = call;
+    let proposed = *proposed;
+    let context = &kept.call.context;
+    let below_call = Spans::new(node, context);
+    let step = |action| steps.iter().find(|step| step.action == action);
+    let committed = step(Action::Commit).map_or(kept.ended, |step| step.ended);
+    let mut commit = below_call.span("commit", proposed, committed);
+    commit.attributes = vec![("index", entry.index.into()), ("term", entry.term.into())];
+    let parent = Context { span_id: commit.span_id, ..context.clone() };
+    let below_commit = Spans { parent: &parent, ..below_call };
+    let mut spans = vec![below_call.span("propose", kept.call.began(), proposed), commit];
+    spans.push(match step(Action::Write) {
+        Some(write) => below_commit.span("queue", proposed, write.began),
+        None => {
+            let error = Some("the disk of this node has not written the entry yet".to_owned());
+            Span { error, ..below_commit.span("write", proposed, clock::now()) }
+        }
+    });
+
+    let replicate = |peer: u64, began, ended| {
+        let attributes = vec![("peer", name_of(node, peer))];
+        Span { kind: Kind::Client, attributes, ..below_commit.span("replicate", began, ended) }
+    };
+
+    for Step { action, began, ended, .. } in steps {
+        spans.push(match action {
+            Action::Write => below_commit.span("write", *began, *ended),
+            Action::Sync => below_commit.span("sync", *began, *ended),
+            Action::Replicate { peer } => replicate(*peer, *began, *ended),
+            Action::Apply => below_call.span("apply", committed, *ended),
+            Action::Commit => continue,
+        });
+    }
+    spans.extend(silent.iter().map(|peer| {
+        let error = Some("the peer has not responded yet".to_owned());
+        Span { error, ..replicate(*peer, proposed, clock::now()) }
+    }));
+    spans
+}

@@ -1,0 +1,85 @@
+//! `log.v1.AdminService.Diagnose` and `SetLogLevels`: what is wrong with this node, and what it writes to its log.
+
+#[cfg(feature = "http")]
+pub(crate) mod activity;
+pub(crate) mod compaction;
+pub(crate) mod findings;
+pub(crate) mod held_back;
+pub(crate) mod limit_warnings;
+pub(crate) mod program;
+#[cfg(any(feature = "http", not(madsim)))]
+pub(crate) mod readiness;
+pub(crate) mod traffic;
+
+use crate::diagnostics::findings::findings;
+use crate::diagnostics::program::finding;
+use crate::service::Service;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{
+    Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, LimitWarning, SetLogLevelsRequest,
+    SetLogLevelsResponse,
+};
+use seedlog_runtime::{clock, in_turn};
+use std::time::Duration;
+
+/// A disk that hangs must not hide the other findings.
+const FILES_READ_MAX: Duration = Duration::from_secs(3);
+
+impl Service {
+    /// # Errors
+    /// [`ApiError::Malformed`] names the wrong level.
+    pub fn set_log_levels(&self, request: SetLogLevelsRequest) -> Result<SetLogLevelsResponse, ApiError> {
+        self.open_cluster()?;
+        let Some(program) = self.program() else {
+            return Err(ApiError::Malformed { what: "this program does not support changing log levels".to_owned() });
+        };
+        let filter = program.set_log_levels(&request.levels).map_err(|what| ApiError::Malformed { what })?;
+        Ok(SetLogLevelsResponse { filter })
+    }
+
+    /// # Errors
+    /// If the caller may not administer the node.
+    pub async fn diagnose(&self, request: DiagnoseRequest) -> Result<DiagnoseResponse, ApiError> {
+        self.open_cluster()?;
+        let mut response = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
+        response.findings.extend(self.held_back().map(held_back));
+        let compaction = self.broker_status().compaction();
+        response.findings.extend(crate::diagnostics::compaction::findings(&compaction, |topic| self.may_see(topic)));
+        response.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
+        {
+            let _turn = self.turn_for_all_offsets().await;
+            let (groups, topics) = self.monitor().groups();
+            response.findings.extend(crate::native::groups::findings(&groups, &topics, clock::wall_ms()).await);
+        }
+        if let Some(program) = self.program() {
+            let looking = program.clone();
+            let reserve_bytes = self.monitor().reserve_bytes();
+            let found =
+                clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings(reserve_bytes)))
+                    .await;
+            response.findings.extend(found.unwrap_or_else(|_| {
+                let what = format!("the node could not read its files within {FILES_READ_MAX:?}");
+                vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk and the kernel log")]
+            }));
+            response.settings = program.settings();
+            if request.with_details {
+                response.log_lines = program.log_lines();
+            }
+        }
+        #[cfg(feature = "http")]
+        if request.with_details {
+            response.metrics = crate::http::metrics_page(&crate::endpoints::Stage::Serving(self.clone())).await;
+        }
+        // The last step, so that the caller can compare it with its own clock.
+        response.clock_ms = clock::wall_ms();
+        Ok(response)
+    }
+}
+
+fn held_back(HeldBack { what, advice, .. }: HeldBack) -> Finding {
+    finding("SPACE_HELD_BACK", Certainty::Certain, what, &advice)
+}
+
+fn near_limit(LimitWarning { what, advice, .. }: LimitWarning) -> Finding {
+    finding("NEAR_LIMIT", Certainty::Certain, what, &advice)
+}

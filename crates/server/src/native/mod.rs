@@ -1,0 +1,16 @@
+//! The calls of seedlog's own API, `log.v1`. gRPC and HTTP both end here; Kafka's requests are in `kafka/`.
+
+pub(crate) mod admin;
+pub(crate) mod backup;
+pub(crate) mod bookmarks;
+pub(crate) mod consume;
+pub(crate) mod consume_stream;
+pub(crate) mod groups;
+pub(crate) mod partitioning;
+pub(crate) mod produce;
+pub(crate) mod produce_stream;
+pub(crate) mod scrub;
+pub(crate) mod search;
+pub(crate) mod servers;
+pub(crate) mod topics;
+pub(crate) mod transactions;

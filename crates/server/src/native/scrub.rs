@@ -1,0 +1,57 @@
+//! `log.v1.AdminService.Scrub`: checks the whole log now, and reports the progress to the client.
+
+use crate::diagnostics::program::FILE_DAMAGED;
+use crate::error;
+use crate::service::Service;
+use futures_util::Stream;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{ScrubRequest, ScrubResponse};
+use seedlog_raft::Scrubbing;
+use seedlog_runtime::in_turn;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+
+/// The stream ends when the scrub is done, when the node stops or its disk hangs, or when the client no longer listens.
+///
+/// # Errors
+/// If the caller may not administer the cluster.
+pub fn scrub(
+    service: Service,
+    ScrubRequest {}: ScrubRequest,
+) -> Result<impl Stream<Item = Result<ScrubResponse, ApiError>>, ApiError> {
+    let node = service.open_cluster()?.clone();
+    let (responses, receiver) = mpsc::channel(1);
+    drop(seedlog_runtime::spawn(async move {
+        let report = |seen| {
+            // A client that reads slowly misses this message and gets a later one.
+            let _ = responses.try_send(Ok(shown(seen)));
+        };
+        let done = seedlog_runtime::select! {
+            () = responses.closed() => return,
+            () = service.stopping().wait() => Err(ApiError::ShuttingDown),
+            revoked = service.revoked() => Err(revoked),
+            scrubbed = node.scrub(report) => match scrubbed {
+                Ok((seen, mut lost)) => {
+                    lost.extend(damaged_files(&service).await);
+                    Ok(ScrubResponse { lost, done: true, ..shown(seen) })
+                }
+                Err(reason) => Err(error::stopped(reason)),
+            },
+            why = service.monitor().disk_stalled() => Err(ApiError::NotReady { what: why.to_string() }),
+        };
+        // The client may be gone.
+        let _ = responses.send(done).await;
+    }));
+    Ok(ReceiverStream::new(receiver))
+}
+
+async fn damaged_files(service: &Service) -> Vec<String> {
+    let Some(program) = service.program().cloned() else { return Vec::new() };
+    let reserve_bytes = service.monitor().reserve_bytes();
+    let found = in_turn(service.diagnoses(), move || program.findings(reserve_bytes)).await;
+    found.into_iter().filter(|it| it.reason == FILE_DAMAGED).map(|it| it.what).collect()
+}
+
+fn shown(Scrubbing { bytes, damaged, repaired }: Scrubbing) -> ScrubResponse {
+    ScrubResponse { bytes, damaged_segments: damaged, repaired_segments: repaired, ..ScrubResponse::default() }
+}

@@ -1,0 +1,284 @@
+//! The calls of `log.v1.AdminService` that list, describe and change topics.
+
+use crate::batches::by_time::timestamp_ms_max;
+use crate::limits::LIST_BYTES;
+use crate::open::{Opened, Target};
+use crate::service::Service;
+use crate::topics::configs::key_named;
+use prost::Message as _;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{
+    ContinueAtRequest, ContinueAtResponse, CreateTopicRequest, CreateTopicResponse, DeleteTopicRequest,
+    DeleteTopicResponse, DescribeTopicRequest, DescribeTopicResponse, Fencing, ListTopicsRequest, ListTopicsResponse,
+    Partition, ProducerPosition, Retention, SetTopicRequest, SetTopicResponse, Topic, TopicChange, TrimRequest,
+    TrimResponse,
+};
+use seedlog_auth::Permission;
+use seedlog_state::settings::{CleanupPolicy, ConfigChange, ConfigKey, MirrorConditions, Settings};
+use seedlog_state::topics::TopicInfo;
+
+/// The API's name for Kafka's empty cleanup policy.
+const NO_CLEANUP: &str = "none";
+
+impl Service {
+    /// # Errors
+    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be
+    /// made.
+    pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
+        let opened = self.open(Permission::CREATE, &request.topic)?;
+        let settings = change(self, request.settings)?;
+        let created = opened.create(settings).await?;
+        Ok(CreateTopicResponse { topic: Some(shown(created)) })
+    }
+
+    /// # Errors
+    /// If the caller may use no topic, or if there is no leader.
+    pub async fn list_topics(&self, request: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
+        let disk = self.open_status()?.disk_use().await.map_err(|error| self.read_error(error, ""))?;
+        // The list can be large, so no call holds it while waiting for the disk.
+        self.confirm().await?;
+        let all = self.monitor().state().topics;
+        let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && self.may_see(&topic.name));
+        let mut topics = Vec::new();
+        let mut list_bytes = 0;
+        while list_bytes <= LIST_BYTES
+            && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(shown)
+        {
+            list_bytes += topic.encoded_len();
+            topics.push(topic);
+        }
+
+        let segments = u32::try_from(disk.segments).unwrap_or(u32::MAX);
+        let (relocated_bytes, _) = self.monitor().relocated();
+        Ok(ListTopicsResponse {
+            topics,
+            segments,
+            bytes: disk.bytes,
+            live_bytes: self.monitor().live_bytes(),
+            relocated_bytes,
+            has_more: wanted.next().is_some(),
+        })
+    }
+
+    /// # Errors
+    /// Any [`ApiError`].
+    pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
+        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local, bookmarks } = request;
+        let opened = self.open(if for_produce { Permission::WRITE } else { Permission::DESCRIBE }, &name)?;
+        self.check_bookmarks(&bookmarks).await?;
+
+        let producer_id = Some(producer_id).filter(|id| *id != 0);
+        if local && (for_produce || producer_id.is_some()) {
+            return Err(ApiError::Malformed { what: "local cannot be used with producer_id or for_produce".into() });
+        }
+
+        let topic = match topic_id {
+            _ if local => opened.local(topic_id).ok_or_else(|| opened.unknown())?,
+            None if for_produce => opened.confirmed_or_created(1, producer_id).await?,
+            _ => opened.confirmed(topic_id).await?,
+        };
+
+        // Read first, so that the offsets below include the producer's records.
+        let positions = producer_id.map(|id| topic.producer(id).ok_or(ApiError::ProducerForgotten { id }));
+        let info = topic.info().ok_or_else(|| opened.deleted())?;
+        let mut positions = positions.transpose()?.unwrap_or_default();
+        if producer_id.is_some() {
+            // The topic may have got partitions between the two reads.
+            positions.resize(info.partitions.len(), Default::default());
+        }
+        let positions =
+            positions.iter().map(|it| ProducerPosition { epoch: it.epoch.into(), next_sequence: it.sequence });
+
+        let limits = self.limits().of_topic(info.settings.write_limits());
+        Ok(DescribeTopicResponse {
+            configs: self.describe_configs(&info.settings),
+            blocking_transactions: self.blocking_transactions(info.id),
+            topic: Some(shown(info)),
+            producer: positions.collect(),
+            record_bytes_max: limits.record_bytes_max as u64,
+            batch_bytes_max: limits.batch_bytes_max as u64,
+            counted_ms: self.monitor().counted_ms(),
+            bookmark: self.bookmark(),
+        })
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
+    pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
+        let topic = self.open_to_change(&request)?.topic(request.topic_id).await?;
+        let change = change(self, request.change)?;
+        let set = topic.set(change).await.map_err(|error| self.produce_error(error, &request.topic))?;
+        Ok(SetTopicResponse { topic: Some(shown(set)) })
+    }
+
+    /// As in Kafka, more partitions and other settings need different permissions.
+    fn open_to_change<'a>(&'a self, request: &'a SetTopicRequest) -> Result<Opened<'a>, ApiError> {
+        let mut change = request.change.clone().unwrap_or_default();
+        if change.partitions.take().is_some() {
+            let opened = self.open(Permission::ALTER, &request.topic)?;
+            if change == Default::default() {
+                return Ok(opened);
+            }
+        }
+        self.open(Permission::ALTER_CONFIGS, &request.topic)
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`].
+    pub async fn delete_topic(&self, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
+        let topic = self.open(Permission::DELETE, &request.topic)?.topic(request.topic_id).await?;
+        let deleted = topic.delete().await.map_err(|error| self.produce_error(error, &request.topic))?;
+        tracing::info!(topic = request.topic, "a client has deleted a topic");
+        Ok(DeleteTopicResponse { topic: Some(shown(deleted)) })
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`]; [`ApiError::OffsetOutOfRange`] if the offset is past the end of the partition.
+    pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
+        let opened = self.open(Permission::DELETE, &request.topic)?;
+        let target = opened.partition(request.topic_id, request.partition).await?;
+        // Such an offset is a mistake, for example that of another partition. It must not delete all records.
+        let asked = request.first_offset;
+        if asked > target.partition.range().1 {
+            opened.confirmed(Some(target.topic_id)).await?;
+            let (first, next) = target.partition.range();
+            if asked > next {
+                return Err(self.out_of_range(asked, first..next));
+            }
+        }
+        Ok(TrimResponse { first_offset: self.trim_partition(opened.name(), &target, asked).await? })
+    }
+
+    /// Returns the new first offset. The line in the node's log has what an operator needs to restore the records.
+    pub(crate) async fn trim_partition(&self, topic: &str, target: &Target, offset: u64) -> Result<u64, ApiError> {
+        // The stable end only grows, so the trim cannot stop early after this check.
+        let blocked_at = || target.partition.state().ok()?.first_open_offset.filter(|open| *open < offset);
+        if blocked_at().is_some() {
+            self.confirm().await?;
+        }
+        if let Some(open) = blocked_at() {
+            let what = format!("cannot trim up to offset {offset}: an open transaction begins at offset {open}");
+            return Err(ApiError::TopicRefused { what });
+        }
+
+        let (before, next_offset) = target.partition.range();
+        let first_offset = target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))?;
+        if offset > before {
+            let partition = target.number;
+            tracing::info!(topic, partition, first_offset, next_offset, "a client has trimmed a partition");
+        }
+        Ok(first_offset)
+    }
+
+    /// # Errors
+    /// As [`Service::create_topic`]; [`ApiError::ExpectedOffset`] if the partition ends after the offset.
+    pub async fn continue_at(&self, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
+        let target =
+            self.open(Permission::DELETE, &request.topic)?.partition(request.topic_id, request.partition).await?;
+        target
+            .partition
+            .continue_at(
+                request.offset,
+                request.expected_offset,
+                request.fencing_token,
+                request.mirror_claim,
+                request.source_clean_end,
+            )
+            .await
+            .map_err(|error| self.produce_error(error, &request.topic))?;
+        Ok(ContinueAtResponse {})
+    }
+}
+
+fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_state::settings::TopicChange, ApiError> {
+    let TopicChange {
+        partitions,
+        bytes_max,
+        age_ms_max,
+        fencing_token,
+        token_required,
+        mirror_of,
+        cleanup_policy,
+        configs,
+        mirror_conditions,
+    } = given.unwrap_or_default();
+    let mirror_conditions = mirror_conditions.map(|given| MirrorConditions {
+        claim: given.claim,
+        fencing_token: given.fencing_token,
+        end_offset_sum: given.end_offset_sum,
+    });
+    let mut change = seedlog_state::settings::TopicChange {
+        partitions,
+        fencing_token,
+        token_required,
+        mirror_of,
+        mirror_conditions,
+        ..Default::default()
+    };
+    let mut add = |key: ConfigKey, config| {
+        let checked = service.check_config(key, config)?;
+        if change.configs.insert(key, checked).is_some() {
+            return Err(ApiError::InvalidConfig { what: format!("{} is given twice", key.definition().name) });
+        }
+        Ok(())
+    };
+
+    for (key, limit) in [(ConfigKey::RetentionBytes, bytes_max), (ConfigKey::RetentionMs, age_ms_max)] {
+        let value = match limit {
+            None => continue,
+            Some(0) => -1,
+            Some(limit) => i64::try_from(limit).unwrap_or(i64::MAX),
+        };
+        add(key, ConfigChange::Set(value.to_string()))?;
+    }
+    if let Some(policy) = cleanup_policy {
+        if policy.trim().is_empty() {
+            let what = "the cleanup policy is empty, expected `delete`, `compact`, `compact,delete` or `none`";
+            return Err(ApiError::InvalidConfig { what: what.to_owned() });
+        }
+        let list = if policy == NO_CLEANUP { String::new() } else { policy };
+        add(ConfigKey::CleanupPolicy, ConfigChange::Set(list))?;
+    }
+    for config in configs {
+        add(key_named(&config.name)?, config.value.map_or(ConfigChange::Reset, ConfigChange::Set))?;
+    }
+    Ok(change)
+}
+
+fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
+    let retention = settings.retention();
+    let cleanup_policy = match settings.cleanup() {
+        CleanupPolicy { compacts: false, deletes: true } => "delete",
+        CleanupPolicy { compacts: true, deletes: false } => "compact",
+        CleanupPolicy { compacts: true, deletes: true } => "compact,delete",
+        CleanupPolicy { compacts: false, deletes: false } => NO_CLEANUP,
+    };
+    let is_compacted = settings.cleanup().compacts;
+    let shows_append_time = settings.shows_append_time();
+    let Settings { fence, mirror_of, mirror_claim, .. } = settings;
+    let partitions = partitions.iter().map(|partition| Partition {
+        first_offset: partition.first_offset,
+        next_offset: partition.next_offset,
+        bytes: partition.kept_bytes,
+        relocated_bytes: partition.relocated_bytes,
+        last_time_ms: i64::try_from(partition.last_time_ms).unwrap_or(i64::MAX),
+        clean_end: partition.compaction.clean_end,
+        dirty_bytes: if is_compacted { partition.dirty_bytes() } else { 0 },
+        tombstones_end: partition.compaction.tombstones_end,
+        source_clean_end: partition.compaction.source_clean_end,
+        first_open_offset: partition.first_open_offset,
+        gaps_end: partition.gaps_end,
+        first_reset_offset: partition.first_reset_offset,
+        timestamp_ms_max: timestamp_ms_max(partition, shows_append_time),
+    });
+    Topic {
+        name,
+        id,
+        partitions: partitions.collect(),
+        retention: Some(Retention { bytes_max: retention.bytes_max, age_ms_max: retention.age_ms_max }),
+        fencing: Some(Fencing { token: fence.token, required: fence.required }),
+        mirror_of,
+        mirror_claim,
+        cleanup_policy: cleanup_policy.to_owned(),
+    }
+}

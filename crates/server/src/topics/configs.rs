@@ -1,0 +1,98 @@
+//! Checks and describes Kafka's topic settings for all APIs. [`ConfigKey`] has the table of them.
+
+use crate::service::Service;
+use crate::topics::similar_names::similar;
+use seedlog_api::ApiError;
+use seedlog_api::v1::TopicConfig;
+use seedlog_records::HEADER_BYTES;
+use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigChange, ConfigKey, Settings, Support};
+
+fn invalid(what: String) -> ApiError {
+    ApiError::InvalidConfig { what }
+}
+
+pub(crate) fn key_named(name: &str) -> Result<ConfigKey, ApiError> {
+    ConfigKey::named(name).ok_or_else(|| {
+        let name = format!("{name:.64}");
+        let names: Vec<&str> = ConfigKey::ALL.iter().map(|key| key.definition().name).collect();
+        let hint = similar(&name, &names).next().map(|known| format!("; did you mean {known}?"));
+        invalid(format!("there is no topic setting {name:?}{}", hint.unwrap_or_default()))
+    })
+}
+
+impl Service {
+    pub(crate) fn voters(&self) -> usize {
+        self.monitor().status().members.iter().filter(|member| member.voter).count()
+    }
+
+    fn majority(&self) -> usize {
+        self.voters() / 2 + 1
+    }
+
+    /// The value for a topic that has not set its own.
+    pub(crate) fn default_config(&self, key: ConfigKey) -> Option<String> {
+        match key {
+            ConfigKey::MaxMessageBytes => Some(self.limits().record_bytes_max.to_string()),
+            ConfigKey::MinInSyncReplicas => Some(self.majority().to_string()),
+            ConfigKey::InternalSegmentBytes => None,
+            _ => Some(key.definition().default.to_owned()),
+        }
+    }
+
+    /// Checks a change as a client has sent it, and normalizes its value.
+    pub(crate) fn check_config(&self, key: ConfigKey, change: ConfigChange) -> Result<ConfigChange, ApiError> {
+        let definition = key.definition();
+        match change {
+            ConfigChange::Set(value) => self.check_value(key, &value).map(ConfigChange::Set),
+            ConfigChange::Append(_) | ConfigChange::Subtract(_) if !definition.value_type.is_list() => {
+                Err(invalid(format!("{} is not a list, so it can only be set or deleted", definition.name)))
+            }
+            ConfigChange::Append(items) => self.check_value(key, &items).map(ConfigChange::Append),
+            ConfigChange::Subtract(_) | ConfigChange::Reset => Ok(change),
+        }
+    }
+
+    fn check_value(&self, key: ConfigKey, given: &str) -> Result<String, ApiError> {
+        let definition = key.definition();
+        let refuse = |why: String| Err(invalid(format!("{} is \"{given:.64}\", {why}", definition.name)));
+        if given.len() > CONFIG_BYTES_MAX {
+            return refuse(format!("and has {} bytes; the limit is {CONFIG_BYTES_MAX}", given.len()));
+        }
+        let Some(value) = definition.value_type.normalize(given) else {
+            return refuse(format!("expected {}", definition.value_type));
+        };
+
+        // As in Kafka, a number above the replication factor means all replicas.
+        let is_above_majority = |replicas: usize| replicas.min(self.voters()) > self.majority();
+        let reason = definition.support.reason().unwrap_or_default();
+        match definition.support {
+            Support::Refused(_) if value != definition.default => {
+                refuse(format!("expected {}, because {reason}", definition.default))
+            }
+            Support::RefusedAboveMajority if value.parse().is_ok_and(is_above_majority) => {
+                refuse(format!("expected at most {}, because {reason}", self.majority()))
+            }
+            _ => Ok(value),
+        }
+    }
+
+    /// The settings that were set for a topic, sorted by name.
+    pub(crate) fn describe_configs(&self, settings: &Settings) -> Vec<TopicConfig> {
+        let node_limit = self.limits().batch_bytes_max;
+        let is_capped = settings.write_limits().message_bytes_max.is_some_and(|max| max > node_limit + HEADER_BYTES);
+        let describe = |(key, value): (&ConfigKey, &String)| {
+            let definition = key.definition();
+            let note = match key {
+                ConfigKey::MaxMessageBytes if is_capped => {
+                    format!("the node's batch-bytes-max of {node_limit} bytes applies")
+                }
+                _ => definition.support.reason().unwrap_or_default().to_owned(),
+            };
+            let has_effect = definition.support == Support::Enforced;
+            TopicConfig { name: definition.name.to_owned(), value: value.clone(), has_effect, note }
+        };
+        let mut configs: Vec<TopicConfig> = settings.configs.iter().map(describe).collect();
+        configs.sort_by(|a, b| a.name.cmp(&b.name));
+        configs
+    }
+}
