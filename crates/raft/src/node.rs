@@ -1,5 +1,6 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
+use crate::membership::MembershipState;
 use crate::membership::catch_up::CatchUp;
 use crate::membership::lagging::AwaitedMember;
 use crate::peer::addresses::{Addresses, peer_addresses};
@@ -8,6 +9,7 @@ use crate::process::Process;
 use crate::propose::append_time::LateClock;
 use crate::propose::backlog::Backlog;
 use crate::propose::growth::PendingGrowth;
+use crate::propose::proposer::Proposer;
 use crate::readiness::Readiness;
 use crate::repair::tail_lost::TailLost;
 use crate::settings::NodeConfig;
@@ -63,7 +65,6 @@ pub(crate) struct RaftGroup {
     pub raft: Raft,
     pub server_metrics: ServerMetrics,
     pub peers: Peers,
-    pub forwarder: Forwarder,
     pub log_store: LogStore,
     pub repairer: SegmentRepairer,
     pub queue: Queue,
@@ -71,33 +72,12 @@ pub(crate) struct RaftGroup {
     pub state: SharedState,
     /// The node has freed what the commands before this index allow.
     pub freed: watch::Sender<u64>,
-    pub awaited_member: watch::Sender<Option<AwaitedMember>>,
-    /// What this leader has appended, except by rewriting, since `lagging.rs` last took this value.
-    pub client_bytes: AtomicU64,
-    /// Counts the produce calls that this node refused as leader because its disk was full.
-    pub disk_full_refusals: watch::Sender<u64>,
-    /// The uncommitted entries that this node has proposed or forwarded.
-    pub backlog: Arc<Backlog>,
-    pub pending_growth: Arc<PendingGrowth>,
-    /// Compares this node's clock with the log's last append time.
-    pub late_clock: LateClock,
-    /// Compares the clocks of a majority with this node's clock.
-    pub late_majority: LateClock,
-    /// Held while this node changes the membership.
-    pub change_lock: Mutex<()>,
-    /// The newest term in which this node, as leader, began to transfer its leadership.
-    pub transfer_term: AtomicU64,
-    /// The newest feature level to which this node, as leader, began to raise the cluster.
-    pub level_proposed: AtomicU32,
-    pub pristine: bool,
-    /// The wait for the founders is over; see `founders.rs`.
-    pub has_formed: AtomicBool,
-    /// This process has committed its run id; see `run.rs`.
-    pub has_begun_run: watch::Sender<bool>,
-    pub readiness: Readiness,
-    pub catch_up: CatchUp,
     pub tail_lost: TailLost,
     pub repaired: Option<usize>,
+    // The state of the modules `propose`, `membership` and `readiness`.
+    pub proposer: Proposer,
+    pub membership: MembershipState,
+    pub readiness: Readiness,
 }
 
 impl Node {
@@ -132,15 +112,12 @@ impl Node {
     /// Refuses new produce calls, completes the open ones, seals the log and stops. Also returns if the disk has
     /// failed.
     pub async fn shutdown(&self) {
-        let Process { in_flight, config, .. } = &self.group.process;
-        let all = in_flight.clone();
-        // Each open produce call holds some permits. So all permits are free when the last call has its response.
-        let drained = clock::timeout(DRAIN_MAX, all.acquire_many_owned(config.in_flight_bytes_max as u32));
+        let proposer = &self.group.proposer;
         select! {
-            drained = drained => drop(drained),
+            _ = clock::timeout(DRAIN_MAX, proposer.drained()) => {}
             _ = self.stopped() => {}
         }
-        in_flight.close();
+        proposer.close();
 
         // An error here adds nothing: `stop` already has the first reason.
         let _ = self.raft().shutdown().await;
@@ -149,7 +126,7 @@ impl Node {
             // The writer drops `done` when it has ended.
             let _ = ended.await;
         }
-        if config.tracer.is_on() {
+        if self.config().tracer.is_on() {
             self.group.process.ended_calls.flush().await;
         }
         self.group.process.stop.shutdown();

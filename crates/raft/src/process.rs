@@ -16,9 +16,6 @@ pub(crate) struct Process {
     pub config: NodeConfig,
     pub addresses: Addresses,
     pub disk_space: Arc<DiskSpace>,
-    pub in_flight: Arc<Semaphore>,
-    /// The same for commands that free disk space.
-    pub freeing: Arc<Semaphore>,
     /// Has a permit for each read of a client that may use the disk now.
     pub reads: Arc<Semaphore>,
     /// Held while a thread measures the log for a client or for the metrics. These do not wait for the reads.

@@ -185,7 +185,7 @@ impl Membership {
     /// Waits until this node makes no other change, and until the previous leader's last change is committed.
     pub(crate) async fn lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
         let locked = async {
-            let lock = self.node.group.change_lock.lock().await;
+            let lock = self.node.group.membership.change_lock.lock().await;
             self.last_change_committed().await;
             ChangeLock(lock)
         };
@@ -222,7 +222,7 @@ impl Membership {
     }
 
     pub(super) fn try_lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
-        self.node.group.change_lock.try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
+        self.node.group.membership.change_lock.try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
     }
 
     pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
@@ -237,7 +237,7 @@ impl Membership {
         }
 
         let to = self.successor(&status, to).await?;
-        self.node.group.transfer_term.fetch_max(status.term, Ordering::Relaxed);
+        self.node.group.membership.transfer_term.fetch_max(status.term, Ordering::Relaxed);
         let triggered = self.node.raft().trigger().transfer_leader(to).await;
         triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
 

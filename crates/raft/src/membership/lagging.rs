@@ -70,7 +70,7 @@ impl Tracker {
     /// Returns the member that is furthest behind, among those that are catching up.
     fn check(&mut self, node: &Node) -> Option<AwaitedMember> {
         let status = node.monitor().status();
-        let client_bytes = node.group.client_bytes.swap(0, Ordering::Relaxed);
+        let client_bytes = node.group.proposer.take_client_bytes();
         let copied_bytes = node.peers().contact().take_copied_bytes();
         if status.role != Role::Leader {
             *self = Tracker::default();
@@ -117,14 +117,14 @@ pub(crate) async fn run(node: Node) {
     loop {
         clock::sleep(node.config().retention_check).await;
         let awaited = tracker.check(&node);
-        node.group.awaited_member.send_if_modified(|known| std::mem::replace(known, awaited) != awaited);
+        node.group.membership.awaited_member.send_if_modified(|known| std::mem::replace(known, awaited) != awaited);
     }
 }
 
 impl Node {
     /// The member for which this leader postpones rewrites and purges.
     pub fn awaited_member(&self) -> Option<AwaitedMember> {
-        *self.group.awaited_member.borrow()
+        *self.group.membership.awaited_member.borrow()
     }
 }
 

@@ -58,7 +58,7 @@ impl Membership {
         }
 
         // The command may take effect even if this call fails.
-        self.node.group.level_proposed.fetch_max(level.0, Ordering::Relaxed);
+        self.node.group.membership.level_proposed.fetch_max(level.0, Ordering::Relaxed);
         let raising = self.node.write_without_admission(Command::RaiseLevel { term, level });
         let unknown = |reason: String| ChangeError::Unknown { reason };
         let raised = select! {
@@ -124,7 +124,7 @@ impl Membership {
     /// The cluster's level, or the one to which this leader may just be raising it.
     async fn settled_level(&self, _: &ChangeLock<'_>) -> Result<FeatureLevel, ChangeError> {
         let applied = self.node.linearize().await.map_err(not_read)?;
-        Ok(applied.level.max(FeatureLevel(self.node.group.level_proposed.load(Ordering::Relaxed))))
+        Ok(applied.level.max(FeatureLevel(self.node.group.membership.level_proposed.load(Ordering::Relaxed))))
     }
 
     /// Returns the cluster's level once it is above `level`, or `None` if the node stops.

@@ -20,11 +20,42 @@ pub mod transfer;
 
 use crate::node::Node;
 use crate::types;
+use catch_up::CatchUp;
+use lagging::AwaitedMember;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
+use seedlog_runtime::watch;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use tokio::sync::Mutex;
 
 /// The most voters. More of them make a majority slower, but hardly safer.
 pub const VOTERS_MAX: usize = 7;
+
+/// The part of a node that the files of this module share.
+#[derive(Default)]
+pub(crate) struct MembershipState {
+    /// Held while this node changes the membership.
+    change_lock: Mutex<()>,
+    /// The newest term in which this node, as leader, began to transfer its leadership.
+    transfer_term: AtomicU64,
+    /// The newest feature level to which this node, as leader, began to raise the cluster.
+    level_proposed: AtomicU32,
+    awaited_member: watch::Sender<Option<AwaitedMember>>,
+    pub catch_up: CatchUp,
+    pristine: bool,
+}
+
+impl MembershipState {
+    /// See [`Membership::is_pristine`].
+    pub fn new(pristine: bool) -> MembershipState {
+        MembershipState { pristine, ..MembershipState::default() }
+    }
+
+    /// Whether this node has begun to transfer its leadership in `term`.
+    pub fn is_transferring(&self, term: u64) -> bool {
+        self.transfer_term.load(Ordering::Relaxed) == term
+    }
+}
 
 /// Changes the members of the cluster, its leader and its feature level.
 #[derive(Clone, RefCastCustom)]
@@ -45,7 +76,7 @@ impl Membership {
 
     /// Whether this node belonged to no cluster when it started, and so waits until a cluster adds it.
     pub fn is_pristine(&self) -> bool {
-        self.node.group.pristine
+        self.node.group.membership.pristine
     }
 
     /// Whether the last committed membership that this node knows contains this node.

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// Transfers the leadership when the disk is full. Runs until the node stops.
 pub async fn on_full_disk(node: Node) {
-    let mut refused = node.group.disk_full_refusals.subscribe();
+    let mut refused = node.group.proposer.watch_disk_full_refusals();
     // Whether the log says that no other voter has space.
     let mut has_warned = false;
     loop {

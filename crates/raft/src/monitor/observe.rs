@@ -62,7 +62,7 @@ impl Monitor {
     /// The memory that open requests have, and entries that are not on the disk yet. The limit is
     /// [`NodeConfig::in_flight_bytes_max`](crate::NodeConfig).
     pub fn in_flight_bytes(&self) -> usize {
-        self.node.config().in_flight_bytes_max.saturating_sub(self.node.group.process.in_flight.available_permits())
+        self.node.group.proposer.in_flight_bytes()
     }
 
     /// The disk space that is reserved for entries that may not be written yet.
@@ -99,7 +99,7 @@ impl Monitor {
                 node_id: vote.leader_id.voted_for,
             }),
             leads: (running && metrics.state == ServerState::Leader).then_some(metrics.current_term),
-            is_transferring: self.node.group.transfer_term.load(Ordering::Relaxed) == metrics.current_term,
+            is_transferring: self.node.group.membership.is_transferring(metrics.current_term),
             last: recent.last(),
             purged: recent.purged(),
             durable_end,

@@ -104,7 +104,7 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
         last_index: metrics.last_log_index,
         committed_index: metrics.local_committed.map(|id| id.index),
         applied_index: applied.last.map(|last| last.index),
-        caught_up_index: node.group.catch_up.index(metrics.last_log_index),
+        caught_up_index: node.group.membership.catch_up.index(metrics.last_log_index),
         kept_records: applied.kept_records,
         appended_records: applied.appended_records,
         level: applied.level,

@@ -43,7 +43,7 @@ impl Node {
     /// The append time of an entry that this node proposes now, in milliseconds since 1970.
     pub(crate) fn append_time_ms(&self) -> u64 {
         let own_ms = clock::wall_ms();
-        if let Some(behind_ms) = self.group.late_clock.newly_behind(own_ms, self.progress().now().time_ms) {
+        if let Some(behind_ms) = self.group.proposer.late_clock.newly_behind(own_ms, self.progress().now().time_ms) {
             tracing::warn!(
                 behind_ms,
                 "this node's clock is behind the log's last append time: append times stand still until the clock has \
@@ -52,7 +52,7 @@ impl Node {
         }
 
         let Some(majority_ms) = self.majority_clock(own_ms) else { return own_ms };
-        if let Some(ahead_ms) = self.group.late_majority.newly_behind(majority_ms, own_ms) {
+        if let Some(ahead_ms) = self.group.proposer.late_majority.newly_behind(majority_ms, own_ms) {
             tracing::warn!(
                 ahead_ms,
                 "this node's clock is ahead of the clocks of a majority of the voters: append times follow the majority. \

@@ -66,7 +66,10 @@ impl Node {
     }
 
     fn try_admit(&self, entry: &Decoded) -> Result<Option<Admitted>, Refusal> {
-        self.group.pending_growth.add(|pending| self.config().limits.admit(&self.applied().state, entry, pending))
+        self.group
+            .proposer
+            .pending_growth
+            .add(|pending| self.config().limits.admit(&self.applied().state, entry, pending))
     }
 
     /// Clients take any other refusal as final. So it must not come from an old state, or from pending entries, which
@@ -74,7 +77,7 @@ impl Node {
     async fn admit_confirmed(&self, entry: &Decoded) -> Result<Option<Admitted>, ProduceError> {
         self.linearize().await.map_err(|_| ProduceError::NotLeader { leader: None })?;
         let deadline = clock::now() + self.config().leader_wait_max;
-        let mut releases = self.group.pending_growth.releases();
+        let mut releases = self.group.proposer.pending_growth.releases();
         loop {
             let refusal = match self.try_admit(entry) {
                 Ok(admitted) => return Ok(admitted),

@@ -7,6 +7,7 @@ pub(crate) mod admission;
 pub(crate) mod append_time;
 pub(crate) mod backlog;
 pub(crate) mod growth;
+pub(crate) mod proposer;
 pub(crate) mod responder;
 pub(crate) mod run_id;
 
@@ -43,7 +44,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 296;
 
 /// The memory for uncommitted commands that free disk space. It is their own, so that they never wait behind records.
-pub(crate) const FREEING_BYTES_MAX: usize = 1 << 20;
+const FREEING_BYTES_MAX: usize = 1 << 20;
 
 /// A proposed entry. Dropping this value does not withdraw the entry.
 pub struct Pending {
@@ -171,7 +172,7 @@ impl Node {
         self.check_fresh(draft)?;
         let reserved = Reserved::new(Some(memory), None);
         let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
-        let response = self.group.forwarder.submit(leader, trace, draft, reserved.clone(), place);
+        let response = self.group.proposer.forwarder.submit(leader, trace, draft, reserved.clone(), place);
         Ok(self.pending(Response::Forwarded(response), reserved).traced(call, forward))
     }
 
@@ -187,7 +188,7 @@ impl Node {
             return Err(ProduceError::NotLeader { leader: None });
         }
 
-        let has_begun_run = *self.group.has_begun_run.borrow();
+        let has_begun_run = *self.group.proposer.has_begun_run.borrow();
         if !has_begun_run && draft.decoded.changes_history() {
             Box::pin(self.wait_for_run()).await?;
         }
@@ -205,7 +206,7 @@ impl Node {
     }
 
     async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<Place, ProduceError> {
-        let backlog = &self.group.backlog;
+        let backlog = &self.group.proposer.backlog;
         let bytes = payload.len() + ENTRY_OVERHEAD_BYTES;
         match clock::timeout(deadline - clock::now(), backlog.enter(bytes)).await {
             Ok(place) => Ok(place),
@@ -244,11 +245,11 @@ impl Node {
             return Err(ProduceError::TooLarge { bytes, max });
         }
 
-        let process = &self.group.process;
+        let proposer = &self.group.proposer;
         let (memory, max) = if draft.admission().may_use_reserve() {
-            (&process.freeing, FREEING_BYTES_MAX)
+            (&proposer.freeing, FREEING_BYTES_MAX)
         } else {
-            (&process.in_flight, self.config().in_flight_bytes_max)
+            (&proposer.in_flight, self.config().in_flight_bytes_max)
         };
 
         let permits = (bytes + ENTRY_OVERHEAD_BYTES).min(max) as u32;
@@ -281,7 +282,7 @@ impl Node {
         self.check_fresh(draft)?;
 
         if draft.admission().purpose != Some(Purpose::Freeing) {
-            self.group.client_bytes.fetch_add(payload.len() as u64, Ordering::Relaxed);
+            self.group.proposer.client_bytes.fetch_add(payload.len() as u64, Ordering::Relaxed);
         }
         let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
         let reserved = Reserved::new(Some(memory), disk_space);
@@ -326,7 +327,7 @@ impl Node {
             Ok(reservation) => Ok(reservation),
             Err(Full { wanted_bytes, free_bytes, reserve_bytes }) => {
                 if purpose == Purpose::Records {
-                    self.group.disk_full_refusals.send_modify(|count| *count += 1);
+                    self.group.proposer.disk_full_refusals.send_modify(|count| *count += 1);
                 }
                 Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes })
             }

@@ -24,7 +24,7 @@ pub(crate) async fn begin(node: Node) {
             () = node.leader_differs(&Leading::ThisNode) => false,
         };
         if is_applied {
-            node.group.has_begun_run.send(true);
+            node.group.proposer.has_begun_run.send(true);
             return;
         }
         clock::sleep(node.config().heartbeat).await;
@@ -37,7 +37,7 @@ impl Node {
     /// # Errors
     /// If this node does not lead, stops, or commits nothing within `leader_wait_max`.
     pub(crate) async fn wait_for_run(&self) -> Result<(), ProduceError> {
-        let mut has_begun = self.group.has_begun_run.subscribe();
+        let mut has_begun = self.group.proposer.has_begun_run.subscribe();
         let begun = async { has_begun.wait_for(|has_begun| *has_begun).await.is_ok() };
         select! {
             _ = begun => Ok(()),

@@ -12,7 +12,7 @@ impl Node {
     /// majority of the founders.
     pub(crate) fn awaited_founders(&self) -> Option<Vec<String>> {
         let founders = &self.config().founders;
-        if founders.len() <= 1 || self.group.has_formed.load(Ordering::Relaxed) {
+        if founders.len() <= 1 || self.group.readiness.has_formed.load(Ordering::Relaxed) {
             return None;
         }
 
@@ -21,7 +21,7 @@ impl Node {
         // While a node is being promoted, the first set has the earlier voters.
         let voters = membership.get_joint_config().first().cloned().unwrap_or_default();
         if voters.len() > founders.len() / 2 || self.progress().now().appended_records > 0 {
-            self.group.has_formed.store(true, Ordering::Relaxed);
+            self.group.readiness.has_formed.store(true, Ordering::Relaxed);
             return None;
         }
 

@@ -27,24 +27,28 @@ mod rules;
 pub use rules::Unready;
 use rules::{Facts, Leader};
 
-pub struct Readiness {
+/// The findings of a node's periodic checks.
+pub(crate) struct Readiness {
+    /// The wait for the founders is over; see `founders.rs`.
+    has_formed: AtomicBool,
     /// Wakes the callers of [`Monitor::out_of_service`](crate::Monitor::out_of_service).
-    pub is_out_of_service: watch::Sender<bool>,
+    is_out_of_service: watch::Sender<bool>,
     /// This node has caught up with a leader since it started or was last out of service.
-    pub has_caught_up: AtomicBool,
+    has_caught_up: AtomicBool,
     /// This node has been without a leader for longer than an election takes.
-    pub is_leader_silent: AtomicBool,
+    is_leader_silent: AtomicBool,
     /// The disk was stalled at the last two checks. The node reports this to its leader or its followers.
     pub is_disk_stalled: AtomicBool,
     /// A committed membership has included this node, possibly before a restart.
-    pub was_member: AtomicBool,
+    was_member: AtomicBool,
     /// Another node has reported that the cluster removed this one.
-    pub is_removed: AtomicBool,
+    is_removed: AtomicBool,
 }
 
 impl Readiness {
     pub fn new(was_member: bool) -> Readiness {
         Readiness {
+            has_formed: AtomicBool::new(false),
             is_out_of_service: watch::channel(false).0,
             has_caught_up: AtomicBool::new(false),
             is_leader_silent: AtomicBool::new(false),
@@ -407,7 +411,7 @@ async fn check_periodically(node: &Node) {
 
         let leads = why.is_none() && node.leader_now() == Leading::ThisNode;
         let applied_index = node.progress().now().last.map(|last| last.index);
-        node.group.catch_up.note(if leads { applied_index } else { None });
+        node.group.membership.catch_up.note(if leads { applied_index } else { None });
 
         let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));
         leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));

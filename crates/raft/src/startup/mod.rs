@@ -6,7 +6,7 @@ pub(crate) mod stopped_node;
 
 use crate::error::StartError;
 use crate::membership::catch_up::CatchUp;
-use crate::membership::{lagging, transfer};
+use crate::membership::{MembershipState, lagging, transfer};
 use crate::node::{Node, RaftGroup, reason_of};
 use crate::pauses::{self, PauseDetector};
 use crate::peer::{Forwarder, Network, Peers};
@@ -14,6 +14,7 @@ use crate::process::Process;
 use crate::propose::append_time::LateClock;
 use crate::propose::backlog::Backlog;
 use crate::propose::growth::PendingGrowth;
+use crate::propose::proposer::Proposer;
 use crate::readiness::{self, Readiness};
 use crate::repair::context::StartContext;
 use crate::repair::startup::{LogOpener, Ready};
@@ -163,8 +164,6 @@ fn new_process(
     Process {
         addresses: context.addresses.clone(),
         disk_space: storage.disk_space.clone(),
-        in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
-        freeing: Arc::new(Semaphore::new(crate::propose::FREEING_BYTES_MAX)),
         measuring: Arc::default(),
         reads: Arc::new(Semaphore::new(Budget::current().reads())),
         pauses: PauseDetector::new(),
@@ -190,28 +189,15 @@ fn new_raft_group(
         server_metrics: raft.server_metrics(),
         raft,
         peers: opener.peers.clone(),
-        forwarder: Forwarder::new(opener.peers.clone(), config.response_timeout),
         log_store: storage.log,
         repairer: storage.repairer,
         queue: storage.queue,
         progress: storage.progress,
         state: storage.state,
         freed: watch::channel(0).0,
-        awaited_member: watch::channel(None).0,
-        client_bytes: AtomicU64::new(0),
-        disk_full_refusals: watch::channel(0).0,
-        backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
-        pending_growth: PendingGrowth::new(),
-        late_clock: LateClock::default(),
-        late_majority: LateClock::default(),
-        change_lock: Mutex::new(()),
-        transfer_term: AtomicU64::new(0),
-        level_proposed: AtomicU32::new(0),
-        pristine: past.is_empty() && !config.bootstrap,
-        has_formed: AtomicBool::new(false),
-        has_begun_run: watch::channel(false).0,
+        proposer: Proposer::new(config, opener.peers.clone()),
+        membership: MembershipState::new(past.is_empty() && !config.bootstrap),
         readiness: Readiness::new(opener.context.was_member),
-        catch_up: CatchUp::default(),
         tail_lost: TailLost::new(opener.tail_lost.clone(), past.is_tail_lost),
         repaired,
         process,

@@ -1,0 +1,77 @@
+//! [`Proposer`]: the part of a node that proposals share.
+
+use super::FREEING_BYTES_MAX;
+use super::append_time::LateClock;
+use super::backlog::Backlog;
+use super::growth::PendingGrowth;
+use crate::peer::{Forwarder, Peers};
+use crate::settings::NodeConfig;
+use seedlog_runtime::watch;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::Semaphore;
+
+pub(crate) struct Proposer {
+    in_flight_bytes_max: usize,
+    /// Has a permit for each byte that uncommitted entries may take in memory.
+    pub(super) in_flight: Arc<Semaphore>,
+    /// The same for commands that free disk space.
+    pub(super) freeing: Arc<Semaphore>,
+    pub(super) forwarder: Forwarder,
+    /// The uncommitted entries that this node has proposed or forwarded.
+    pub(super) backlog: Arc<Backlog>,
+    pub(super) pending_growth: Arc<PendingGrowth>,
+    /// This process has committed its run id; see `run.rs`.
+    pub(super) has_begun_run: watch::Sender<bool>,
+    /// Compares this node's clock with the log's last append time.
+    pub(super) late_clock: LateClock,
+    /// Compares the clocks of a majority with this node's clock.
+    pub(super) late_majority: LateClock,
+    /// What this leader has appended, except by rewriting, since `lagging.rs` last took this value.
+    pub(super) client_bytes: AtomicU64,
+    /// Counts the produce calls that this node refused as leader because its disk was full.
+    pub(super) disk_full_refusals: watch::Sender<u64>,
+}
+
+impl Proposer {
+    pub fn new(config: &NodeConfig, peers: Peers) -> Proposer {
+        Proposer {
+            in_flight_bytes_max: config.in_flight_bytes_max,
+            in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
+            freeing: Arc::new(Semaphore::new(FREEING_BYTES_MAX)),
+            forwarder: Forwarder::new(peers, config.response_timeout),
+            backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
+            pending_growth: PendingGrowth::new(),
+            has_begun_run: watch::channel(false).0,
+            late_clock: LateClock::default(),
+            late_majority: LateClock::default(),
+            client_bytes: AtomicU64::new(0),
+            disk_full_refusals: watch::channel(0).0,
+        }
+    }
+
+    /// The memory of the uncommitted entries.
+    pub fn in_flight_bytes(&self) -> usize {
+        self.in_flight_bytes_max.saturating_sub(self.in_flight.available_permits())
+    }
+
+    /// Returns when all open proposals have their responses, and so have returned their permits.
+    pub async fn drained(&self) {
+        drop(self.in_flight.acquire_many(self.in_flight_bytes_max as u32).await);
+    }
+
+    /// Refuses further proposals of clients.
+    pub fn close(&self) {
+        self.in_flight.close();
+    }
+
+    /// The bytes that this leader has appended since the last call, without relocations and compactions.
+    pub fn take_client_bytes(&self) -> u64 {
+        self.client_bytes.swap(0, Ordering::Relaxed)
+    }
+
+    /// Changes whenever this leader refuses records because its disk is full.
+    pub fn watch_disk_full_refusals(&self) -> watch::Receiver<u64> {
+        self.disk_full_refusals.subscribe()
+    }
+}
