@@ -15,13 +15,13 @@ use seedlog_agent::{Agent, GossipKeys, Passwords, StartError, StopReason};
 use seedlog_raft::ProduceError;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rng::keyed;
-use seedlog_runtime::{sim, watch};
+use seedlog_runtime::{Mutex, sim, watch};
 use seedlog_state::{Command, FeatureLevel};
 use seedlog_trace::{Ratio, Sampling, Tracer};
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -170,7 +170,7 @@ impl Machine {
 
     /// Changes the configuration from the next start on.
     pub fn reconfigure(&self, change: impl FnOnce(&mut Config)) {
-        change(&mut self.config.lock().expect("no holder panics"));
+        change(&mut self.config.lock());
     }
 
     /// Returns a function that sends the supervisor a signal from this machine's current process.
@@ -250,7 +250,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
             event.content,
             event.result
         ));
-        if let Err(what) = cuts.lock().expect("no holder panics").see(event) {
+        if let Err(what) = cuts.lock().see(event) {
             observer.complain("recovery", format!("node {number} {what}"));
         }
 
@@ -262,7 +262,7 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
             inner.largest_segment_bytes = inner.largest_segment_bytes.max(event.position + event.length);
         }
         if event.result.is_ok()
-            && let Some(change) = segments.lock().expect("no holder panics").see(event.operation, &event.path)
+            && let Some(change) = segments.lock().see(event.operation, &event.path)
         {
             inner.event(format!("node {number} {change}"));
         }
@@ -366,7 +366,7 @@ impl Host {
     /// Runs the agent from its start to its stop, as an orchestrator would.
     async fn run_process(self: Arc<Host>, life: u64) {
         let Host { number, world, .. } = &*self;
-        let signals = self.signals.lock().expect("no holder panics").clone();
+        let signals = self.signals.lock().clone();
         // The supervisor lives as long as the run.
         let notify = |signal| drop(signals.send(Notification { number: *number, life, signal }));
 
@@ -399,7 +399,7 @@ impl Host {
     }
 
     async fn agent_config(&self, level: FeatureLevel) -> seedlog_agent::Config {
-        let own = self.config.lock().expect("no holder panics").clone();
+        let own = self.config.lock().clone();
         let moves = self.moves.load(Ordering::Relaxed);
         let mut config = agent_config(self.number, &self.plan, &own, level, moves);
         config.gossip_keys = self.key_file.clone();

@@ -10,11 +10,11 @@ use seedlog_gossip::Gossip;
 use seedlog_log::{DataDir, Identity};
 use seedlog_raft::{ChangeError, Node, Role, StopReason};
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::{JoinHandle, clock};
+use seedlog_runtime::{JoinHandle, Mutex, clock};
 use seedlog_server::Stopping;
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a stopping leader waits for another node to take over. Without a successor, the other voters elect one.
@@ -180,7 +180,7 @@ impl Agent {
     fn stop(&self, leaves: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stopping.set();
-            let Some(serving) = self.serving.lock().expect("no holder panics").take() else { return };
+            let Some(serving) = self.serving.lock().take() else { return };
 
             self.hand_over_leadership().await;
 

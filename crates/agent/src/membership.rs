@@ -6,9 +6,9 @@ use crate::names;
 use seedlog_gossip::{Gossip, Members};
 use seedlog_log::DataDir;
 use seedlog_raft::{Addresses, Node};
-use seedlog_runtime::{blocking, member_ips, select, watch};
+use seedlog_runtime::{Mutex, blocking, member_ips, select, watch};
 use seedlog_state::FeatureLevel;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// Passes the peer addresses that gossip reports to Raft, and to the gRPC listener, which recognizes peers by their IP
 /// address. Runs until gossip stops.
@@ -50,14 +50,14 @@ pub async fn stop_if_name_taken(node: Node, seen: watch::Receiver<Arc<Members>>)
 /// Once this node is a committed member, notes this in the data directory. From then on, the node never asks to join
 /// again, even if it is removed.
 pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Option<Gossip>) {
-    if data_dir.lock().expect("no holder panics").was_member() {
+    if data_dir.lock().was_member() {
         return;
     }
     if node.membership().committed_member().await.is_err() {
         return;
     }
 
-    let noted = blocking(move || data_dir.lock().expect("no holder panics").note_member()).await;
+    let noted = blocking(move || data_dir.lock().note_member()).await;
     match noted {
         Ok(()) => {
             if let Some(gossip) = gossip {

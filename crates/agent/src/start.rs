@@ -19,11 +19,11 @@ use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
-use seedlog_runtime::{blocking, clock, select, spawn, watch};
+use seedlog_runtime::{Mutex, blocking, clock, select, spawn, watch};
 use seedlog_server::{Endpoints, GossipView, Service, Stopping};
 use seedlog_state::FeatureLevel;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub struct Started {
     pub listeners: Listeners,

@@ -2,9 +2,9 @@
 
 use crate::cleaner::compaction::CompactionStatus;
 use crate::cleaner::held_back::HeldBack;
-use seedlog_runtime::watch;
+use seedlog_runtime::{Mutex, watch};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The facts that are not in the replicated state, so that only the leader knows them.
 #[derive(Default)]
@@ -28,6 +28,6 @@ impl BrokerStatus {
 
     /// As [`Group::waits_for_joins`](crate::Group::waits_for_joins), without asking the leader: always false on a follower.
     pub fn waits_for_joins(&self, group: &str) -> bool {
-        self.waiting_for_joins.lock().expect("no holder panics").contains(group)
+        self.waiting_for_joins.lock().contains(group)
     }
 }

@@ -1,6 +1,7 @@
 //! Counters for diagnosis.
 
-use std::sync::{Mutex, MutexGuard};
+use seedlog_runtime::Mutex;
+use std::sync::MutexGuard;
 
 /// What gossip has counted since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -31,6 +32,6 @@ pub struct SharedCounters(Mutex<Counters>);
 
 impl SharedCounters {
     pub fn lock(&self) -> MutexGuard<'_, Counters> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock()
     }
 }

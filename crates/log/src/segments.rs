@@ -12,12 +12,13 @@ use crate::segment::name::path;
 use crate::segment::scan::{Scan, scan_file};
 use crate::segment::window::Unreadable;
 use seedlog_runtime::disk::{Disk, OpenMode};
+use seedlog_runtime::{Mutex, RwLock};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::topics::PartitionId;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock};
+use std::sync::{Arc, MutexGuard};
 
 /// What the log keeps in memory of each segment.
 #[derive(Debug, Clone, Copy)]
@@ -172,13 +173,13 @@ impl Segments {
 
     /// The current table. The call copies a pointer and not the table, because every read needs it.
     pub fn table(&self) -> Arc<Table> {
-        self.table.read().expect("no holder panics").clone()
+        self.table.read().clone()
     }
 
     /// Changes the table, and closes the files of segments that are not in it any more. A read that uses such files
     /// keeps them open until it is done.
     pub fn change(&self, change: impl FnOnce(&mut Table)) {
-        let mut current = self.table.write().expect("no holder panics");
+        let mut current = self.table.write();
         change(Arc::make_mut(&mut current));
         drop(current);
 
@@ -194,7 +195,7 @@ impl Segments {
         let first_index = active.first_index;
         assert!(first_index == old_end, "segment {first_index} follows a segment that ends at index {old_end}");
 
-        *self.newest_state.lock().expect("no holder panics") = NewestState { first_index, write: state };
+        *self.newest_state.lock() = NewestState { first_index, write: state };
         self.change(|table| {
             let last = table.segments.len();
             table.segments[last - 1].bytes = bytes;
@@ -208,13 +209,13 @@ impl Segments {
 
     /// Returns when the `.state` file of the newest segment is durable.
     pub fn finish_state(&self) -> Result<(), WriteError> {
-        let newest = self.newest_state.lock().expect("no holder panics").clone();
+        let newest = self.newest_state.lock().clone();
         newest.write.finish()
     }
 
     /// After this call, a missing `.state` file of this segment is damage.
     pub fn wait_for_state(&self, first_index: u64) {
-        let newest = self.newest_state.lock().expect("no holder panics").clone();
+        let newest = self.newest_state.lock().clone();
         if newest.first_index == first_index {
             // The writer reports a failure.
             let _ = newest.write.finish();
@@ -223,7 +224,7 @@ impl Segments {
 
     /// No other thread opens the files of a closed segment until the result is dropped.
     pub fn lock_files(&self) -> MutexGuard<'_, ()> {
-        self.files.lock().expect("no holder panics")
+        self.files.lock()
     }
 
     /// Opens the last segment for which `at_or_before` holds. `None` if there is none.
@@ -306,7 +307,7 @@ impl Segments {
     }
 
     fn open(&self) -> MutexGuard<'_, Vec<(SegmentInfo, Arc<Segment>)>> {
-        self.open.lock().expect("no holder panics")
+        self.open.lock()
     }
 
     /// The checkpoint before the segment with the number `at`. If its `.state` file is damaged or missing, the
@@ -379,7 +380,7 @@ impl Segments {
     /// As [`Segments::checkpoint`], for a purge of the segments before. The purge that follows a trim asks again and
     /// gets the same result, whatever happens to the files.
     pub fn checkpoint_for_purge(&self, table: &Table, at: usize) -> Result<Checkpoint, ReadError> {
-        let mut chosen = self.for_purge.lock().expect("no holder panics");
+        let mut chosen = self.for_purge.lock();
         if let Some(chosen) = &*chosen
             && chosen.next_index() == table.segments[at].first_index
         {

@@ -167,7 +167,7 @@ impl Node {
 
     /// The state at the last applied entry. The state machine waits while a task holds it.
     pub fn applied(&self) -> impl Deref<Target = Checkpoint> {
-        self.group.state.lock().expect("no holder panics")
+        self.group.state.lock()
     }
 
     pub(crate) fn disk_space(&self) -> &Arc<DiskSpace> {

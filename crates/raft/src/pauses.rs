@@ -8,8 +8,8 @@
 use crate::error::{ChangeError, ProduceError};
 use crate::monitor::Monitor;
 use crate::node::Node;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// The request may have been sent before the end of a pause. It has had no effect.
@@ -50,7 +50,7 @@ impl PauseDetector {
 
     /// Notes that the process is running, and returns its last pause.
     pub fn tick(&self) -> Option<Pause> {
-        let mut ticks = self.0.lock().expect("no holder panics");
+        let mut ticks = self.0.lock();
         let now = clock::now();
         let gap = now - std::mem::replace(&mut ticks.last_at, now);
         if gap > GAP_MAX {

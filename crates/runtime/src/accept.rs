@@ -4,13 +4,13 @@
 //! If too many connections are open, a new one replaces an old one, which `memory/account.rs` chooses.
 //! So no client can lock out health checks or other nodes by holding connections.
 
+use crate::Mutex;
 use crate::clock::{self, Instant};
 use crate::disk::open_files_max;
 use crate::memory::socket::SocketBuffers;
 use crate::memory::{Account, Charge, accounts};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -159,7 +159,7 @@ impl Warnings {
 
     /// As [`warn`], within this limit.
     pub fn warn(&self, reason: &str, what: &str) {
-        let mut warned = self.last_by_reason.lock().expect("no holder panics");
+        let mut warned = self.last_by_reason.lock();
         warned.retain(|_, last| last.elapsed() < WARN_EVERY);
         if warned.len() < self.reasons_max && !warned.contains_key(reason) {
             warned.insert(reason.to_owned(), clock::now());

@@ -1,11 +1,10 @@
 //! Opens TCP connections. If the name of another node does not resolve, the connection goes to the IP address that
 //! gossip knows, so that a cluster can elect a leader while its name service fails.
 
-use crate::{clock, member_ips};
+use crate::{Mutex, clock, member_ips};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tonic::codegen::http::Uri;
@@ -37,13 +36,13 @@ async fn look_up_briefly(address: &str) -> Option<Vec<SocketAddr>> {
     }
 
     let address = address.to_owned();
-    if !RUNNING.lock().expect("no holder panics").insert(address.clone()) {
+    if !RUNNING.lock().insert(address.clone()) {
         return None;
     }
 
     let lookup = crate::spawn(async move {
         let found = crate::resolve(&address).await;
-        RUNNING.lock().expect("no holder panics").remove(&address);
+        RUNNING.lock().remove(&address);
         found.ok()
     });
     match clock::timeout(LOOKUP_MAX, lookup).await {

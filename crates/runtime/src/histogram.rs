@@ -1,8 +1,7 @@
 //! [`Histogram`]: counts values by size. A value costs a few additions; only one with a trace id takes a lock.
 
-use crate::clock;
+use crate::{Mutex, clock};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -96,7 +95,7 @@ impl Histogram {
         let bucket = self.add(nanos(duration));
         if let Some(trace_id) = trace_id {
             let exemplar = Exemplar { trace_id, value: duration.as_secs_f64(), at_ms: clock::wall_ms() };
-            self.exemplars.lock().expect("no holder panics").insert(bucket, exemplar);
+            self.exemplars.lock().insert(bucket, exemplar);
         }
     }
 
@@ -114,7 +113,7 @@ impl Histogram {
         Distribution {
             buckets: bounds.zip(self.buckets.iter().map(|count| count.load(Ordering::Relaxed))).collect(),
             sum: self.sum.load(Ordering::Relaxed) as f64 / self.scale,
-            exemplars: self.exemplars.lock().expect("no holder panics").clone(),
+            exemplars: self.exemplars.lock().clone(),
         }
     }
 }

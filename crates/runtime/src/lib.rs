@@ -18,6 +18,7 @@ mod dial;
 pub mod disk;
 pub mod histogram;
 mod in_turn;
+mod lock;
 pub mod member_ips;
 pub mod memory;
 pub mod network;
@@ -38,6 +39,7 @@ pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
 pub use in_turn::in_turn;
+pub use lock::{Mutex, RwLock};
 pub use probe::probe;
 pub use rng::rng;
 pub use spawn::{JoinHandle, Task, spawn, yield_now};

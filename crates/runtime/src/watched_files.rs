@@ -1,12 +1,12 @@
 //! [`WatchedFiles`]: small files that an operator changes while the node runs, such as keys, certificates and policies.
 
-use crate::clock;
 use crate::disk::{Disk, OpenMode};
 use crate::text::without_bom;
+use crate::{Mutex, clock};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the files are read. The contents are compared, so it does not matter how a file is replaced: Kubernetes
@@ -20,7 +20,7 @@ static REJECTED: Mutex<BTreeMap<Arc<[PathBuf]>, String>> = Mutex::new(BTreeMap::
 
 /// Why this process does not use the current contents of some followed files. Each reason names its file.
 pub fn rejected() -> Vec<String> {
-    REJECTED.lock().expect("no holder panics").values().cloned().collect()
+    REJECTED.lock().values().cloned().collect()
 }
 
 /// Files that are read together, and again after each change.
@@ -75,7 +75,7 @@ impl WatchedFiles {
 
     /// Notes for [`rejected`] why the newest contents are not used; `None` if they are.
     pub fn note_rejection(&self, why: Option<impl ToString>) {
-        let mut rejected = REJECTED.lock().expect("no holder panics");
+        let mut rejected = REJECTED.lock();
         match why {
             Some(why) => rejected.insert(self.paths.clone(), why.to_string()),
             None => rejected.remove(&self.paths),

@@ -9,6 +9,7 @@
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_kafka::Api;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 #[cfg(feature = "http")]
 use seedlog_runtime::histogram::Distribution;
@@ -19,8 +20,8 @@ use std::array;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::{self, Poll};
 use tonic::Code;
 
@@ -176,7 +177,7 @@ impl Calls {
 
     /// How many calls failed, by the reason in their errors.
     pub fn refused(&self) -> BTreeMap<Cow<'static, str>, u64> {
-        self.refused.lock().expect("no holder panics").clone()
+        self.refused.lock().clone()
     }
 }
 
@@ -266,7 +267,7 @@ impl Call {
             Some(error) => {
                 let (code, reason) = error.code_and_reason();
                 self.reason = reason.clone();
-                *self.calls.refused.lock().expect("no holder panics").entry(reason).or_default() += 1;
+                *self.calls.refused.lock().entry(reason).or_default() += 1;
                 code
             }
         };

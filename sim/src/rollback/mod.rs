@@ -23,11 +23,11 @@ use seedlog_api::v1;
 use seedlog_client::TopicChange;
 use seedlog_log::{AppliedUpTo, WrittenEntry};
 use seedlog_runtime::disk::SimDisk;
-use seedlog_runtime::{clock, sim};
+use seedlog_runtime::{Mutex, clock, sim};
 use seedlog_state::entry::EntryId;
 use seedlog_state::history::Bookmark;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 const TOPIC: &str = "orders";
@@ -65,7 +65,7 @@ struct Notes {
 
 impl Stage {
     fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().expect("no holder panics")
+        self.notes.lock()
     }
 
     fn complain(&self, what: String) {

@@ -5,8 +5,9 @@
 use super::topics::Post;
 use super::*;
 use seedlog_client::{Cluster, ProducerOptions, Resume};
+use seedlog_runtime::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The most records that one run sends.
 const RUN_RECORDS_MAX: usize = 30;
@@ -34,9 +35,9 @@ pub async fn resume(maker: Maker) {
 pub fn copier(from: Post, to: Post) -> (impl Future<Output = ()>, impl Future<Output = ()>) {
     let read = Arc::new(Mutex::new(VecDeque::<Record>::new()));
     let unwritten = read.clone();
-    let got = move |record: &Record| read.lock().expect("no holder panics").push_back(record.clone());
+    let got = move |record: &Record| read.lock().push_back(record.clone());
     let copy = move |maker: &mut Maker, noted: Produce| {
-        let record = unwritten.lock().expect("no holder panics").pop_front()?;
+        let record = unwritten.lock().pop_front()?;
         let value = [b"copy of ", &record.value[..]].concat();
         let noted = Produce { client: maker.client, values: vec![value.clone()], called_ns: now_ns(), ..noted };
         maker.world.fired("copied");

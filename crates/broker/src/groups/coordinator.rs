@@ -81,7 +81,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::Unbo
         let term = coordinated_term(&node);
         if running.as_ref().map(|running| running.term) != term {
             running = term.map(|term| Running::new(&node, term));
-            *status.waiting_for_joins.lock().expect("no holder panics") = Default::default();
+            *status.waiting_for_joins.lock() = Default::default();
             if matches!(event, Event::Proposed { .. }) {
                 continue;
             }
@@ -102,7 +102,7 @@ impl Running {
         let read_at = std::mem::replace(&mut self.read_at, clock::now());
         self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
         let actions = self.coordinator.handle(self.now, &node.monitor().state(), event);
-        *status.waiting_for_joins.lock().expect("no holder panics") = self.coordinator.waiting_for_joins();
+        *status.waiting_for_joins.lock() = self.coordinator.waiting_for_joins();
         for action in actions {
             match action {
                 // The member may be gone.

@@ -1,9 +1,9 @@
 //! Keeps the newest lines of the log in memory.
 
 use super::stderr;
+use seedlog_runtime::Mutex;
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::sync::Mutex;
 
 /// Enough for a few thousand lines, and small beside the memory of a node.
 const BYTES_MAX: usize = 256 << 10;
@@ -20,7 +20,7 @@ struct Kept {
 impl Recent {
     fn push(&self, line: &[u8]) {
         let line = without_colours(&String::from_utf8_lossy(line));
-        let mut kept = self.0.lock().expect("no holder panics");
+        let mut kept = self.0.lock();
         kept.bytes += line.len();
         kept.lines.push_back(line);
         while kept.bytes > BYTES_MAX {
@@ -30,7 +30,7 @@ impl Recent {
     }
 
     pub fn lines(&self) -> Vec<String> {
-        self.0.lock().expect("no holder panics").lines.iter().cloned().collect()
+        self.0.lock().lines.iter().cloned().collect()
     }
 }
 
@@ -71,6 +71,6 @@ mod tests {
         assert_eq!(lines.len(), BYTES_MAX / 1000);
         assert!(lines.last().unwrap().ends_with(" 999"));
         recent.push(&[b'x'; BYTES_MAX + 1]);
-        assert_eq!(recent.0.lock().unwrap().bytes, 0);
+        assert_eq!(recent.0.lock().bytes, 0);
     }
 }

@@ -3,10 +3,11 @@
 use super::cache::Cache;
 use super::format::{Block, Directory};
 use super::row::{End, OffsetTable};
+use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::File;
 use seedlog_state::topics::PartitionId;
 use std::cell::LazyCell;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 /// About the memory of a partition in a computed table.
 const COMPUTED_ROW_BYTES: usize = 128;
@@ -81,6 +82,6 @@ impl OffsetTables {
     }
 
     fn caches(&self) -> MutexGuard<'_, Caches> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock()
     }
 }

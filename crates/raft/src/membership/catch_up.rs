@@ -2,8 +2,8 @@
 //! not enough, because a busy leader commits hundreds of them during one sync of the learner. Source: Ongaro,
 //! *Consensus: Bridging Theory and Practice*, section 4.2.1.
 
+use seedlog_runtime::Mutex;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 
 /// A lag of this many entries never counts.
 pub const LAG_MAX: u64 = 64;
@@ -17,7 +17,7 @@ pub struct CatchUp(Mutex<VecDeque<u64>>);
 impl CatchUp {
     /// Call this once for each heartbeat, with `None` unless this node is a ready leader.
     pub fn note(&self, committed: Option<u64>) {
-        let mut indexes = self.0.lock().expect("no holder panics");
+        let mut indexes = self.0.lock();
         let Some(committed) = committed else { return indexes.clear() };
         if indexes.len() == HEARTBEATS {
             indexes.pop_front();
@@ -27,7 +27,7 @@ impl CatchUp {
 
     /// The index that a learner must have. `last` is the last index of the leader.
     pub fn index(&self, last: Option<u64>) -> u64 {
-        let earlier = self.0.lock().expect("no holder panics").front().copied();
+        let earlier = self.0.lock().front().copied();
         earlier.unwrap_or(u64::MAX).min(last.unwrap_or(0).saturating_sub(LAG_MAX))
     }
 }

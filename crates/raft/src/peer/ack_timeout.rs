@@ -2,9 +2,9 @@
 //! completed in time, and a large one gets more time for its bytes.
 
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::select;
+use seedlog_runtime::{Mutex, select};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -45,7 +45,7 @@ impl InFlight {
 
     /// As [`InFlight::sent`], for a request whose entries begin at `first_index`.
     pub fn sent_entries(&self, bytes: usize, first_index: Option<u64>) {
-        let mut inner = self.inner.lock().expect("no holder panics");
+        let mut inner = self.inner.lock();
         let now = clock::now();
         if inner.requests.is_empty() {
             inner.waiting_since = Some(now);
@@ -58,13 +58,13 @@ impl InFlight {
 
     /// Whether an entry before `index` has been sent and not acknowledged.
     pub fn has_entry_before(&self, index: u64) -> bool {
-        let inner = self.inner.lock().expect("no holder panics");
+        let inner = self.inner.lock();
         inner.requests.iter().find_map(|request| request.first_index).is_some_and(|first| first < index)
     }
 
     /// Returns the completed request. `None` if no request was open.
     pub fn note_response(&self) -> Option<SentRequest> {
-        let mut inner = self.inner.lock().expect("no holder panics");
+        let mut inner = self.inner.lock();
         let sent = inner.requests.pop_front();
         inner.bytes -= sent.map_or(0, |request| request.bytes);
         inner.waiting_since = (!inner.requests.is_empty()).then(clock::now);
@@ -90,12 +90,12 @@ impl InFlight {
 
     /// When the last request was sent; `None` if all have completed.
     fn last_sent(&self) -> Option<Instant> {
-        let inner = self.inner.lock().expect("no holder panics");
+        let inner = self.inner.lock();
         inner.last_sent.filter(|_| !inner.requests.is_empty())
     }
 
     fn deadline(&self, patience: Duration) -> Option<Instant> {
-        let inner = self.inner.lock().expect("no holder panics");
+        let inner = self.inner.lock();
         let on_the_way = Duration::from_millis(inner.bytes as u64 * 1_000 / RATE_MIN);
         inner.waiting_since.map(|since| since + patience + on_the_way)
     }

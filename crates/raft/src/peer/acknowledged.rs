@@ -2,8 +2,9 @@
 //! stream. So a follower notices if its disk has lost an acknowledged entry.
 
 use crate::types::{LogId, Vote};
+use seedlog_runtime::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 #[derive(Clone, Default)]
 pub struct Acknowledged {
@@ -14,7 +15,7 @@ pub struct Acknowledged {
 impl Acknowledged {
     /// Notes that node `node_id` has acknowledged all entries up to `last` to `leader`.
     pub fn note(&self, node_id: u64, leader: &Vote, last: LogId) {
-        let mut by_node = self.last.lock().expect("no holder panics");
+        let mut by_node = self.last.lock();
         let before = by_node.entry(node_id).or_insert((*leader, last));
         let term = |vote: &Vote| vote.leader_id.term;
         if (term(&before.0), before.1.index) < (term(leader), last.index) {
@@ -23,7 +24,7 @@ impl Acknowledged {
     }
 
     pub fn to(&self, leader: &Vote, node_id: u64) -> Option<LogId> {
-        let by_node = self.last.lock().expect("no holder panics");
+        let by_node = self.last.lock();
         by_node.get(&node_id).filter(|(to, _)| to == leader).map(|(_, last)| *last)
     }
 }

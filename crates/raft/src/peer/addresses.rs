@@ -2,8 +2,9 @@
 //! here, and the next call uses them. Each node also notes its own address here.
 
 use crate::types;
+use seedlog_runtime::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Default)]
 pub struct Addresses {
@@ -12,7 +13,7 @@ pub struct Addresses {
 
 impl Addresses {
     pub fn set(&self, node_id: u64, rpc_addr: &str) {
-        let mut latest = self.latest.lock().expect("no holder panics");
+        let mut latest = self.latest.lock();
         if latest.get(&node_id).is_none_or(|known| known != rpc_addr) {
             latest.insert(node_id, rpc_addr.to_owned());
         }
@@ -20,12 +21,12 @@ impl Addresses {
 
     /// The newest reported address, or else `known`.
     pub fn of(&self, node_id: u64, known: &str) -> String {
-        self.latest.lock().expect("no holder panics").get(&node_id).map_or_else(|| known.to_owned(), Clone::clone)
+        self.latest.lock().get(&node_id).map_or_else(|| known.to_owned(), Clone::clone)
     }
 
     /// All reported addresses.
     pub fn all(&self) -> BTreeMap<u64, String> {
-        self.latest.lock().expect("no holder panics").clone()
+        self.latest.lock().clone()
     }
 }
 

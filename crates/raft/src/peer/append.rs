@@ -15,10 +15,10 @@ use futures_util::stream::{self, Stream, StreamExt};
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use seedlog_api::raft_v1 as v1;
-use seedlog_runtime::{buggify, clock};
+use seedlog_runtime::{Mutex, buggify, clock};
 use seedlog_state::entry::EntryId;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use tonic::Status;
 
 type Requests = stream::BoxStream<'static, Result<v1::AppendRequest, Status>>;
@@ -31,11 +31,11 @@ struct EndStatus {
 
 impl EndStatus {
     fn set(&self, status: Status) {
-        self.status.lock().expect("no holder panics").get_or_insert(status);
+        self.status.lock().get_or_insert(status);
     }
 
     fn take(&self) -> Option<Status> {
-        self.status.lock().expect("no holder panics").take()
+        self.status.lock().take()
     }
 }
 

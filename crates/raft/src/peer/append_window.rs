@@ -2,8 +2,9 @@
 //! window.
 
 use crate::storage::reserved::Reserved;
+use seedlog_runtime::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The limit for all entries that are accepted and not acknowledged yet.
@@ -26,11 +27,11 @@ impl AppendWindow {
     pub async fn acquire(&self, bytes: usize, reserved: Reserved) {
         let permits = self.free.clone().acquire_many_owned(bytes.clamp(1, BYTES_MAX) as u32).await;
         let permits = permits.expect("it is never closed");
-        self.accepted.lock().expect("no holder panics").push_back((permits, reserved));
+        self.accepted.lock().push_back((permits, reserved));
     }
 
     /// Releases the oldest request, which now has its response.
     pub fn release(&self) {
-        self.accepted.lock().expect("no holder panics").pop_front();
+        self.accepted.lock().pop_front();
     }
 }

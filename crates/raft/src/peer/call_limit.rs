@@ -3,9 +3,10 @@
 //! A cancelled call stays in the queue of its connection while the other node reads nothing. It no longer counts for
 //! its client, so clients could fill the memory with such calls.
 
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 
@@ -25,7 +26,7 @@ impl CallLimit {
     }
 
     fn begin_at(&self, node_id: u64, now: Instant) -> Result<(), Status> {
-        let mut nodes = self.0.lock().expect("no holder panics");
+        let mut nodes = self.0.lock();
         let (calls, last) = nodes.entry(node_id).or_insert((0, now));
         if *calls >= CALLS_MAX && now < *last + PROBE_EVERY {
             return Err(Status::unavailable(format!("the node has not responded to the last {calls} calls")));
@@ -36,7 +37,7 @@ impl CallLimit {
     }
 
     pub fn note_response(&self, node_id: u64) {
-        self.0.lock().expect("no holder panics").remove(&node_id);
+        self.0.lock().remove(&node_id);
     }
 }
 

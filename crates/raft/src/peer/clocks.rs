@@ -1,9 +1,10 @@
 //! The wall clocks of the other nodes, as their responses tell them.
 
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 #[derive(Clone, Default)]
 pub struct PeerClocks {
@@ -15,14 +16,14 @@ impl PeerClocks {
     /// `clock_ms` is 0 if the node's version does not send the time of its clock.
     pub fn note(&self, node_id: u64, clock_ms: u64) {
         if clock_ms > 0 {
-            self.heard.lock().expect("no holder panics").insert(node_id, (clock_ms, clock::now()));
+            self.heard.lock().insert(node_id, (clock_ms, clock::now()));
         }
     }
 
     /// The time that the clocks of a majority of `voters` have reached. `own` is this node's id and the time of its
     /// clock. `None` if fewer than a majority of the clocks are known.
     pub fn majority(&self, own: (u64, u64), voters: &BTreeSet<u64>) -> Option<u64> {
-        let heard = self.heard.lock().expect("no holder panics");
+        let heard = self.heard.lock();
         let clock_of = |voter: &u64| match heard.get(voter) {
             _ if *voter == own.0 => Some(own.1),
             // This node's monotonic clock continues the clock of a voter that no longer responds.

@@ -3,9 +3,10 @@
 use super::behind::Behind;
 use crate::types::Vote;
 use seedlog_api::raft_v1::{AppendResponse, NoSpace};
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 #[derive(Clone)]
@@ -80,7 +81,7 @@ impl Contact {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("no holder panics")
+        self.inner.lock()
     }
 
     /// Notes that the node has responded to a call.

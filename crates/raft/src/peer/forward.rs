@@ -15,12 +15,12 @@ use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::forward_response::Result as Response;
 use seedlog_runtime::rpc::node_wire as as_encoded;
-use seedlog_runtime::select;
+use seedlog_runtime::{Mutex, select};
 use seedlog_state::Outcome;
 use seedlog_state::entry::CheckedBytes;
 use seedlog_state::history::Bookmark;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
@@ -90,7 +90,7 @@ impl Forwarder {
             reserved,
         };
 
-        let mut session = self.session.lock().expect("no holder panics");
+        let mut session = self.session.lock();
         if let Some(open) = &*session
             && open.leader_id == leader.node_id
         {
@@ -125,7 +125,7 @@ struct Inner {
 impl PendingCalls {
     /// Returns the id for the call's response. `None` if the stream has ended.
     fn add(&self, waiting: Waiting) -> Option<u64> {
-        let mut inner = self.inner.lock().expect("no holder panics");
+        let mut inner = self.inner.lock();
         if inner.ended {
             return None;
         }
@@ -137,7 +137,7 @@ impl PendingCalls {
     }
 
     fn complete(&self, id: u64, applied: Applied) {
-        if let Some(Waiting { caller, place }) = self.inner.lock().expect("no holder panics").by_id.remove(&id) {
+        if let Some(Waiting { caller, place }) = self.inner.lock().by_id.remove(&id) {
             if let Some(place) = place.filter(|_| applied.is_ok()) {
                 place.committed();
             }
@@ -147,7 +147,7 @@ impl PendingCalls {
     }
 
     fn end(&self, reason: &str) {
-        let mut inner = self.inner.lock().expect("no holder panics");
+        let mut inner = self.inner.lock();
         inner.ended = true;
         for Waiting { caller, .. } in std::mem::take(&mut inner.by_id).into_values() {
             let _ = caller.send(Err(ProduceError::Unknown { reason: reason.to_owned() }));

@@ -169,7 +169,7 @@ impl Link {
     fn opening_request(&self, request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
         let route = self.route();
         let acknowledged = self.peers.acknowledged.to(&request.vote, self.target).map(wire::log_id);
-        let bookmark = self.state.lock().expect("no holder panics").state.history.bookmark().map(wire::bookmark);
+        let bookmark = self.state.lock().state.history.bookmark().map(wire::bookmark);
         v1::AppendRequest { route, acknowledged, bookmark, ..wire::append(request) }
     }
 

@@ -16,10 +16,10 @@ use seedlog_api::raft_v1 as v1;
 use seedlog_log::Identity;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
-use seedlog_runtime::watch;
+use seedlog_runtime::{Mutex, watch};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status};
@@ -102,7 +102,7 @@ impl Peers {
     /// If the address is invalid.
     pub(super) fn connection(&self, node_id: u64, known: &str) -> Result<Arc<Connection>, Status> {
         let address = self.addresses.of(node_id, known);
-        let mut all = self.connections.lock().expect("no holder panics");
+        let mut all = self.connections.lock();
         if !all.get(&node_id).is_some_and(|connection| connection.is_fit_for(&address)) {
             all.insert(node_id, Connection::new(&self.dialer, address)?.into());
         }
@@ -144,7 +144,7 @@ impl Peers {
 
     /// Each call holds a reference to its connection.
     fn group_connection(&self, address: String) -> Result<Arc<Connection>, Status> {
-        let mut all = self.group_connections.lock().expect("no holder panics");
+        let mut all = self.group_connections.lock();
         all.retain(|connection| connection.is_fit_for(&address));
         if let Some(connection) = all.iter().find(|it| Arc::strong_count(it) <= GROUP_CALLS_PER_CONNECTION) {
             return Ok(connection.clone());

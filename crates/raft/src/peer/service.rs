@@ -16,9 +16,9 @@ use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::raft_server::{Raft, RaftServer};
 use seedlog_log::{EntrySource, Identity, RAFT_GROUP};
 use seedlog_runtime::rpc::{MESSAGE_BYTES_MAX, Services, node_wire as as_encoded};
-use seedlog_runtime::{blocking, clock, select};
+use seedlog_runtime::{Mutex, blocking, clock, select};
 use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -181,7 +181,7 @@ impl Raft for Service {
         let leader = wire::from_ballot(request.leader)?;
         node.may_append(&leader, request.acknowledged)?;
         let piece = wire::intact(request.checkpoint, request.checkpoint_crc)?;
-        let added = self.snapshot.lock().expect("no holder panics").add(&piece);
+        let added = self.snapshot.lock().add(&piece);
         let Some(checkpoint) = added.map_err(|bad| Status::aborted(bad.to_string()))? else {
             return respond(v1::InstallSnapshotResponse::default());
         };

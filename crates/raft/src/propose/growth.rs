@@ -2,11 +2,11 @@
 
 use crate::error::ProduceError;
 use crate::node::Node;
-use seedlog_runtime::{clock, watch};
+use seedlog_runtime::{Mutex, clock, watch};
 use seedlog_state::entry::Decoded;
 use seedlog_state::limits::Growth;
 use seedlog_state::refusal::Refusal;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub(crate) struct PendingGrowth {
     sum: Mutex<Growth>,
@@ -29,7 +29,7 @@ impl PendingGrowth {
         self: &Arc<Self>,
         admit: impl FnOnce(Growth) -> Result<Growth, Refusal>,
     ) -> Result<Option<Admitted>, Refusal> {
-        let mut sum = self.sum.lock().expect("no holder panics");
+        let mut sum = self.sum.lock();
         let growth = admit(*sum)?;
         *sum += growth;
         Ok((growth != Growth::default()).then(|| Admitted { growth, all: self.clone() }))
@@ -43,7 +43,7 @@ impl PendingGrowth {
 
 impl Drop for Admitted {
     fn drop(&mut self) {
-        *self.all.sum.lock().expect("no holder panics") -= self.growth;
+        *self.all.sum.lock() -= self.growth;
         self.all.released.send(());
     }
 }

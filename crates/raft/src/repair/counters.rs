@@ -3,8 +3,8 @@
 //! The counters exist before the [`Node`](crate::Node), because the start-up repair counts, too.
 
 use seedlog_log::Scrubbed;
-use seedlog_runtime::clock;
-use std::sync::{Arc, Mutex, MutexGuard};
+use seedlog_runtime::{Mutex, clock};
+use std::sync::{Arc, MutexGuard};
 
 /// The counters of one node. Cheap to clone.
 #[derive(Clone, Default)]
@@ -37,7 +37,7 @@ impl RepairCounters {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, RepairCounts> {
-        self.counts.lock().expect("no holder panics")
+        self.counts.lock()
     }
 
     /// Counts one step of a scrub.

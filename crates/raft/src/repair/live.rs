@@ -317,7 +317,7 @@ impl RepairWorker {
     }
 
     fn peers_in(&self, state: &SharedState) -> BTreeMap<u64, String> {
-        let membership = state.lock().expect("no holder panics").membership.clone();
+        let membership = state.lock().membership.clone();
         peer_addresses(&self.parts.addresses, &membership, self.parts.node_id)
     }
 

@@ -1,13 +1,13 @@
 //! How far this node has applied the log. Readers wait here for new records.
 
-use seedlog_runtime::watch;
+use seedlog_runtime::{Mutex, watch};
 use seedlog_state::FeatureLevel;
 use seedlog_state::access::Access;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The small fields of [`seedlog_state::State`], which explains them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -75,7 +75,7 @@ impl Progress {
         );
         let has_deleted = before.deleted_end != applied.deleted_end;
         self.sender.send(applied);
-        let mut waiting = self.waiting.lock().expect("no holder panics");
+        let mut waiting = self.waiting.lock();
         for partition in grown {
             waiting.remove(&partition);
         }
@@ -103,7 +103,7 @@ impl Progress {
 
     /// The channel closes when the partition may have changed after this call.
     pub fn watch_partition(&self, partition: PartitionId) -> watch::Receiver<()> {
-        let mut waiting = self.waiting.lock().expect("no holder panics");
+        let mut waiting = self.waiting.lock();
         waiting.entry(partition).or_insert_with(|| watch::channel(()).0).subscribe()
     }
 

@@ -9,11 +9,12 @@
 
 use super::reserve::{Purpose, reserve_with_room};
 use seedlog_log::Reader;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::{Disk, OpenMode};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -173,7 +174,7 @@ impl DiskSpace {
     pub fn measure(&self) -> u64 {
         let free_bytes =
             self.disk.free_bytes(&self.dir).map_or(u64::MAX, |free| free.saturating_sub(self.for_checkpoints_bytes()));
-        *self.measured.lock().expect("no holder panics") = Some(Measurement { free_bytes, at: clock::now() });
+        *self.measured.lock() = Some(Measurement { free_bytes, at: clock::now() });
         free_bytes
     }
 
@@ -181,7 +182,7 @@ impl DiskSpace {
     /// or fails while no entry reaches the writer. Returns the error of a failed probe.
     pub async fn probe(self: Arc<DiskSpace>) -> std::io::Error {
         loop {
-            *self.probing.lock().expect("no holder panics") = Some(clock::now());
+            *self.probing.lock() = Some(clock::now());
             let space = self.clone();
             let probe = move || {
                 space.measure();
@@ -190,19 +191,19 @@ impl DiskSpace {
             if let Err(error) = seedlog_runtime::blocking(probe).await {
                 return error;
             }
-            *self.probing.lock().expect("no holder panics") = None;
+            *self.probing.lock() = None;
             clock::sleep(PROBE_EVERY).await;
         }
     }
 
     /// Whether the probe has waited for the disk for longer than `longest`.
     pub fn is_stalled(&self, longest: Duration) -> bool {
-        self.probing.lock().expect("no holder panics").is_some_and(|since| since.elapsed() > longest)
+        self.probing.lock().is_some_and(|since| since.elapsed() > longest)
     }
 
     /// The free space as it was within the last minute. `None` if it is unknown.
     pub fn recent(&self) -> Option<u64> {
-        let last = (*self.measured.lock().expect("no holder panics"))?;
+        let last = (*self.measured.lock())?;
         (last.at.elapsed() < RECENT && last.free_bytes < u64::MAX).then_some(last.free_bytes)
     }
 
@@ -217,14 +218,14 @@ impl DiskSpace {
             reserved = self.reserve(Purpose::Freeing, bytes).await;
         }
         let excess = wanted_bytes.map(|wanted_bytes| Excess { wanted_bytes, has_refused: reserved.is_err() });
-        *self.excess.lock().expect("no holder panics") = excess;
+        *self.excess.lock() = excess;
         reserved
     }
 
     /// `Some` while the leader's last entries would still not fit.
     pub fn shortage(&self) -> Option<Shortage> {
-        let Excess { wanted_bytes, has_refused } = (*self.excess.lock().expect("no holder panics"))?;
-        let free_bytes = (*self.measured.lock().expect("no holder panics"))?.free_bytes;
+        let Excess { wanted_bytes, has_refused } = (*self.excess.lock())?;
+        let free_bytes = (*self.measured.lock())?.free_bytes;
         let full = Full { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes() };
         (free_bytes <= self.reserve_bytes().saturating_add(wanted_bytes)).then_some(Shortage { full, has_refused })
     }
@@ -238,7 +239,7 @@ impl DiskSpace {
 
         // The leader must learn that its commands use up this node's reserve, although it sends no records.
         let uses_reserve = self.recent().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes());
-        let mut excess = self.excess.lock().expect("no holder panics");
+        let mut excess = self.excess.lock();
         // The refused records would have come before these entries, so the leader does not have them any more.
         let wanted_bytes = excess.map(|excess| excess.wanted_bytes).or(uses_reserve.then_some(bytes));
         *excess = wanted_bytes.map(|wanted_bytes| Excess { wanted_bytes, has_refused: reserved.is_err() });
@@ -261,7 +262,7 @@ impl DiskSpace {
         let reservation = Reservation { bytes, all };
 
         let needed = kept_bytes.saturating_add(reserved);
-        let measured = *self.measured.lock().expect("no holder panics");
+        let measured = *self.measured.lock();
         // Other programs may have written since the last measurement. So only a small reservation may rely on it.
         let is_small = reserved <= self.reserve_bytes() / 8;
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {

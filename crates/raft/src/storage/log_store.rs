@@ -43,7 +43,7 @@ impl LogStore {
     }
 
     pub fn vote(&self) -> Option<Vote> {
-        *self.shared.vote.lock().expect("no holder panics")
+        *self.shared.vote.lock()
     }
 
     pub fn shared(&self) -> &Arc<SharedLog> {
@@ -243,12 +243,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.queue.ask(|done| Request::Vote { vote: *vote, done }).await?;
-        *self.shared.vote.lock().expect("no holder panics") = Some(*vote);
+        *self.shared.vote.lock() = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let before = std::mem::replace(&mut *self.shared.committed.lock().expect("no holder panics"), committed);
+        let before = std::mem::replace(&mut *self.shared.committed.lock(), committed);
         assert!(before <= committed, "the committed entry went back from {before:?} to {committed:?}");
 
         let now = clock::now();

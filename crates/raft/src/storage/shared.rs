@@ -7,9 +7,9 @@ use crate::telemetry::measures::Measures;
 use crate::types::{LogId, Vote};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::ReadCounter;
-use seedlog_runtime::{blocking, watch};
+use seedlog_runtime::{Mutex, blocking, watch};
 use seedlog_state::checkpoint::Checkpoint;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The state at the last applied entry. [`Applied`](super::applied::Applied) has the part that is read often.
@@ -63,7 +63,7 @@ pub struct DiskOperation {
 
 impl Drop for DiskOperation {
     fn drop(&mut self) {
-        *self.shared.disk_operation.lock().expect("no holder panics") = None;
+        *self.shared.disk_operation.lock() = None;
     }
 }
 
@@ -107,18 +107,18 @@ impl SharedLog {
     }
 
     pub fn recent(&self) -> MutexGuard<'_, RecentEntries> {
-        self.recent.lock().expect("no holder panics")
+        self.recent.lock()
     }
 
     pub fn begin_disk_operation(self: &Arc<SharedLog>) -> DiskOperation {
         let reads = ReadCounter::default();
-        *self.disk_operation.lock().expect("no holder panics") = Some(Wait::new(&reads));
+        *self.disk_operation.lock() = Some(Wait::new(&reads));
         DiskOperation { shared: self.clone(), reads }
     }
 
     /// Whether the writer waits for the disk, and has done so for longer than `longest`.
     pub fn is_disk_stalled(&self, longest: Duration) -> bool {
-        self.disk_operation.lock().expect("no holder panics").as_mut().is_some_and(|wait| wait.is_stalled(longest))
+        self.disk_operation.lock().as_mut().is_some_and(|wait| wait.is_stalled(longest))
     }
 
     /// Runs a read of the disk on a blocking thread. [`SharedLog::is_call_stalled`] notices if it does not end.
@@ -139,7 +139,7 @@ impl SharedLog {
     }
 
     fn calls(&self) -> MutexGuard<'_, Vec<Wait>> {
-        self.calls.lock().expect("no holder panics")
+        self.calls.lock()
     }
 
     /// Notes that the entries up to `upto`, appended in `epoch`, are durable.
@@ -159,7 +159,7 @@ impl SharedLog {
     }
 
     pub fn committed(&self) -> Option<LogId> {
-        *self.committed.lock().expect("no holder panics")
+        *self.committed.lock()
     }
 
     pub fn publish(&self, recent: &RecentEntries) {

@@ -14,13 +14,13 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use seedlog_log::AppliedUpTo;
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::probe;
+use seedlog_runtime::{Mutex, probe};
 use seedlog_state::Outcome;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{BadPayload, Entry};
 use seedlog_state::topics::PartitionId;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 /// After this many entries, callers and readers learn about the progress.
 const PUBLISH_EVERY: usize = 256;
@@ -48,12 +48,12 @@ pub struct CurrentSnapshot {
 
 impl CurrentSnapshot {
     fn get(&self) -> Option<Checkpoint> {
-        self.checkpoint.lock().expect("no holder panics").clone()
+        self.checkpoint.lock().clone()
     }
 
     /// Replaces the current snapshot if `to` is newer.
     pub fn advance(&self, to: Checkpoint) {
-        let mut current = self.checkpoint.lock().expect("no holder panics");
+        let mut current = self.checkpoint.lock();
         if current.as_ref().is_none_or(|current| to.last > current.last) {
             *current = Some(to);
         }
@@ -87,11 +87,11 @@ impl StateMachine {
     }
 
     fn state(&self) -> MutexGuard<'_, Checkpoint> {
-        self.state.lock().expect("no holder panics")
+        self.state.lock()
     }
 
     fn apply_entry(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
-        let mut applied = self.state.lock().expect("no holder panics");
+        let mut applied = self.state.lock();
         // openraft's own tests of a state machine leave gaps between the indexes.
         assert!(Some(entry.id) > applied.last, "entry {} is applied after {:?}", entry.id, applied.last);
 

@@ -4,10 +4,11 @@
 //! journal costs some clock reads for each batch, however many records it has. When a call is over and the tracer keeps
 //! it, `spans.rs` looks up the steps that had its entry. `late.rs` waits for the peers that have not responded yet.
 
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::Instant;
 use seedlog_state::entry::EntryId;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How many steps the journal remembers: about 400 KiB, and several seconds of a busy node.
@@ -62,7 +63,7 @@ impl Journal {
     /// Notes steps that have ended. `last` is `None` if the steps had no entries.
     pub fn note<const N: usize>(&self, last: Option<EntryId>, steps: [(Action, Instant, Instant); N]) {
         let (Some(journal), Some(last)) = (&self.steps, last) else { return };
-        let mut journal = journal.lock().expect("no holder panics");
+        let mut journal = journal.lock();
         for (action, began, ended) in steps {
             if journal.kept.len() == STEPS_MAX {
                 journal.kept.pop_front();
@@ -77,7 +78,7 @@ impl Journal {
     pub fn steps_of(&self, entry: EntryId, since: Instant) -> Vec<Step> {
         let mut found: Vec<Step> = Vec::new();
         let Some(journal) = &self.steps else { return found };
-        let journal = journal.lock().expect("no holder panics");
+        let journal = journal.lock();
         let recent = journal.kept.iter().rev().take_while(|step| step.ended + NOTING_MAX >= since);
         for step in recent.filter(|step| step.last >= entry && step.ended >= since) {
             // The earliest step that reaches the entry is the one that had it.
@@ -92,7 +93,7 @@ impl Journal {
     /// The steps from number `from` on, and the number of the next one.
     pub fn since(&self, from: u64) -> (Vec<Step>, u64) {
         let Some(journal) = &self.steps else { return (Vec::new(), from) };
-        let journal = journal.lock().expect("no holder panics");
+        let journal = journal.lock();
         let skipped = usize::try_from(from.saturating_sub(journal.forgotten)).unwrap_or(usize::MAX);
         let steps = journal.kept.iter().skip(skipped).copied().collect();
         (steps, journal.forgotten + journal.kept.len() as u64)

@@ -1,10 +1,10 @@
 //! [`Measures`]: what a node measures while it writes, commits and applies entries, for the metrics. They begin empty
 //! at each start of a node.
 
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::histogram::Histogram;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ impl Measures {
 
     /// Notes that openraft has appended the entries from `first` to `last`. They replace any later ones.
     pub(crate) fn appended(&self, first: u64, last: u64) {
-        let mut appended = self.appended.lock().expect("no holder panics");
+        let mut appended = self.appended.lock();
         while appended.pop_back_if(|(before, _)| *before >= first).is_some() {}
         appended.push_back((last, clock::now()));
     }
@@ -88,7 +88,7 @@ impl Measures {
     /// proposed them as leader.
     pub(crate) fn applied(&self, last: u64, began: Instant, proposed_here: bool) {
         self.applies.took(began.elapsed());
-        let mut appended = self.appended.lock().expect("no holder panics");
+        let mut appended = self.appended.lock();
         while let Some((_, since)) = appended.pop_front_if(|(upto, _)| *upto <= last) {
             if proposed_here {
                 self.commits.took(began - since);

@@ -5,9 +5,10 @@
 //! its quota. The file also takes the writes of [`Disk::probe`]. The nodes of the simulation do not use this disk yet.
 
 use super::{Disk, File, Lock, Map, OpenMode};
+use crate::Mutex;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The node overwrites this file, so the name must differ from those of other programs.
 const FILE: &str = "seedlog.reserve";
@@ -44,7 +45,7 @@ impl ReservingDisk {
         let is_full = |done: &io::Result<T>| done.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
         let mut done = operation();
         if is_full(&done) {
-            let mut is_whole = self.is_whole.lock().expect("no holder panics");
+            let mut is_whole = self.is_whole.lock();
             *is_whole = false;
             while is_full(&done)
                 && let Ok(Some(file)) = self.shrink()
@@ -83,7 +84,7 @@ impl ReservingDisk {
 
 impl Disk for ReservingDisk {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        let mut is_whole = self.is_whole.lock().expect("no holder panics");
+        let mut is_whole = self.is_whole.lock();
         let filled = if *is_whole { Ok(()) } else { self.fill() };
         *is_whole = filled.is_ok();
 
@@ -102,13 +103,13 @@ impl Disk for ReservingDisk {
     }
 
     fn probe(&self) -> io::Result<()> {
-        let mut probed = self.probed.lock().expect("no holder panics");
+        let mut probed = self.probed.lock();
         if let Some(file) = &*probed
             && !file.is_at(&self.path)?
         {
             // Another program has removed the file.
             *probed = None;
-            *self.is_whole.lock().expect("no holder panics") = false;
+            *self.is_whole.lock() = false;
             if let Err(error) = self.fill()
                 && error.kind() == ErrorKind::NotFound
             {

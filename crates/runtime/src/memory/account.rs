@@ -2,6 +2,7 @@
 
 use super::Budget;
 use super::excess::Excess;
+use crate::Mutex;
 use crate::clock::{self, Instant};
 use futures_util::task::AtomicWaker;
 use std::cmp::Reverse;
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::sync::{Arc, LazyLock, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -96,7 +97,7 @@ impl State {
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().expect("no holder panics")
+    value.lock()
 }
 
 impl Accounts {

@@ -1,12 +1,13 @@
 //! Reserves the memory of a large request before the node reads it.
 
 use super::{Account, Budget};
+use crate::Mutex;
 use crate::clock::{self, Instant};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{LazyLock, Mutex, MutexGuard};
+use std::sync::{LazyLock, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -121,7 +122,7 @@ impl Reservations {
     }
 
     fn holders(&self) -> MutexGuard<'_, BTreeMap<u64, Holder>> {
-        self.holders.lock().expect("no holder panics")
+        self.holders.lock()
     }
 }
 

@@ -2,9 +2,10 @@
 //! keep many MiB that the node has not read.
 
 use super::{Account, Budget, Charge};
+use crate::Mutex;
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd as _, RawFd};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use tokio::net::TcpStream;
 
 /// Limits the system calls of one round of measurements.
@@ -64,7 +65,7 @@ pub(super) fn measure_some() {
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().expect("no holder panics")
+    value.lock()
 }
 
 /// The memory of the bytes that the node has not read, and of those that the client has not received. Source:

@@ -1,9 +1,10 @@
 //! Estimates the memory inside the HTTP libraries, which do not report it.
 
 use super::{Account, Charge};
+use crate::Mutex;
 use crate::clock::{self, Instant};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::codegen::http::Request;
 
@@ -111,7 +112,7 @@ impl Transport {
     }
 
     fn change(&self, change: impl FnOnce(&mut Queued)) {
-        let mut queued = self.0.lock().expect("no holder panics");
+        let mut queued = self.0.lock();
         change(&mut queued);
 
         while let Some((_, bytes)) = queued.waiting_calls.pop_front_if(|(since, _)| since.elapsed() > WAITING_MAX) {

@@ -3,17 +3,16 @@
 use super::expiry;
 use super::explain::{own_fault, to_client};
 use super::files::{self, BadTlsFile, Contents, TlsFiles, provider};
-use crate::clock;
+use crate::{Mutex, clock};
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig};
-use std::fmt;
 use std::future::poll_fn;
-use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -105,7 +104,7 @@ impl ClientTls {
 
     async fn current(self: &Arc<Self>) -> Arc<ClientConfig> {
         _ = clock::timeout(READ_MAX, self.clone().reload_or_warn()).await;
-        self.current.lock().expect("no holder panics").config.clone()
+        self.current.lock().config.clone()
     }
 
     /// Warns only when the reason for rejecting the files changes.
@@ -126,7 +125,7 @@ impl ClientTls {
 
     fn reload(&self) -> Result<(), BadTlsFile> {
         let contents = self.files.read()?;
-        let mut current = self.current.lock().expect("no holder panics");
+        let mut current = self.current.lock();
         if contents != current.contents {
             self.may_replace(&current.contents, &contents)?;
             let config = self.files.config(&contents)?;
@@ -138,7 +137,7 @@ impl ClientTls {
     /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not
     /// say when it expired.
     fn own_fault(&self) -> Option<CertificateError> {
-        self.fault_in(&self.current.lock().expect("no holder panics").contents)
+        self.fault_in(&self.current.lock().contents)
     }
 
     /// Refuses a new certificate or CA of a node if its peers would refuse the node, while they accept it now. Only a

@@ -1,9 +1,9 @@
 //! Records the validity of this process's certificates, for the metrics and the health checks.
 
+use crate::Mutex;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -58,7 +58,7 @@ pub struct CertificateState {
 }
 
 pub fn certificate_state() -> CertificateState {
-    let expiries = EXPIRIES.lock().expect("no holder panics").clone();
+    let expiries = EXPIRIES.lock().clone();
     CertificateState { expiries, rejected: REJECTED.load(Ordering::Relaxed) }
 }
 
@@ -71,13 +71,13 @@ pub fn expired_certificates() -> Vec<&'static str> {
 /// Why seedlog's clients and nodes refuse the server's certificate, whichever CA they trust and whichever name they
 /// call, apart from its expiry. The text continues "the certificate".
 pub fn server_certificate_fault() -> Option<&'static str> {
-    SERVER.lock().expect("no holder panics").fault_at(unix_seconds())
+    SERVER.lock().fault_at(unix_seconds())
 }
 
 /// As [`note`], for the chain that the server presents.
 pub fn note_server(chain: &[CertificateDer<'_>]) {
     note("server", chain);
-    *SERVER.lock().expect("no holder panics") = Validity::of(chain);
+    *SERVER.lock() = Validity::of(chain);
 }
 
 /// Why every caller refuses a server with this chain now. The text continues "the certificate".
@@ -113,7 +113,7 @@ pub fn hosts_of(chain: &[CertificateDer<'_>]) -> Vec<String> {
 /// Notes that the `certificates` of a file are in use from now on.
 pub fn note(file: &'static str, certificates: &[CertificateDer<'_>]) {
     if let Some(first) = certificates.iter().filter_map(expiry).min() {
-        EXPIRIES.lock().expect("no holder panics").insert(file, first);
+        EXPIRIES.lock().insert(file, first);
     }
 }
 

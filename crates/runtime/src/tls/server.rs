@@ -4,16 +4,16 @@ use super::client::Accepts;
 use super::expiry::{self, hosts_of};
 use super::faults::server_fault;
 use super::files::{self, BadTlsFile, TlsFiles, certificates, provider};
-use crate::clock;
 use crate::disk::Disk;
 use crate::rpc::Identity;
 use crate::watched_files::WatchedFiles;
+use crate::{RwLock, clock};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use std::path::PathBuf;
-use std::sync::{Arc, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// HTTP/2 for gRPC, and HTTP/1.1 for programs that know nothing else.
@@ -85,7 +85,7 @@ impl ServerTls {
     }
 
     pub(super) fn current(&self) -> Arc<Current> {
-        self.current.read().expect("no holder panics").clone()
+        self.current.read().clone()
     }
 
     /// The owner of a certificate that the handshake has accepted.
@@ -125,7 +125,7 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<Stri
 
         match next {
             Ok(next) => {
-                *tls.current.write().expect("no holder panics") = Arc::new(next);
+                *tls.current.write() = Arc::new(next);
                 tracing::info!("reloaded the certificates; new connections use them");
             }
             Err(error) => {

@@ -6,11 +6,10 @@ use bytes::Bytes;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::{Record, StoredBatch};
 use seedlog_records::{BadBatch, Batch, Compression, Records};
-use seedlog_runtime::blocking;
 use seedlog_runtime::memory::Budget;
+use seedlog_runtime::{Mutex, blocking};
 use seedlog_state::topics::PartitionId;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 
 /// A decoded record refers to the bytes of its batch, unless it would keep far more memory than this for itself.
 const SHARED_BYTES_MAX: usize = 64 << 10;
@@ -102,7 +101,7 @@ impl Decoder {
             record_count: batch.count(),
             checksum: batch.checksum(),
         };
-        let cache = || self.cache.lock().expect("no holder panics");
+        let cache = || self.cache.lock();
         if let Some((_, records)) = cache().iter().find(|(cached, _)| *cached == key) {
             return Ok(records.clone());
         }

@@ -1,8 +1,8 @@
 //! What this node did in the last ten minutes, in steps of a few seconds.
 
+use seedlog_runtime::Mutex;
 use serde::Serialize;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 
 const STEPS: usize = 120;
 
@@ -12,7 +12,7 @@ pub struct Activity(Mutex<VecDeque<Step>>);
 
 impl Activity {
     pub fn add(&self, step: Step) {
-        let mut steps = self.0.lock().expect("no holder panics");
+        let mut steps = self.0.lock();
         steps.push_back(step);
         if steps.len() > STEPS {
             steps.pop_front();
@@ -20,7 +20,7 @@ impl Activity {
     }
 
     pub fn steps(&self) -> Vec<Step> {
-        self.0.lock().expect("no holder panics").iter().cloned().collect()
+        self.0.lock().iter().cloned().collect()
     }
 }
 

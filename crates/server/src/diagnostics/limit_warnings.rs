@@ -2,10 +2,10 @@
 
 use seedlog_api::v1::LimitWarning;
 use seedlog_raft::Monitor;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::limits::{Limit, Usage, User};
 use seedlog_state::refusal::Refusal;
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// Each client asks for the node's status regularly, and the search for the largest users visits all of them.
@@ -32,14 +32,14 @@ struct NearLimit {
 impl LimitWarnings {
     /// A warning for each limit that is nearly reached. It names only the users for which `may_see` is true.
     pub fn current(&self, monitor: &Monitor, may_see: impl Fn(&User) -> bool) -> Vec<LimitWarning> {
-        let mut last = self.last.lock().expect("no holder panics");
+        let mut last = self.last.lock();
         last.take_if(|search| search.at.elapsed() >= VALID_FOR);
         last.get_or_insert_with(|| search(monitor)).found.iter().map(|near| near.warning(&may_see)).collect()
     }
 
     /// Kafka clients retry a refused producer, and show no reason.
     pub fn log_refusal(&self, refusal: Refusal) {
-        let mut logged_at = self.logged_at.lock().expect("no holder panics");
+        let mut logged_at = self.logged_at.lock();
         if logged_at.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
             *logged_at = Some(clock::now());
             tracing::warn!("refused a producer: {refusal}");

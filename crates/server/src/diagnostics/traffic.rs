@@ -1,11 +1,12 @@
 //! [`Traffic`]: the records that clients write and read through one node, and its open tails.
 
+use seedlog_runtime::Mutex;
 use seedlog_runtime::histogram::Histogram;
 use seedlog_state::entry::Append;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 /// The position of a tail that has not found its start yet.
 const UNKNOWN: u64 = u64::MAX;
@@ -66,14 +67,14 @@ impl Traffic {
     pub fn begin_tail(self: &Arc<Traffic>, partition: PartitionId) -> OpenTail {
         let next = Arc::new(AtomicU64::new(UNKNOWN));
         let number = self.tails_begun.fetch_add(1, Ordering::Relaxed);
-        self.tails.lock().expect("no holder panics").insert(number, (partition, next.clone()));
+        self.tails.lock().insert(number, (partition, next.clone()));
         OpenTail { traffic: self.clone(), number, next }
     }
 
     /// How many tails are open, and the next offset of the slowest one in each partition.
     #[cfg(feature = "http")]
     pub fn tails(&self) -> (u64, BTreeMap<PartitionId, u64>) {
-        let tails = self.tails.lock().expect("no holder panics");
+        let tails = self.tails.lock();
         let mut slowest = BTreeMap::new();
         for (partition, next) in tails.values() {
             let lowest = slowest.entry(*partition).or_insert(UNKNOWN);
@@ -99,7 +100,7 @@ impl OpenTail {
 
 impl Drop for OpenTail {
     fn drop(&mut self) {
-        self.traffic.tails.lock().expect("no holder panics").remove(&self.number);
+        self.traffic.tails.lock().remove(&self.number);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Counts, logs and delays failed logins. Anyone can cause them, so the log gets a limited number each second.
 
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use std::fmt::Display;
-use std::sync::Mutex;
 use std::time::Duration;
 
 const LINES_PER_SECOND_MAX: u32 = 20;
@@ -35,7 +35,7 @@ pub struct Attempt {
 
 impl FailedLogins {
     pub fn note(&self, attempt: &Attempt, reason: impl Display) {
-        let Some(not_logged) = self.0.lock().expect("no holder panics").add() else { return };
+        let Some(not_logged) = self.0.lock().add() else { return };
         tracing::warn!(
             target: "audit",
             user = format!("{:.255}", attempt.user),
@@ -49,7 +49,7 @@ impl FailedLogins {
 
     /// When the client of a login that `began` at this time may learn of its failure.
     pub fn response_time(&self, began: Instant) -> Instant {
-        let mut counts = self.0.lock().expect("no holder panics");
+        let mut counts = self.0.lock();
         let in_turn = counts.last_response.map_or(began, |last| last + RESPONSE_INTERVAL);
         let time = in_turn.clamp(began + DELAY_MIN, began + DELAY_MAX);
         counts.last_response = counts.last_response.max(Some(time));
@@ -58,7 +58,7 @@ impl FailedLogins {
 
     #[cfg(feature = "http")]
     pub fn total(&self) -> u64 {
-        self.0.lock().expect("no holder panics").total
+        self.0.lock().total
     }
 }
 

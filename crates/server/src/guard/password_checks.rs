@@ -4,11 +4,10 @@
 use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Password;
-use seedlog_runtime::{blocking, clock, rng};
+use seedlog_runtime::{RwLock, blocking, clock, rng};
 use seedlog_state::access::{StoredCredential, USERS_MAX};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::RwLock;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
@@ -57,7 +56,7 @@ impl PasswordChecks {
     /// Whether this password has matched this very credential before.
     pub fn is_remembered(&self, password: &Password, stored: &StoredCredential) -> bool {
         let wanted = self.verified(password, stored);
-        self.remembered.read().expect("no holder panics").get(&password.user) == Some(&wanted)
+        self.remembered.read().get(&password.user) == Some(&wanted)
     }
 
     /// Whether the password matches the credential. The call must not be cancelled: that would skip the pause.
@@ -96,7 +95,7 @@ impl PasswordChecks {
     }
 
     fn remember(&self, password: &Password, stored: &StoredCredential) {
-        let mut remembered = self.remembered.write().expect("no holder panics");
+        let mut remembered = self.remembered.write();
         // At least half of these users were deleted.
         if remembered.len() >= 2 * USERS_MAX {
             remembered.clear();

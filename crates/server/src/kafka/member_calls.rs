@@ -5,8 +5,8 @@
 
 use seedlog_api::ApiError;
 use seedlog_groups::Request;
+use seedlog_runtime::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 /// A member has one such call. Further ones are from connections whose end the node has not noticed yet.
 const CALLS_MAX: usize = 4;
@@ -42,7 +42,7 @@ impl MemberCalls {
         let Some(id) = id else { return Ok(None) };
         let member = Member { group: request.group().to_owned(), id: id.clone() };
 
-        let mut all = self.0.lock().expect("no holder panics");
+        let mut all = self.0.lock();
         let calls = all.entry(member.clone()).or_default();
         if *calls == CALLS_MAX {
             let what = format!("the member already has {CALLS_MAX} pending joins or syncs, which is the limit");
@@ -55,7 +55,7 @@ impl MemberCalls {
 
 impl Drop for MemberCall<'_> {
     fn drop(&mut self) {
-        let mut all = self.all.0.lock().expect("no holder panics");
+        let mut all = self.all.0.lock();
         match all.get_mut(&self.member) {
             Some(calls) if *calls > 1 => *calls -= 1,
             _ => drop(all.remove(&self.member)),
@@ -78,6 +78,6 @@ mod tests {
         calls.pop();
         assert!(sync("a").is_ok());
         drop(calls);
-        assert!(all.0.lock().unwrap().is_empty());
+        assert!(all.0.lock().is_empty());
     }
 }

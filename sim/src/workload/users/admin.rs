@@ -22,7 +22,7 @@ pub(super) async fn work(plan: Plan, world: World, passwords: Passwords) {
     while !world.stopping() {
         let change = Change::draw(world.lock().model.access.now(), &mut rng);
         if let Change::SetPassword(login) = &change {
-            passwords.lock().expect("no holder panics").push(login.clone());
+            passwords.lock().push(login.clone());
         }
 
         let node = rng.random_range(1..=plan.nodes);

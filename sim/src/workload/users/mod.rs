@@ -15,12 +15,12 @@ use crate::model::access::{Access, Login, Need};
 use crate::policy::READING_USER;
 use rand::seq::IndexedRandom as _;
 use seedlog_client::kafka::{Connection, ErrorCode};
-use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::Dialer;
+use seedlog_runtime::{Mutex, clock};
 use seedlog_state::access::{CLUSTER_NAME, Mechanism, Operation, ResourceType};
 use session::Session;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// `root` is also the name of a certificate that may do everything.
 const NAMES: [&str; 3] = [READING_USER, "alice", "root"];
@@ -78,7 +78,7 @@ impl Visitor {
     fn draw_login(&mut self, user: &'static str, is_kafka: bool) -> Option<Login> {
         let mechanism = pick(&MECHANISMS, &mut self.rng);
         let mechanism = mechanism.filter(|_| is_kafka);
-        let passwords = self.passwords.lock().expect("no holder panics");
+        let passwords = self.passwords.lock();
         let own = passwords.iter().rev().filter(|login| login.user == user);
         let mut logins = own.map(|login| Login { mechanism, ..login.clone() });
         match self.rng.random_range(0..10) {

@@ -3,9 +3,9 @@
 use seedlog_agent::check_small_files;
 use seedlog_log::OpenError;
 use seedlog_runtime::disk::{DiskError, RealDisk};
-use seedlog_runtime::{blocking, clock};
+use seedlog_runtime::{Mutex, blocking, clock};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(3);
@@ -24,7 +24,7 @@ impl SmallFiles {
     }
 
     pub fn damage(&self) -> Option<String> {
-        self.0.lock().expect("no holder panics").clone()
+        self.0.lock().clone()
     }
 }
 
@@ -45,7 +45,7 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf, unusable_file: FileCheck) 
             // A lack of file descriptors, for example, is not damage.
             _ => unusable.map(|why| format!("the node would not work after a restart: {why}")),
         };
-        let before = std::mem::replace(&mut *files.0.lock().expect("no holder panics"), damage.clone());
+        let before = std::mem::replace(&mut *files.0.lock(), damage.clone());
         if let Some(damage) = damage.filter(|damage| Some(damage) != before.as_ref()) {
             tracing::error!("{damage}; see `seedlog doctor`");
         }

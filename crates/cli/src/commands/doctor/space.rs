@@ -3,11 +3,11 @@
 use crate::size::Size;
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
-use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk as _, RealDisk, reserved_bytes};
+use seedlog_runtime::{Mutex, clock};
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ impl History {
     }
 
     fn push(&self, free: u64) {
-        let mut samples = self.0.lock().expect("no holder panics");
+        let mut samples = self.0.lock();
         samples.push_back(free);
         if samples.len() > SAMPLES {
             samples.pop_front();
@@ -41,7 +41,7 @@ impl History {
 
     /// The free bytes some minutes ago, and how many minutes. `None` if the node has just started.
     fn oldest(&self) -> Option<(u64, u64)> {
-        let samples = self.0.lock().expect("no holder panics");
+        let samples = self.0.lock();
         let minutes = samples.len() as u64;
         samples.front().map(|free| (*free, minutes)).filter(|_| minutes >= MINUTES_MIN)
     }

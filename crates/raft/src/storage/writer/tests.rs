@@ -4,11 +4,11 @@ use crate::types::{TypeConfig, Vote};
 use bytes::Bytes;
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt as _;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use seedlog_state::entry::{EntryId, Kind};
 use std::path::Path;
-use std::sync::Mutex;
 
 const DIR: &str = "/raft/0";
 
@@ -33,7 +33,7 @@ impl World {
             let name = event.path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
             if name.ends_with(".store") || name.starts_with("vote") {
                 let name = name.trim_start_matches('0');
-                noted.lock().unwrap().push(format!("{} {name}", event.operation));
+                noted.lock().push(format!("{} {name}", event.operation));
             }
         }));
         let stop = Stop::default();
@@ -80,7 +80,7 @@ impl World {
 
     /// The operations since the last call.
     fn happened(&self) -> Vec<String> {
-        std::mem::take(&mut *self.journal.lock().unwrap())
+        std::mem::take(&mut *self.journal.lock())
     }
 
     fn last_index(&self) -> u64 {
@@ -193,7 +193,7 @@ async fn an_idle_log_is_sealed_once() {
     world.append(0..1, 10).await.unwrap();
     assert_eq!(world.happened(), ["write .store", "sync .store"]);
     clock::timeout(Duration::from_secs(10), async {
-        while world.journal.lock().unwrap().len() < 2 {
+        while world.journal.lock().len() < 2 {
             clock::sleep(Duration::from_millis(5)).await;
         }
     })

@@ -18,12 +18,12 @@ use crate::output::counted;
 use crc_fast::Digest;
 use position::Lost;
 use seedlog_client::{Cluster, DescribeTopicResponse, ProducerSequence, Resume, partition_of_key};
-use seedlog_runtime::blocking;
+use seedlog_runtime::{Mutex, blocking};
 use state::{State, StateFile};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// This many lines without a key go to one partition, and the next ones to the next. Saved states depend on this
 /// number.
@@ -176,7 +176,7 @@ impl Progress {
     async fn save(&self) -> Result<(), Failure> {
         let file = self.file.clone();
         let state = self.state.clone();
-        blocking(move || file.lock().expect("no holder panics").save(state)).await
+        blocking(move || file.lock().save(state)).await
     }
 }
 
