@@ -7,6 +7,7 @@ use madsim::task::NodeId;
 use seedlog_log::{AppliedUpTo, WrittenEntry};
 use seedlog_state::Command;
 use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::invariants::BrokenInvariant;
 use std::fmt::{Debug, Write as _};
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
@@ -14,6 +15,9 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::LookupSpan;
+
+/// The invariants of the state are checked once in this many entries, because that visits the whole state.
+const INVARIANTS_EVERY: u64 = 8;
 
 struct LogLine(String);
 
@@ -26,6 +30,10 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
             world.event(format!("node {number} logs: {line}"));
         } else if let Some(AppliedUpTo(last)) = value.downcast_ref() {
             world.check(apply(&world, number, *last));
+        } else if let Some(checked) = value.downcast_ref::<Result<(), BrokenInvariant>>() {
+            world.check(
+                checked.map_err(|broken| Mismatch { check: "invariants", what: format!("on node {number}, {broken}") }),
+            );
         }
     });
 }
@@ -57,6 +65,12 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
         inner.ledger.ended(&ended)?;
     }
 
+    if entry.id.index.is_multiple_of(INVARIANTS_EVERY) {
+        state.check_invariants().map_err(|broken| Mismatch {
+            check: "invariants",
+            what: format!("at entry {}, {broken}", entry.id.index),
+        })?;
+    }
     inner.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;
     if !inner.history.clocks_mislead {
         log_time::check_time(state.time_ms.cast_signed(), inner.history.began_ms, now_ns())

@@ -8,6 +8,7 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{HeartbeatResponse, JoinGroupRequest};
 use seedlog_state::State;
 use seedlog_state::groups::{Generation, Groups};
+use seedlog_state::invariants::{BrokenInvariant, require};
 use seedlog_state::limits::StateLimits;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -70,6 +71,18 @@ impl<R> Coordinator<R> {
             self.handle_for(event.take().unwrap_or(Event::Tick), context);
         }
         actions
+    }
+
+    /// What must hold between two events. Only tests and the simulation call this, as for [`State::check_invariants`].
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn check_invariants(&self) -> Result<(), BrokenInvariant> {
+        let bytes: usize = self.groups.values().map(|(_, bytes)| bytes).sum();
+        require(self.bytes == bytes, "the coordinator's memory equals the sum of its groups")?;
+        let rebalancing = self.groups.iter().filter(|(_, (group, _))| group.is_rebalancing).map(|(name, _)| name);
+        require(rebalancing.eq(self.waiting_for_joins.iter()), "exactly the rebalancing groups wait for joins")?;
+        self.groups.values().try_for_each(|(group, _)| group.check_invariants())
     }
 
     fn handle_for(&mut self, event: Event<R>, context: &mut Context<'_, R>) {

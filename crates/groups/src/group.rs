@@ -9,8 +9,9 @@ use bytes::Bytes;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, LeftMember, SyncGroupRequest};
 use seedlog_state::groups::{Generation, GroupChange, GroupMember};
+use seedlog_state::invariants::{BrokenInvariant, require};
 use seedlog_state::refusal::BadGroup;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,6 +56,21 @@ impl<R> Group<R> {
     pub fn is_idle(&self) -> bool {
         let has_no_member = self.sessions.is_empty() && self.offered_ids.is_empty() && self.stored.members.is_empty();
         has_no_member && !self.is_proposing && !self.forecast.knows_assignments()
+    }
+
+    pub fn check_invariants(&self) -> Result<(), BrokenInvariant> {
+        require(!self.is_idle(), "the coordinator forgets idle groups")?;
+        require(self.sessions.len() <= MEMBERS_MAX, "a group stays within the limit of members")?;
+        require(self.leaving.is_empty() || self.is_proposing, "a leaving member waits only for a proposed change")?;
+
+        let mut instance_ids = BTreeSet::new();
+        for (id, Session { member, subscriptions, .. }) in &self.sessions {
+            require(*id == member.id, "a session is stored under the id of its member")?;
+            require(subscriptions.len() == member.protocols.len(), "a member has a subscription for each protocol")?;
+            let is_unique = member.instance_id.as_ref().is_none_or(|instance_id| instance_ids.insert(instance_id));
+            require(is_unique, "a static member has one session")?;
+        }
+        Ok(())
     }
 
     /// The id of the static member with this instance id.

@@ -68,6 +68,8 @@ impl Cluster {
                 Action::Removed { .. } => {}
             }
         }
+        self.coordinator.check_invariants().unwrap();
+        self.log.check_invariants().unwrap();
     }
 
     fn send(&mut self, id: &'static str, request: Request) {

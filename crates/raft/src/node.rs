@@ -1,14 +1,9 @@
 //! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
 
 use crate::membership::MembershipState;
-use crate::membership::catch_up::CatchUp;
-use crate::membership::lagging::AwaitedMember;
+use crate::peer::Peers;
 use crate::peer::addresses::{Addresses, peer_addresses};
-use crate::peer::{Forwarder, Peers};
 use crate::process::Process;
-use crate::propose::append_time::LateClock;
-use crate::propose::backlog::Backlog;
-use crate::propose::growth::PendingGrowth;
 use crate::propose::proposer::Proposer;
 use crate::readiness::Readiness;
 use crate::repair::tail_lost::TailLost;
@@ -31,9 +26,8 @@ use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 

@@ -3,7 +3,6 @@
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Budget;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
-use seedlog_state::limits::StateLimits;
 use seedlog_state::settings::WriteLimits;
 
 /// The most records in one response. Each needs at most 64 bytes of framing, so a response with [`READ_BYTES_MAX`] and

@@ -16,7 +16,7 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
 use seedlog_broker::{Broker, BrokerStatus};
-use seedlog_raft::{Monitor, Node};
+use seedlog_raft::Monitor;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;

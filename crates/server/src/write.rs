@@ -6,7 +6,7 @@
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_broker::{Partition, PendingBatch, Produced};
-use seedlog_raft::{Pending, ProduceError};
+use seedlog_raft::ProduceError;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::entry::Append;
 use seedlog_trace::Call;

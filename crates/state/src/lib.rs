@@ -12,6 +12,7 @@ mod command;
 pub mod entry;
 pub mod groups;
 pub mod history;
+pub mod invariants;
 mod level;
 pub mod limits;
 pub mod producers;

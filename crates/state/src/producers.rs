@@ -2,6 +2,7 @@
 //! twice.
 
 use crate::codec;
+use crate::invariants::{BrokenInvariant, require};
 use crate::refusal::Refusal;
 use crate::topics::{PartitionId, Placement};
 use imbl::OrdMap;
@@ -281,6 +282,19 @@ impl Producers {
             self.sizes.add(producer.active_ms, producer.bytes());
             self.sizes.remove(old_ms, old_bytes);
         }
+    }
+
+    pub(crate) fn check_invariants(&self) -> Result<(), BrokenInvariant> {
+        let are_sorted =
+            self.by_id.values().all(|producer| producer.rows.is_sorted_by(|a, b| a.partition < b.partition));
+        require(are_sorted, "a producer has one row for each of its partitions, in order")?;
+        let recomputed = self.without_derived().with_derived();
+        require(self.sizes == recomputed.sizes, "the byte counters of the producers equal the sums of their parts")
+    }
+
+    /// Only the fields that a checkpoint stores.
+    pub(crate) fn without_derived(&self) -> Producers {
+        Producers { by_id: self.by_id.clone(), sizes: Sizes::default() }
     }
 
     /// Computes the fields that a checkpoint does not store.

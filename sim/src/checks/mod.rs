@@ -35,7 +35,7 @@ use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 34] = [
+pub const ALL: [(&str, Check); 35] = [
     ("topics", noticed),
     ("access", noticed),
     ("acked survives", acked_survives::check),
@@ -64,6 +64,7 @@ pub const ALL: [(&str, Check); 34] = [
     ("groups", noticed),
     ("limits", noticed),
     ("same state", noticed),
+    ("invariants", noticed),
     ("status", noticed),
     ("mirror", noticed),
     ("backup", noticed),

@@ -8,7 +8,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
 use seedlog_raft::{Leading, Node, ProduceError, ReadError};
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::select;
+use seedlog_runtime::{probe, select};
 use seedlog_state::groups::GroupChange;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{Command, Outcome};
@@ -102,6 +102,7 @@ impl Running {
         let read_at = std::mem::replace(&mut self.read_at, clock::now());
         self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
         let actions = self.coordinator.handle(self.now, &node.monitor().state(), event);
+        probe(|| self.coordinator.check_invariants());
         *status.waiting_for_joins.lock() = self.coordinator.waiting_for_joins();
         for action in actions {
             match action {

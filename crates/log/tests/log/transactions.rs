@@ -72,7 +72,9 @@ impl Topic {
 
     fn write(&mut self, kind: Kind, payload: Bytes) -> Outcome {
         let entry = entry(1, self.log.reader.next_index(), kind, payload.clone());
-        let outcome = self.log.writer.state().clone().apply(&entry).unwrap();
+        let mut state = self.log.writer.state().clone();
+        let outcome = state.apply(&entry).unwrap();
+        state.check_invariants().unwrap();
         crate::partitions::write(&mut self.log, kind, payload);
         outcome
     }

@@ -7,7 +7,6 @@ use crate::monitor::status::Role;
 use crate::node::Node;
 use seedlog_runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::Ordering;
 
 // All times count retention checks, which are one second apart.
 

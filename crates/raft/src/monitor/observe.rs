@@ -7,7 +7,6 @@ use crate::types::entry_id;
 use openraft::ServerState;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 /// The vote on this node's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,15 +5,11 @@ pub(crate) mod found_cluster;
 pub(crate) mod stopped_node;
 
 use crate::error::StartError;
-use crate::membership::catch_up::CatchUp;
 use crate::membership::{MembershipState, lagging, transfer};
 use crate::node::{Node, RaftGroup, reason_of};
 use crate::pauses::{self, PauseDetector};
-use crate::peer::{Forwarder, Network, Peers};
+use crate::peer::{Network, Peers};
 use crate::process::Process;
-use crate::propose::append_time::LateClock;
-use crate::propose::backlog::Backlog;
-use crate::propose::growth::PendingGrowth;
 use crate::propose::proposer::Proposer;
 use crate::readiness::{self, Readiness};
 use crate::repair::context::StartContext;
@@ -46,8 +42,7 @@ use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Semaphore;
 
 /// A smaller checkpoint takes hardly longer than the syncs that each new segment needs.
 const DEFERRED_CHECKPOINT_BYTES_MIN: u64 = 256 << 10;

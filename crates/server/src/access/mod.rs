@@ -8,7 +8,7 @@ use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Permission};
 use seedlog_broker::Broker;
-use seedlog_raft::{Node, ProduceError};
+use seedlog_raft::ProduceError;
 use seedlog_runtime::clock;
 use seedlog_state::access::{Access, AccessChange};
 use seedlog_state::refusal::{BadAccess, Refusal};

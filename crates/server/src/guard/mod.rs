@@ -17,7 +17,7 @@ pub use login::{Passwords, ScramLogin};
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Identity, Permission};
 use seedlog_broker::{Broker, BrokerStatus};
-use seedlog_raft::{Monitor, Node};
+use seedlog_raft::Monitor;
 use seedlog_runtime::clock::Instant;
 use seedlog_runtime::memory::Rank;
 use seedlog_runtime::rpc::{self, Caller};

@@ -12,7 +12,6 @@ use seedlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, ByResource, Config, ConfigChange, IncrementalAlterConfigsRequest,
     Resource,
 };
-use seedlog_log as log;
 use seedlog_state::settings::{self, ConfigKey, TopicChange};
 
 /// The settings that the request does not name return to their defaults.

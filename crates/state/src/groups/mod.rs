@@ -9,6 +9,7 @@ pub use generation::{Generation, GroupMember};
 pub use pending::TransactionOffsets;
 
 use crate::codec;
+use crate::invariants::{BrokenInvariant, require};
 use crate::refusal::{BadGroup, Refusal};
 use crate::topics::{PartitionId, TopicId, Topics};
 use imbl::OrdMap;
@@ -392,6 +393,18 @@ impl Groups {
                 self.reserved_bytes -= group.release(name);
             }
         }
+    }
+
+    pub(crate) fn check_invariants(&self, topics: &Topics) -> Result<(), BrokenInvariant> {
+        for (_, group) in self.iter() {
+            let mut partitions = group.offsets.keys().copied().chain(group.pending_partitions());
+            require(partitions.all(|id| topics.partition(id).is_some()), "a deleted partition has no offsets")?;
+            let are_sorted = group.generation().members.is_sorted_by(|a, b| a.id < b.id);
+            require(are_sorted, "the members of a generation have distinct ids, in order")?;
+        }
+
+        let recomputed = Groups { by_name: self.by_name.clone(), reserved_bytes: 0 }.with_derived();
+        require(Some(self) == recomputed.as_ref(), "the byte counters of the groups equal the sums of their parts")
     }
 
     /// Computes the fields that a checkpoint does not store. `None` if the state machine cannot have computed these

@@ -118,6 +118,11 @@ impl Group {
         self.pending.keys().map(|key| key.partition)
     }
 
+    /// The producers that have sent the pending offsets. A producer can occur several times.
+    pub(crate) fn pending_producers(&self) -> impl Iterator<Item = u64> {
+        self.pending.keys().map(|key| key.producer_id)
+    }
+
     fn pending_in(&self, partition: PartitionId) -> impl Iterator<Item = (&Key, &Pending)> {
         self.pending.range(Key { partition, producer_id: 0 }..=Key { partition, producer_id: u64::MAX })
     }

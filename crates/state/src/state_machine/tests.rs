@@ -88,7 +88,8 @@ fn check(entries: &str, outcomes: &str) {
     for (index, word) in ["+p", "+q"].into_iter().chain(entries.split(' ')).enumerate() {
         let before = state.clone();
         let outcome = state.apply(&entry(index as u64, word)).unwrap();
-        assert!(state.topics.is_consistent() && (state == before || !matches!(outcome, Outcome::Refused(_))), "{word}");
+        assert_eq!(state.check_invariants(), Ok(()), "{word}");
+        assert!(state == before || !matches!(outcome, Outcome::Refused(_)), "{word}");
         given.push(match outcome {
             Outcome::Nothing => "nothing".to_owned(),
             Outcome::Transaction(_) => "transaction".to_owned(),

@@ -10,6 +10,7 @@ pub use seedlog_records::DEFAULT_TOPIC;
 use crate::cleaner::extents::{Extent, Extents};
 use crate::cleaner::{Location, Relocation};
 use crate::codec;
+use crate::invariants::{BrokenInvariant, require};
 use crate::refusal::{BadTopic, Refusal};
 use crate::settings::{MirrorConditions, Settings, TopicChange};
 use crate::transactions::{Ending, Ranges, Start};
@@ -433,6 +434,11 @@ impl Topics {
             partition.compaction.source_clean_end = clean_end;
         }
         Ok(())
+    }
+
+    pub(crate) fn check_invariants(&self) -> Result<(), BrokenInvariant> {
+        require(self.is_consistent(), "topics, partitions, extents and ranges agree on ids and offsets")?;
+        require(*self == self.clone().with_derived(), "the counters of the topics equal the sums of their parts")
     }
 
     /// Computes the fields that a checkpoint does not store.

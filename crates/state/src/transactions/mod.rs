@@ -15,6 +15,7 @@ pub use change::{TransactionChange, TransactionProgress};
 pub use terms::{Ending, ProducerEpoch, Turns};
 
 use crate::codec;
+use crate::invariants::{BrokenInvariant, require};
 use crate::producers::{PRODUCER_BYTES, Producers};
 use crate::topics::PartitionId;
 use imbl::{OrdMap, OrdSet};
@@ -213,6 +214,17 @@ impl Transactions {
                 open.partitions.retain(|id| deleted.binary_search(id).is_err());
             }
         }
+    }
+
+    pub(crate) fn check_invariants(&self) -> Result<(), BrokenInvariant> {
+        self.sequences.check_invariants()?;
+        let stored = Transactions {
+            by_name: self.by_name.clone(),
+            sequences: self.sequences.without_derived(),
+            ..Transactions::default()
+        };
+        let recomputed = stored.with_derived().ok_or(BrokenInvariant("each transactional id has its own producer"))?;
+        require(*self == recomputed, "the indexes and the byte counter of the transactional ids are up to date")
     }
 
     /// Computes the fields that a checkpoint does not store. `None` if the state machine cannot have computed these

@@ -56,6 +56,7 @@ impl Log {
         let id = EntryId { term: 1, index: self.checkpoint.next_index() };
         let outcome = self.checkpoint.apply(&Entry { id, kind, time_ms: 0, payload: payload.into() }).unwrap();
 
+        self.checkpoint.state.check_invariants().unwrap();
         assert_eq!(Checkpoint::decode(&self.checkpoint.encode()).unwrap(), self.checkpoint);
         let Outcome::Refused(refusal) = outcome else { return Ok(outcome) };
         assert_eq!(self.checkpoint.state, before);

@@ -3,7 +3,6 @@
 use super::page::Page;
 use crate::diagnostics::compaction::is_blocking;
 use seedlog_broker::BrokerStatus;
-use seedlog_raft::Monitor;
 
 pub fn add(page: &mut Page, broker: &BrokerStatus) {
     let status = broker.compaction();

@@ -3,7 +3,6 @@
 use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic};
 use seedlog_kafka::consumer::{self, Assignment};
 use seedlog_kafka::messages::EARLIEST;
-use seedlog_log as log;
 use seedlog_state::groups::{self, Committed, Generation};
 use seedlog_state::topics::{PartitionId, PartitionState, Topics};
 use std::collections::{BTreeMap, BTreeSet};
