@@ -163,7 +163,7 @@ pub struct Copied {
 }
 
 impl Copied {
-    pub fn new(seedlog_log::Value { offset, term, append_time_ms, bytes }: seedlog_log::Value) -> Copied {
+    pub fn new(seedlog_log::StoredValue { offset, term, append_time_ms, bytes }: seedlog_log::StoredValue) -> Copied {
         Copied { offset, term, append_time_ms: append_time_ms as i64, value: bytes.to_vec() }
     }
 }

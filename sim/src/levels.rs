@@ -4,14 +4,14 @@
 use prost::bytes::Bytes;
 use seedlog_api::raft_v1 as raft;
 use seedlog_state::FeatureLevel;
-use seedlog_state::checkpoint::Pieces;
-use seedlog_state::entry::{Decoded, Kind};
+use seedlog_state::checkpoint::CheckpointPieces;
+use seedlog_state::entry::{DecodedPayload, EntryKind};
 use std::any::Any;
 
 /// The level that a node needs to read the message.
 pub fn needed_by(message: &dyn Any) -> FeatureLevel {
     let entries = |entries: &[raft::Entry]| entries.iter().map(|entry| of(entry.kind(), &entry.payload)).max();
-    let checkpoint = |piece: &Bytes| Pieces::level(piece).unwrap_or_default();
+    let checkpoint = |piece: &Bytes| CheckpointPieces::level(piece).unwrap_or_default();
     if let Some(request) = message.downcast_ref::<raft::AppendRequest>() {
         entries(&request.entries).unwrap_or_default()
     } else if let Some(request) = message.downcast_ref::<raft::ForwardRequest>() {
@@ -28,11 +28,11 @@ pub fn needed_by(message: &dyn Any) -> FeatureLevel {
 /// A payload that was damaged on the way needs no level.
 fn of(kind: raft::Kind, payload: &[u8]) -> FeatureLevel {
     let kind = match kind {
-        raft::Kind::Records => Kind::Records,
-        raft::Kind::Command => Kind::Command,
+        raft::Kind::Records => EntryKind::Records,
+        raft::Kind::Command => EntryKind::Command,
         _ => return FeatureLevel::FIRST,
     };
-    Decoded::of(kind, payload).map(|decoded| decoded.level()).unwrap_or_default()
+    DecodedPayload::of(kind, payload).map(|decoded| decoded.level()).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -48,7 +48,7 @@ mod tests {
         let entry = raft::Entry { kind: raft::Kind::Command.into(), payload: payload.clone(), ..Default::default() };
         let mut checkpoint = Checkpoint::default();
         checkpoint.state.level = next;
-        let checkpoint = Pieces::of(&checkpoint, 10).at(0).into_bytes();
+        let checkpoint = CheckpointPieces::of(&checkpoint, 10).at(0).into_bytes();
         let messages: [(Box<dyn Any>, _); 4] = [
             (Box::new(raft::AppendRequest { entries: vec![entry], ..Default::default() }), next),
             (Box::new(raft::ForwardRequest { command: true, payload, ..Default::default() }), next),

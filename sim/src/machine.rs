@@ -11,8 +11,8 @@ use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use rand::Rng as _;
-use seedlog_agent::{Agent, GossipKeys, Passwords, StartError, StopReason};
-use seedlog_raft::ProduceError;
+use seedlog_agent::{Agent, GossipKeys, PasswordSettings, StartError, StopReason};
+use seedlog_raft::ProposeError;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::{Mutex, sim, watch};
@@ -405,7 +405,7 @@ impl Host {
         config.gossip_keys = self.key_file.clone();
         if let Some(policy) = &self.policy {
             config.acl = Some(policy.acl().await);
-            config.passwords = Passwords { is_enabled: self.plan.workload.users, iterations_min: 1 };
+            config.passwords = PasswordSettings { is_enabled: self.plan.workload.users, iterations_min: 1 };
         }
         config
     }
@@ -438,7 +438,7 @@ impl Host {
             madsim::time::sleep(USE_NEXT_EVERY).await;
             match agent.node().submit_command(Command::Next).await {
                 Ok(_) => self.world.fired("next_committed"),
-                Err(ProduceError::Unreadable { .. }) => self.world.fired("next_refused"),
+                Err(ProposeError::Unreadable { .. }) => self.world.fired("next_refused"),
                 Err(_) => {}
             }
         }

@@ -1,6 +1,6 @@
 //! The files of the access control list on each machine.
 
-use seedlog_auth::{Acl, Files, MODEL};
+use seedlog_auth::{Acl, MODEL, PolicyFiles};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
 use std::path::Path;
@@ -59,7 +59,7 @@ impl PolicyDisk {
     }
 
     pub async fn acl(&self) -> Acl {
-        let files = Files { model: "/model.conf".into(), policy: "/policy.csv".into() };
+        let files = PolicyFiles { model: "/model.conf".into(), policy: "/policy.csv".into() };
         Acl::open(Arc::new(self.0.clone()), files).await.expect("a valid policy")
     }
 }

@@ -6,7 +6,7 @@ use crate::world::{Inner, World, now_ns};
 use madsim::task::NodeId;
 use seedlog_log::{AppliedUpTo, WrittenEntry};
 use seedlog_state::Command;
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::invariants::BrokenInvariant;
 use std::fmt::{Debug, Write as _};
 use tracing::field::Field;
@@ -76,7 +76,7 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
         log_time::check_time(state.time_ms.cast_signed(), inner.history.began_ms, now_ns())
             .map_err(|what| Mismatch { check: "log time", what: format!("at entry {}, {what}", entry.id.index) })?;
     }
-    if entry.kind == Kind::Command {
+    if entry.kind == EntryKind::Command {
         if let Ok(Command::ExpireGroups { .. }) = Command::decode(&entry.payload) {
             inner.count("group_expired");
         }

@@ -539,7 +539,9 @@ async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: &Supervisor
         while let Err(what) = space::check(&store_lengths(machine), live_bytes, segment_bytes_max) {
             // The leader may relocate nothing more, and reports this to the operator.
             let held_back = world.leader().and_then(|(_, leader)| leader.broker().status().held_back());
-            if plan.limits.extents > 0 && held_back.is_some_and(|it| it.obstacle == seedlog_broker::Obstacle::Extents) {
+            if plan.limits.extents > 0
+                && held_back.is_some_and(|it| it.obstacle == seedlog_broker::CleanerObstacle::Extents)
+            {
                 return;
             }
             if now_ns() - began > CONVERGE.as_nanos() as u64 {

@@ -69,7 +69,7 @@ impl Mixed {
 }
 
 impl Versions for Mixed {
-    fn have(&self, call: Call<'_>) -> bool {
+    fn both_support_method(&self, call: Call<'_>) -> bool {
         let ends = self.ends(call);
         let have = ends == Ends::None || self.world.lock().to_next_version || self.last.method(call.path).is_some();
         if !have {
@@ -78,7 +78,7 @@ impl Versions for Mixed {
         have
     }
 
-    fn common(&self, call: Call<'_>, is_answer: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
+    fn keep_common_fields(&self, call: Call<'_>, is_answer: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
         if self.world.lock().to_next_version {
             self.check_level(if is_answer { call.client } else { call.server }, &*message);
             return Ok(message);

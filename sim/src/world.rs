@@ -19,7 +19,7 @@ use crate::timeline::{Condition, Recording};
 use crate::trace::Trace;
 use seedlog_agent::Agent;
 use seedlog_broker::Partition;
-use seedlog_raft::{Observation, Unready};
+use seedlog_raft::{NotReadyReason, Observation};
 use seedlog_state::FeatureLevel;
 use seedlog_state::entry::EntryId;
 use seedlog_state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES};
@@ -79,7 +79,7 @@ pub struct Inner {
     /// The nodes' setting of the same name.
     pub in_flight_bytes_max: usize,
     /// By running node: why it is not ready, as it says itself. A node that has not been ready yet is missing.
-    said: BTreeMap<u32, Option<Unready>>,
+    said: BTreeMap<u32, Option<NotReadyReason>>,
     /// By node: when it last became ready.
     ready_ns: BTreeMap<u32, u64>,
     /// By term: what was acknowledged and trimmed before its leader was elected. Every node that follows this leader
@@ -635,14 +635,14 @@ impl World {
         let mut inner = self.lock();
         for (number, agent) in &agents {
             let Some(seen) = seen.get(number) else { continue };
-            let (steps, end) = agent.node().monitor().steps_since(inner.steps.next(seen.node_id));
+            let (steps, end) = agent.node().monitor().trace_events_since(inner.steps.next(seen.node_id));
             inner.steps.see(seen, &steps, end)?;
         }
         Ok(())
     }
 
     /// A running node says why it is not ready, on its own clock. `None`: it is ready.
-    pub fn says(&self, number: u32, why_not: Option<Unready>, heartbeat_ms: u64) {
+    pub fn says(&self, number: u32, why_not: Option<NotReadyReason>, heartbeat_ms: u64) {
         let mut inner = self.lock();
         let ready = why_not.is_none();
         let has_all_fields = !inner.has_old_release();
@@ -673,7 +673,7 @@ impl World {
 
     /// Whether the node says that the cluster has removed it.
     pub fn knows_that_it_is_out(&self, number: u32) -> bool {
-        matches!(self.lock().said.get(&number), Some(Some(Unready::Removed { .. })))
+        matches!(self.lock().said.get(&number), Some(Some(NotReadyReason::Removed { .. })))
     }
 
     /// A client that knows the whole cluster starts to wait for a response, or has it.

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::error::StartError;
 use crate::listeners::{Listeners, drain};
-use crate::start::{self, RunningNode, Started};
+use crate::start::{self, RunningNode, StartedAgent};
 use futures_util::future::BoxFuture;
 use seedlog_broker::Broker;
 use seedlog_gossip::Gossip;
@@ -11,14 +11,14 @@ use seedlog_log::{DataDir, Identity};
 use seedlog_raft::{ChangeError, Node, Role, StopReason};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::{JoinHandle, Mutex, clock};
-use seedlog_server::Stopping;
+use seedlog_server::StopSignal;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a stopping leader waits for another node to take over. Without a successor, the other voters elect one.
-const TRANSFER_MAX: Duration = Duration::from_secs(1);
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running node. Dropping it stops nothing: call [`Agent::shutdown`].
 pub struct Agent {
@@ -29,16 +29,16 @@ pub struct Agent {
     gossip: Option<Gossip>,
     leave_on_stop: bool,
     /// Tells the services that the node stops.
-    stopping: Stopping,
-    serving: Mutex<Option<Serving>>,
+    stopping: StopSignal,
+    resources: Mutex<Option<NodeResources>>,
     #[cfg(feature = "http")]
-    stage: seedlog_runtime::watch::Receiver<seedlog_server::Stage>,
+    stage: seedlog_runtime::watch::Receiver<seedlog_server::NodeStage>,
 }
 
 /// What a stopping node releases, in this order.
-struct Serving {
+struct NodeResources {
     /// Closes the listeners, whose tasks then end.
-    closing: Stopping,
+    closing: StopSignal,
     tasks: Vec<JoinHandle<()>>,
     _data_dir: Arc<Mutex<DataDir>>,
 }
@@ -67,10 +67,10 @@ impl Agent {
         let leave_on_stop = config.leave_on_stop;
         let Some(started) = start::start(config, disk, Box::pin(stop)).await? else { return Ok(None) };
 
-        let Started { listeners, stopping, running } = started;
+        let StartedAgent { listeners, stopping, running } = started;
         let RunningNode { identity, broker, gossip, data_dir } = running;
         let Listeners { rpc_addr, http_addr, tasks, closing, .. } = listeners;
-        let serving = Mutex::new(Some(Serving { closing, tasks, _data_dir: data_dir }));
+        let resources = Mutex::new(Some(NodeResources { closing, tasks, _data_dir: data_dir }));
         Ok(Some(Agent {
             identity,
             rpc_addr,
@@ -79,7 +79,7 @@ impl Agent {
             gossip,
             leave_on_stop,
             stopping,
-            serving,
+            resources,
             #[cfg(feature = "http")]
             stage: listeners.stage,
         }))
@@ -180,13 +180,13 @@ impl Agent {
     fn stop(&self, leaves: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stopping.set();
-            let Some(serving) = self.serving.lock().take() else { return };
+            let Some(resources) = self.resources.lock().take() else { return };
 
             self.hand_over_leadership().await;
 
-            serving.closing.set();
+            resources.closing.set();
             self.node().end_peer_streams();
-            drain(serving.tasks).await;
+            drain(resources.tasks).await;
 
             self.node().shutdown().await;
             match &self.gossip {
@@ -206,10 +206,10 @@ impl Agent {
             return;
         }
 
-        match clock::timeout(TRANSFER_MAX, self.node().membership().transfer_leader(None)).await {
+        match clock::timeout(LEADER_TRANSFER_TIMEOUT, self.node().membership().transfer_leader(None)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::info!(%error, "no other node took over the leadership"),
-            Err(_) => tracing::info!("no other node took over the leadership within {TRANSFER_MAX:?}"),
+            Err(_) => tracing::info!("no other node took over the leadership within {LEADER_TRANSFER_TIMEOUT:?}"),
         }
     }
 }

@@ -6,7 +6,7 @@
 //! nor Raft hears it.
 
 use crate::names::{check_new_name, live_nodes};
-use crate::reports::Reports;
+use crate::reports::ClusterEventLogger;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_raft::{ChangeError, Node, Peer, Role, Status, VOTERS_MAX};
 use seedlog_runtime::clock::{self, Instant};
@@ -17,39 +17,40 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Two voters tolerate no failure. So removing the third one gains nothing, and would keep it out after its return.
+/// Dead voters are not removed below this number. Two voters tolerate no failure, so removing the third would gain
+/// nothing, and would keep it out when it returns.
 const VOTERS_MIN: usize = 3;
 /// The pause before a failed change is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// A change is logged once it has failed this many times in a row. A joining node may still be starting.
-const WARN_AT: u32 = 5;
+const FAILURES_BEFORE_WARNING: u32 = 5;
 /// The longest time between two decisions, for changes that cause no event.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The shortest time between two decisions while a learner catches up, since its progress changes with each record.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a member has not responded to the leader. `None` if it responds.
-type Silence<'a> = &'a dyn Fn(u64) -> Option<Duration>;
+/// Given a node id, returns how long that member has not responded to the leader, or `None` if it responds.
+type UnreachableFor<'a> = &'a dyn Fn(u64) -> Option<Duration>;
 
 /// The changes that have failed, by their description.
-type Failures = BTreeMap<String, Failure>;
+type FailedChanges = BTreeMap<String, ChangeFailure>;
 
 #[derive(Default)]
-struct Failure {
+struct ChangeFailure {
     message: String,
     /// How many consecutive attempts failed with this message.
     count: u32,
 }
 
 /// A member that gossip does not report as alive.
-struct Absence {
+struct MemberAbsence {
     since: Instant,
     /// The member left on purpose.
     has_left: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Change {
+enum AutopilotAction {
     AddLearner(Member),
     /// Makes the learner a voter, in place of a dead voter if there is one.
     Promote {
@@ -64,7 +65,7 @@ enum Change {
         level: FeatureLevel,
     },
     /// Completes an interrupted change to these voters.
-    End {
+    FinishJointChange {
         voters: BTreeSet<u64>,
     },
     Remove {
@@ -73,58 +74,58 @@ enum Change {
     },
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for AutopilotAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Change::AddLearner(member) => {
+            AutopilotAction::AddLearner(member) => {
                 write!(f, "add {} ({:016x}) at {} as a learner", member.name, member.node_id, member.rpc_addr)
             }
-            Change::Promote { node_id, name, replaces: None } => {
+            AutopilotAction::Promote { node_id, name, replaces: None } => {
                 write!(f, "make {name} ({node_id:016x}) a voter, since it has caught up")
             }
-            Change::Promote { node_id, name, replaces: Some(dead) } => {
+            AutopilotAction::Promote { node_id, name, replaces: Some(dead) } => {
                 write!(f, "make {name} ({node_id:016x}) a voter in place of {dead:016x}, which is dead")
             }
-            Change::End { voters } => {
+            AutopilotAction::FinishJointChange { voters } => {
                 let voters: Vec<String> = voters.iter().map(|node_id| format!("{node_id:016x}")).collect();
                 write!(f, "complete the interrupted change to the voters {}", voters.join(", "))
             }
-            Change::Update { node_id, name, level } => {
+            AutopilotAction::Update { node_id, name, level } => {
                 write!(f, "{node_id:016x} is {name} and supports feature level {level}")
             }
-            Change::Remove { node_id, why } => write!(f, "remove {node_id:016x}: {why}"),
+            AutopilotAction::Remove { node_id, why } => write!(f, "remove {node_id:016x}: {why}"),
         }
     }
 }
 
 /// Runs until the node stops. Decides again when gossip or Raft report a change, when a learner makes progress, and
 /// when a grace period ends.
-pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Duration) {
+pub async fn run(node: Node, mut member_updates: watch::Receiver<Arc<Members>>, grace: Duration) {
     let mut changes = node.membership().changes();
     let mut progress = node.membership().changes();
-    let mut reports = Reports::default();
-    let mut failures = Failures::new();
+    let mut event_logger = ClusterEventLogger::default();
+    let mut failures = FailedChanges::new();
     loop {
-        let members = seen.borrow_and_update().clone();
+        let members = member_updates.borrow_and_update().clone();
         let status = node.monitor().status();
         let now = clock::now();
         if let Err(taken) = check_new_name(&status, &members.me.name) {
             return node.fail(taken);
         }
-        reports.update(&node, &status, &members, now);
+        event_logger.update(&node, &status, &members, now);
 
-        let silence = |node_id| node.monitor().unreachable_for(node_id);
+        let unreachable_for = |node_id| node.monitor().unreachable_for(node_id);
         let next_poll = now + POLL_INTERVAL;
-        let wake_at = match decide(&status, &members, &silence, &failures, now, grace) {
+        let wake_at = match decide(&status, &members, &unreachable_for, &failures, now, grace) {
             Some(change) => {
-                if !buggify!("autopilot_hesitates") && carry_out(&node, change, &mut failures).await {
+                if !buggify!("autopilot_hesitates") && apply_change(&node, change, &mut failures).await {
                     continue;
                 }
                 now + RETRY_PAUSE
             }
             None => {
                 failures.clear();
-                grace_over(&status, &members, now, grace).unwrap_or(next_poll)
+                next_grace_end(&status, &members, now, grace).unwrap_or(next_poll)
             }
         };
 
@@ -134,7 +135,7 @@ pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Dur
         };
         select! {
             _ = node.stopped() => return,
-            changed = seen.changed() => if changed.is_err() {
+            changed = member_updates.changed() => if changed.is_err() {
                 return;
             },
             () = changes.cluster_changed() => {}
@@ -145,51 +146,53 @@ pub async fn run(node: Node, mut seen: watch::Receiver<Arc<Members>>, grace: Dur
 }
 
 /// Whether a learner is alive, so that its progress may lead to a decision.
-fn has_live_learner(status: &Status, seen: &Members) -> bool {
-    let is_alive = |node_id| seen.get(node_id).is_some_and(|known| known.is_alive());
+fn has_live_learner(status: &Status, gossip: &Members) -> bool {
+    let is_alive = |node_id| gossip.get(node_id).is_some_and(|known| known.is_alive());
     status.role == Role::Leader && status.members.iter().any(|member| !member.voter && is_alive(member.node_id))
 }
 
 /// The next time at which a member has been gone for the whole grace period.
-fn grace_over(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Instant> {
+fn next_grace_end(status: &Status, gossip: &Members, now: Instant, grace: Duration) -> Option<Instant> {
     if status.role != Role::Leader {
         return None;
     }
     let others = status.members.iter().filter(|member| member.node_id != status.node_id);
-    let absences = others.filter_map(|member| absence(seen, member.node_id));
+    let absences = others.filter_map(|member| absence(gossip, member.node_id));
     // A member that is still listed after its grace period is needed for the majority. Only a gossip update changes
     // that.
     absences.map(|absence| absence.since + grace).filter(|end| *end > now).min()
 }
 
 /// `None` if the member is alive.
-fn absence(seen: &Members, node_id: u64) -> Option<Absence> {
-    match seen.get(node_id).map(|known| known.state) {
+fn absence(gossip: &Members, node_id: u64) -> Option<MemberAbsence> {
+    match gossip.get(node_id).map(|known| known.state) {
         Some(State::Alive) => None,
-        Some(State::Left { at }) => Some(Absence { since: at, has_left: true }),
-        Some(State::Dead { since }) => Some(Absence { since, has_left: false }),
+        Some(State::Left { at }) => Some(MemberAbsence { since: at, has_left: true }),
+        Some(State::Dead { since }) => Some(MemberAbsence { since, has_left: false }),
         // Gossip does not report nodes that died before this node started.
-        None => Some(Absence { since: seen.started, has_left: false }),
+        None => Some(MemberAbsence { since: gossip.started, has_left: false }),
     }
 }
 
-/// Returns whether the change was made, so that the next decision can follow at once.
-async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool {
+/// Makes the change, and records a failure in `failures`. Returns whether it succeeded.
+async fn apply_change(node: &Node, change: AutopilotAction, failures: &mut FailedChanges) -> bool {
     let done = match &change {
-        Change::AddLearner(member) => {
+        AutopilotAction::AddLearner(member) => {
             let name = member.name.clone();
             let rpc_addr = member.rpc_addr.clone();
             let peer = Peer { name, rpc_addr, level: FeatureLevel(member.level) };
             node.membership().add_learner(member.node_id, peer).await
         }
-        Change::Promote { node_id, replaces, .. } => {
+        AutopilotAction::Promote { node_id, replaces, .. } => {
             node.membership().change_voters(BTreeSet::from([*node_id]), replaces.iter().copied().collect()).await
         }
-        Change::Update { node_id, name, level } => {
+        AutopilotAction::Update { node_id, name, level } => {
             node.membership().update_member(*node_id, name.clone(), *level).await
         }
-        Change::End { .. } => node.membership().change_voters(BTreeSet::new(), BTreeSet::new()).await,
-        Change::Remove { node_id, .. } => node.membership().remove_at_once(*node_id).await,
+        AutopilotAction::FinishJointChange { .. } => {
+            node.membership().change_voters(BTreeSet::new(), BTreeSet::new()).await
+        }
+        AutopilotAction::Remove { node_id, .. } => node.membership().remove_at_once(*node_id).await,
     };
 
     match done {
@@ -204,10 +207,10 @@ async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool
             let message = format!("could not {change}: {error}");
             let failure = failures.entry(change.to_string()).or_default();
             if message != failure.message {
-                *failure = Failure { message, count: 0 };
+                *failure = ChangeFailure { message, count: 0 };
             }
             failure.count += 1;
-            if failure.count == WARN_AT {
+            if failure.count == FAILURES_BEFORE_WARNING {
                 tracing::warn!("{}; trying again", failure.message);
             }
         }
@@ -218,37 +221,37 @@ async fn carry_out(node: &Node, change: Change, failures: &mut Failures) -> bool
 /// The next change to make, if this node is the leader.
 fn decide(
     status: &Status,
-    seen: &Members,
-    silence: Silence<'_>,
-    failures: &Failures,
+    gossip: &Members,
+    unreachable_for: UnreachableFor<'_>,
+    failures: &FailedChanges,
     now: Instant,
     grace: Duration,
-) -> Option<Change> {
+) -> Option<AutopilotAction> {
     if status.role != Role::Leader {
         return None;
     }
-    if let Some(voters) = &status.halfway_to {
-        return Some(Change::End { voters: voters.clone() });
+    if let Some(voters) = &status.joint_target_voters {
+        return Some(AutopilotAction::FinishJointChange { voters: voters.clone() });
     }
-    if let Some(update) = member_to_update(status, seen) {
+    if let Some(update) = member_to_update(status, gossip) {
         return Some(update);
     }
 
     // A node that cannot be added must not hold up the other changes.
-    let failure_count = |change: &Change| failures.get(&change.to_string()).map_or(0, |failure| failure.count);
-    let addition = learners_to_add(status, seen, silence).into_iter().min_by_key(failure_count);
+    let failure_count = |change: &AutopilotAction| failures.get(&change.to_string()).map_or(0, |failure| failure.count);
+    let addition = learners_to_add(status, gossip, unreachable_for).into_iter().min_by_key(failure_count);
     if addition.as_ref().is_some_and(|addition| failure_count(addition) == 0) {
         return addition;
     }
 
-    learner_to_promote(status, seen, silence)
-        .or_else(|| member_to_remove(status, seen, silence, now, grace))
+    learner_to_promote(status, gossip, unreachable_for)
+        .or_else(|| member_to_remove(status, gossip, unreachable_for, now, grace))
         .or(addition)
 }
 
 /// A member that reports a different name or feature level than the membership records.
-fn member_to_update(status: &Status, seen: &Members) -> Option<Change> {
-    for node in live_nodes(seen).chain([&seen.me]) {
+fn member_to_update(status: &Status, gossip: &Members) -> Option<AutopilotAction> {
+    for node in live_nodes(gossip).chain([&gossip.me]) {
         let Some(member) = status.members.iter().find(|member| member.node_id == node.node_id) else { continue };
 
         // A member never takes another member's name.
@@ -256,50 +259,54 @@ fn member_to_update(status: &Status, seen: &Members) -> Option<Change> {
         let name = if is_taken { &member.name } else { &node.name };
         let level = FeatureLevel(node.level);
         if *name != member.name || level != member.level {
-            return Some(Change::Update { node_id: node.node_id, name: name.clone(), level });
+            return Some(AutopilotAction::Update { node_id: node.node_id, name: name.clone(), level });
         }
     }
     None
 }
 
 /// The live nodes that ask to join this cluster and are allowed to.
-fn learners_to_add(status: &Status, seen: &Members, silence: Silence<'_>) -> Vec<Change> {
+fn learners_to_add(status: &Status, gossip: &Members, unreachable_for: UnreachableFor<'_>) -> Vec<AutopilotAction> {
     let mut additions = Vec::new();
-    for node in live_nodes(seen) {
-        let is_ours = node.cluster_id == seen.me.cluster_id && node.cluster_id != 0;
+    for node in live_nodes(gossip) {
+        let is_ours = node.cluster_id == gossip.me.cluster_id && node.cluster_id != 0;
         let is_member = status.members.iter().any(|member| member.node_id == node.node_id);
         // A node that is too old stops by itself.
         let is_new_enough = node.level >= status.level.0;
-        // So does a node with the name of a running member, as soon as its gossip hears that member.
-        let runs = |node_id| is_alive(status, seen, node_id) || silence(node_id).is_none();
-        let is_taken = status.members.iter().any(|m| m.name == node.name && runs(m.node_id));
+        // A node with the name of a running member also stops by itself, once it hears that member by gossip.
+        let is_running = |node_id| is_alive(status, gossip, node_id) || unreachable_for(node_id).is_none();
+        let is_taken = status.members.iter().any(|m| m.name == node.name && is_running(m.node_id));
         if is_ours && node.joining && !is_member && is_new_enough && !is_taken {
-            additions.push(Change::AddLearner(node.clone()));
+            additions.push(AutopilotAction::AddLearner(node.clone()));
         }
     }
     additions
 }
 
 /// This node counts as alive, although gossip lists only the other nodes.
-fn is_alive(status: &Status, seen: &Members, node_id: u64) -> bool {
-    node_id == status.node_id || seen.get(node_id).is_some_and(|known| known.is_alive())
+fn is_alive(status: &Status, gossip: &Members, node_id: u64) -> bool {
+    node_id == status.node_id || gossip.get(node_id).is_some_and(|known| known.is_alive())
 }
 
 /// A live learner that has caught up becomes a voter. If a dead voter has the same name, the learner replaces it.
 /// If that voter is alive, the learner waits.
-fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> Option<Change> {
-    let is_alive = |node_id| is_alive(status, seen, node_id);
+fn learner_to_promote(
+    status: &Status,
+    gossip: &Members,
+    unreachable_for: UnreachableFor<'_>,
+) -> Option<AutopilotAction> {
+    let is_alive = |node_id| is_alive(status, gossip, node_id);
     let voters = status.members.iter().filter(|member| member.voter).count();
     for learner in status.members.iter().filter(|member| !member.voter && is_alive(member.node_id)) {
         if learner.matched_index < Some(status.caught_up_index) {
             continue;
         }
         let replaces = status.members.iter().find(|m| m.voter && m.name == learner.name).map(|m| m.node_id);
-        if replaces.is_some_and(|namesake| is_alive(namesake) || silence(namesake).is_none()) {
+        if replaces.is_some_and(|namesake| is_alive(namesake) || unreachable_for(namesake).is_none()) {
             continue;
         }
         if replaces.is_some() || voters < VOTERS_MAX {
-            return Some(Change::Promote { node_id: learner.node_id, name: learner.name.clone(), replaces });
+            return Some(AutopilotAction::Promote { node_id: learner.node_id, name: learner.name.clone(), replaces });
         }
     }
     None
@@ -309,37 +316,40 @@ fn learner_to_promote(status: &Status, seen: &Members, silence: Silence<'_>) -> 
 /// is removed only if a majority of the remaining voters is alive.
 fn member_to_remove(
     status: &Status,
-    seen: &Members,
-    silence: Silence<'_>,
+    gossip: &Members,
+    unreachable_for: UnreachableFor<'_>,
     now: Instant,
     grace: Duration,
-) -> Option<Change> {
-    let is_alive = |node_id| is_alive(status, seen, node_id);
+) -> Option<AutopilotAction> {
+    let is_alive = |node_id| is_alive(status, gossip, node_id);
     let voters = status.members.iter().filter(|member| member.voter).count();
-    let can_do_without = |gone: u64| {
+    let has_majority_without = |gone: u64| {
         let rest = || status.members.iter().filter(|member| member.voter && member.node_id != gone);
         rest().filter(|member| is_alive(member.node_id)).count() > rest().count() / 2
     };
     for member in status.members.iter().filter(|member| member.node_id != status.node_id) {
         let node_id = member.node_id;
-        // The voter was away when the learner joined. The learner must not replace it at its next restart.
+        // A learner can join with the name of a voter that is down. If that voter returns, remove the learner, which
+        // would otherwise replace the voter the next time it restarts.
         let namesake = |m: &&seedlog_raft::Member| m.voter && m.node_id != node_id && m.name == member.name;
-        let is_heard = |m: &seedlog_raft::Member| m.matched_index.is_some() && silence(m.node_id).is_none();
-        let runs = |m: &seedlog_raft::Member| m.node_id == status.node_id || (is_alive(m.node_id) && is_heard(m));
-        if !member.voter && status.members.iter().filter(namesake).any(runs) {
-            return Some(Change::Remove { node_id, why: "a running voter has its name" });
+        let is_heard = |m: &seedlog_raft::Member| m.matched_index.is_some() && unreachable_for(m.node_id).is_none();
+        let is_running = |m: &seedlog_raft::Member| m.node_id == status.node_id || (is_alive(m.node_id) && is_heard(m));
+        if !member.voter && status.members.iter().filter(namesake).any(is_running) {
+            return Some(AutopilotAction::Remove { node_id, why: "a running voter has its name" });
         }
 
-        let Some(Absence { since, has_left }) = absence(seen, node_id) else { continue };
-        if member.voter && !can_do_without(node_id) {
+        let Some(MemberAbsence { since, has_left }) = absence(gossip, node_id) else { continue };
+        if member.voter && !has_majority_without(node_id) {
             continue;
         }
         if has_left {
-            return Some(Change::Remove { node_id, why: "it has left" });
+            return Some(AutopilotAction::Remove { node_id, why: "it has left" });
         }
-        let Some(dead_for) = silence(node_id).map(|silence| silence.min(now - since)) else { continue };
+        let Some(dead_for) = unreachable_for(node_id).map(|silence| silence.min(now - since)) else {
+            continue;
+        };
         if dead_for >= grace && (!member.voter || voters > VOTERS_MIN) {
-            return Some(Change::Remove { node_id, why: "it has been dead for the whole grace period" });
+            return Some(AutopilotAction::Remove { node_id, why: "it has been dead for the whole grace period" });
         }
     }
     None
@@ -348,13 +358,13 @@ fn member_to_remove(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_gossip::Known;
+    use seedlog_gossip::KnownNode;
 
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// The decision if no member responds to the leader's calls, so that gossip alone counts.
-    fn decide(status: &Status, seen: &Members, now: Instant, grace: Duration) -> Option<Change> {
-        super::decide(status, seen, &|_| Some(Duration::MAX), &Failures::new(), now, grace)
+    fn decide(status: &Status, gossip: &Members, now: Instant, grace: Duration) -> Option<AutopilotAction> {
+        super::decide(status, gossip, &|_| Some(Duration::MAX), &FailedChanges::new(), now, grace)
     }
 
     fn member(node_id: u64) -> Member {
@@ -396,9 +406,10 @@ mod tests {
             appended_records: 0,
             level: FeatureLevel::FIRST,
             members: members.collect(),
-            halfway_to: None,
+            joint_target_voters: None,
         };
-        let known = |(id, state): &(u64, State)| (*id, Known { member: member(*id), state: *state, incarnation: 1 });
+        let known =
+            |(id, state): &(u64, State)| (*id, KnownNode { member: member(*id), state: *state, incarnation: 1 });
         let others = others.iter().map(known).collect();
         (status, Members { me: member(1), started, others, join: BTreeMap::new(), copy: None })
     }
@@ -406,66 +417,66 @@ mod tests {
     #[tokio::test]
     async fn a_non_member_of_the_cluster_becomes_a_learner_and_one_of_another_does_not() {
         let now = clock::now();
-        let (status, mut seen) = world(&[(1, true)], &[(2, State::Alive)], now);
-        assert_eq!(decide(&status, &seen, now, HOUR), Some(Change::AddLearner(member(2))));
-        seen.others.get_mut(&2).unwrap().member.cluster_id = 8;
-        assert_eq!(decide(&status, &seen, now, HOUR), None);
-        seen.others.get_mut(&2).unwrap().member.cluster_id = 0;
-        assert_eq!(decide(&status, &seen, now, HOUR), None);
+        let (status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
+        assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(2))));
+        gossip.others.get_mut(&2).unwrap().member.cluster_id = 8;
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
+        gossip.others.get_mut(&2).unwrap().member.cluster_id = 0;
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
     #[tokio::test]
     async fn a_node_that_cannot_be_added_holds_up_no_other_change() {
         let now = clock::now();
         let alive = [2, 3, 4].map(|node_id| (node_id, State::Alive));
-        let add = |node_id| Change::AddLearner(member(node_id));
+        let add = |node_id| AutopilotAction::AddLearner(member(node_id));
         let next = |is_voter, counts: [u32; 2]| {
-            let (status, seen) = world(&[(1, true), (2, is_voter)], &alive, now);
+            let (status, gossip) = world(&[(1, true), (2, is_voter)], &alive, now);
             let failures = (3..)
                 .zip(counts)
-                .map(|(id, count)| (add(id).to_string(), Failure { message: String::new(), count }))
+                .map(|(id, count)| (add(id).to_string(), ChangeFailure { message: String::new(), count }))
                 .collect();
-            super::decide(&status, &seen, &|_| None, &failures, now, HOUR).unwrap()
+            super::decide(&status, &gossip, &|_| None, &failures, now, HOUR).unwrap()
         };
         assert_eq!(next(false, [1, 0]), add(4));
-        assert!(matches!(next(false, [1, 1]), Change::Promote { node_id: 2, .. }));
+        assert!(matches!(next(false, [1, 1]), AutopilotAction::Promote { node_id: 2, .. }));
         assert_eq!((next(true, [1, 1]), next(true, [2, 1])), (add(3), add(4)));
     }
 
     #[tokio::test]
     async fn the_leader_notes_the_level_of_each_member_and_adds_no_node_that_is_too_old() {
         let now = clock::now();
-        let (mut status, mut seen) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
+        let (mut status, mut gossip) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
         let newer = FeatureLevel(FeatureLevel::FIRST.0 + 1);
-        let noted = |node_id| Some(Change::Update { node_id, name: member(node_id).name, level: newer });
-        seen.others.get_mut(&2).unwrap().member.level = newer.0;
-        assert_eq!(decide(&status, &seen, now, HOUR), noted(2));
+        let noted = |node_id| Some(AutopilotAction::Update { node_id, name: member(node_id).name, level: newer });
+        gossip.others.get_mut(&2).unwrap().member.level = newer.0;
+        assert_eq!(decide(&status, &gossip, now, HOUR), noted(2));
         status.members[1].level = newer;
-        seen.me.level = newer.0;
-        assert_eq!(decide(&status, &seen, now, HOUR), noted(1));
+        gossip.me.level = newer.0;
+        assert_eq!(decide(&status, &gossip, now, HOUR), noted(1));
         status.members[0].level = newer;
-        assert_eq!(decide(&status, &seen, now, HOUR), Some(Change::AddLearner(member(3))));
+        assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(3))));
         status.level = newer;
-        assert_eq!(decide(&status, &seen, now, HOUR), None);
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
     #[tokio::test]
     async fn a_removed_node_is_not_added_again() {
         let now = clock::now();
-        let (status, mut seen) = world(&[(1, true)], &[(2, State::Alive)], now);
-        seen.others.get_mut(&2).unwrap().member.joining = false;
-        assert_eq!(decide(&status, &seen, now, HOUR), None);
+        let (status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
+        gossip.others.get_mut(&2).unwrap().member.joining = false;
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
     #[tokio::test]
     async fn a_learner_votes_once_it_has_caught_up() {
         let now = clock::now();
-        let (mut status, seen) = world(&[(1, true), (2, false)], &[(2, State::Alive)], now);
-        let promoted = Change::Promote { node_id: 2, name: "node-2".into(), replaces: None };
-        assert_eq!(decide(&status, &seen, now, HOUR), Some(promoted));
+        let (mut status, gossip) = world(&[(1, true), (2, false)], &[(2, State::Alive)], now);
+        let promoted = AutopilotAction::Promote { node_id: 2, name: "node-2".into(), replaces: None };
+        assert_eq!(decide(&status, &gossip, now, HOUR), Some(promoted));
         for behind in [None, Some(10)] {
             status.members[1].matched_index = behind;
-            assert_eq!(decide(&status, &seen, now, HOUR), None);
+            assert_eq!(decide(&status, &gossip, now, HOUR), None);
         }
     }
 
@@ -475,9 +486,9 @@ mod tests {
         // Node 13 has the name of node 3.
         let members = [(1, true), (2, true), (3, true), (13, false)];
         let others = [(2, State::Alive), (3, State::Dead { since: now }), (13, State::Alive)];
-        let (status, seen) = world(&members, &others, now);
-        let promoted = Change::Promote { node_id: 13, name: "node-3".into(), replaces: Some(3) };
-        assert_eq!(decide(&status, &seen, now, HOUR), Some(promoted));
+        let (status, gossip) = world(&members, &others, now);
+        let promoted = AutopilotAction::Promote { node_id: 13, name: "node-3".into(), replaces: Some(3) };
+        assert_eq!(decide(&status, &gossip, now, HOUR), Some(promoted));
     }
 
     #[tokio::test]
@@ -486,26 +497,33 @@ mod tests {
         let alive = State::Alive;
         let dead = State::Dead { since: now };
         // Node 13 has the name of node 3.
-        let decided = |more: &[(u64, bool)], third, silence: Option<Duration>| {
-            let (status, seen) =
+        let decided = |more: &[(u64, bool)], third, unreachable_for: Option<Duration>| {
+            let (status, gossip) =
                 world(&[&[(1, true), (2, true)], more].concat(), &[(2, alive), (3, third), (13, alive)], now);
-            super::decide(&status, &seen, &|node_id| silence.filter(|_| node_id == 3), &Failures::new(), now, HOUR)
+            super::decide(
+                &status,
+                &gossip,
+                &|node_id| unreachable_for.filter(|_| node_id == 3),
+                &FailedChanges::new(),
+                now,
+                HOUR,
+            )
         };
         let heard = None;
         let silent = Some(HOUR / 2);
         assert_eq!(decided(&[(3, true)], alive, silent), None);
         assert_eq!(decided(&[(3, true)], dead, heard), None);
-        assert_eq!(decided(&[(3, true)], dead, silent), Some(Change::AddLearner(member(13))));
+        assert_eq!(decided(&[(3, true)], dead, silent), Some(AutopilotAction::AddLearner(member(13))));
         assert_eq!(decided(&[(3, true), (13, false)], alive, silent), None);
         assert_eq!(decided(&[(3, true), (13, true)], dead, silent), None);
-        let removed = |node_id| Some(Change::Remove { node_id, why: "a running voter has its name" });
+        let removed = |node_id| Some(AutopilotAction::Remove { node_id, why: "a running voter has its name" });
         assert_eq!(decided(&[(3, true), (13, false)], alive, heard), removed(13));
         assert_eq!(decided(&[(3, false), (13, true)], dead, silent), removed(3));
 
-        let (status, mut seen) = world(&[(1, true), (2, true)], &[(2, alive)], now);
-        seen.me.name = "node-2".into();
+        let (status, mut gossip) = world(&[(1, true), (2, true)], &[(2, alive)], now);
+        gossip.me.name = "node-2".into();
         assert_eq!(["node-1", "node-2", "new"].map(|name| check_new_name(&status, name).is_ok()), [true, false, true]);
-        assert_eq!(decide(&status, &seen, now, HOUR), None);
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
     #[tokio::test]
@@ -513,11 +531,11 @@ mod tests {
         let now = clock::now();
         let members = [(1, true), (2, true), (3, true), (13, false)];
         let others = [(2, State::Alive), (3, State::Dead { since: now }), (13, State::Alive)];
-        let (status, seen) = world(&members, &others, now);
-        assert_eq!(super::decide(&status, &seen, &|_| None, &Failures::new(), now + HOUR, HOUR), None);
+        let (status, gossip) = world(&members, &others, now);
+        assert_eq!(super::decide(&status, &gossip, &|_| None, &FailedChanges::new(), now + HOUR, HOUR), None);
         // The grace period begins with its last response.
-        let (status, seen) = world(&[(1, true), (2, true), (3, false)], &others[..2], now);
-        assert_eq!(super::decide(&status, &seen, &|_| Some(HOUR / 2), &Failures::new(), now + HOUR, HOUR), None);
+        let (status, gossip) = world(&[(1, true), (2, true), (3, false)], &others[..2], now);
+        assert_eq!(super::decide(&status, &gossip, &|_| Some(HOUR / 2), &FailedChanges::new(), now + HOUR, HOUR), None);
     }
 
     #[tokio::test]
@@ -525,26 +543,26 @@ mod tests {
         let now = clock::now();
         let members = [(1, true), (2, true), (3, true), (4, true)];
         let state = |state| world(&members, &[(2, State::Alive), (3, state), (4, State::Alive)], now);
-        let (status, seen) = state(State::Dead { since: now });
-        assert_eq!(decide(&status, &seen, now + HOUR / 2, HOUR), None);
-        assert!(matches!(decide(&status, &seen, now + HOUR, HOUR), Some(Change::Remove { node_id: 3, .. })));
-        let (status, seen) = state(State::Left { at: now });
-        assert!(matches!(decide(&status, &seen, now, HOUR), Some(Change::Remove { node_id: 3, .. })));
+        let (status, gossip) = state(State::Dead { since: now });
+        assert_eq!(decide(&status, &gossip, now + HOUR / 2, HOUR), None);
+        assert!(matches!(decide(&status, &gossip, now + HOUR, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        let (status, gossip) = state(State::Left { at: now });
+        assert!(matches!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
         // Gossip never reported node 3, so its grace period begins when this node started.
-        let (status, seen) = world(&members, &[(2, State::Alive), (4, State::Alive)], now);
-        assert_eq!(decide(&status, &seen, now + HOUR / 2, HOUR), None);
-        assert!(matches!(decide(&status, &seen, now + HOUR, HOUR), Some(Change::Remove { node_id: 3, .. })));
+        let (status, gossip) = world(&members, &[(2, State::Alive), (4, State::Alive)], now);
+        assert_eq!(decide(&status, &gossip, now + HOUR / 2, HOUR), None);
+        assert!(matches!(decide(&status, &gossip, now + HOUR, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
     }
 
     #[tokio::test]
     async fn one_of_three_voters_is_removed_only_if_it_asks_to_leave() {
         let now = clock::now();
         let decided = |state| {
-            let (status, seen) = world(&[(1, true), (2, true), (3, true)], &[(2, State::Alive), (3, state)], now);
-            decide(&status, &seen, now + HOUR, HOUR)
+            let (status, gossip) = world(&[(1, true), (2, true), (3, true)], &[(2, State::Alive), (3, state)], now);
+            decide(&status, &gossip, now + HOUR, HOUR)
         };
         assert_eq!(decided(State::Dead { since: now }), None);
-        assert!(matches!(decided(State::Left { at: now }), Some(Change::Remove { node_id: 3, .. })));
+        assert!(matches!(decided(State::Left { at: now }), Some(AutopilotAction::Remove { node_id: 3, .. })));
     }
 
     #[tokio::test]
@@ -552,12 +570,12 @@ mod tests {
         let now = clock::now();
         let members = [(1, true), (2, true), (3, true), (4, true)];
         let dead = |ago| State::Dead { since: now - ago };
-        let (mut status, seen) = world(&members, &[(2, State::Alive), (3, dead(HOUR / 4)), (4, dead(HOUR / 2))], now);
-        assert_eq!(grace_over(&status, &seen, now, HOUR), Some(now + HOUR / 2));
-        assert_eq!(grace_over(&status, &seen, now + HOUR / 2, HOUR), Some(now + 3 * HOUR / 4));
-        assert_eq!(grace_over(&status, &seen, now + HOUR, HOUR), None);
+        let (mut status, gossip) = world(&members, &[(2, State::Alive), (3, dead(HOUR / 4)), (4, dead(HOUR / 2))], now);
+        assert_eq!(next_grace_end(&status, &gossip, now, HOUR), Some(now + HOUR / 2));
+        assert_eq!(next_grace_end(&status, &gossip, now + HOUR / 2, HOUR), Some(now + 3 * HOUR / 4));
+        assert_eq!(next_grace_end(&status, &gossip, now + HOUR, HOUR), None);
         status.role = Role::Follower;
-        assert_eq!(grace_over(&status, &seen, now, HOUR), None);
+        assert_eq!(next_grace_end(&status, &gossip, now, HOUR), None);
     }
 
     #[tokio::test]
@@ -565,26 +583,29 @@ mod tests {
         let now = clock::now();
         let dead = State::Dead { since: now };
         let members = [(1, true), (2, true), (3, true), (4, true)];
-        let (status, seen) = world(&members, &[(2, State::Alive), (3, dead), (4, dead)], now);
-        assert!(matches!(decide(&status, &seen, now + HOUR, HOUR), Some(Change::Remove { node_id: 3, .. })));
-        let (status, seen) = world(&members, &[(2, dead), (3, dead), (4, dead)], now);
-        assert_eq!(decide(&status, &seen, now + HOUR, HOUR), None);
+        let (status, gossip) = world(&members, &[(2, State::Alive), (3, dead), (4, dead)], now);
+        assert!(matches!(decide(&status, &gossip, now + HOUR, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        let (status, gossip) = world(&members, &[(2, dead), (3, dead), (4, dead)], now);
+        assert_eq!(decide(&status, &gossip, now + HOUR, HOUR), None);
     }
 
     #[tokio::test]
     async fn a_change_that_was_left_half_done_is_ended_before_anything_else() {
         let now = clock::now();
-        let (mut status, seen) =
+        let (mut status, gossip) =
             world(&[(1, true), (2, true), (3, true)], &[(2, State::Alive), (4, State::Alive)], now);
-        status.halfway_to = Some(BTreeSet::from([1, 2]));
-        assert_eq!(decide(&status, &seen, now, HOUR), Some(Change::End { voters: BTreeSet::from([1, 2]) }));
+        status.joint_target_voters = Some(BTreeSet::from([1, 2]));
+        assert_eq!(
+            decide(&status, &gossip, now, HOUR),
+            Some(AutopilotAction::FinishJointChange { voters: BTreeSet::from([1, 2]) })
+        );
     }
 
     #[tokio::test]
     async fn only_the_leader_decides() {
         let now = clock::now();
-        let (mut status, seen) = world(&[(1, true)], &[(2, State::Alive)], now);
+        let (mut status, gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
         status.role = Role::Follower;
-        assert_eq!(decide(&status, &seen, now, HOUR), None);
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 }

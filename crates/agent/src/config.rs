@@ -7,7 +7,7 @@ use seedlog_runtime::disk::open_files_max;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_runtime::tls::ServerTls;
 use seedlog_runtime::watch;
-use seedlog_server::{AutoCreate, BadLimit, ClientAddrs, Limits, Passwords, Program};
+use seedlog_server::{AutoCreate, BadLimit, ClientAddrs, HostProgram, Limits, PasswordSettings};
 use seedlog_state::FeatureLevel;
 use seedlog_trace::Tracer;
 use std::collections::BTreeSet;
@@ -55,11 +55,11 @@ pub struct Config {
     /// The access control list. None: every client that reaches a port may do everything.
     pub acl: Option<Acl>,
     /// Logins with a password. They need `acl`, and a `tls` that makes the client's certificate optional.
-    pub passwords: Passwords,
+    pub passwords: PasswordSettings,
     /// The gossip addresses of other nodes, `host:port`. Names are resolved each time.
     pub join: Vec<String>,
-    /// Whether a node that hears other new nodes listens for an older cluster before it bootstraps one, as a node that
-    /// is alone does. This is not needed if `join` names every node that the cluster will ever have.
+    /// Whether to listen for an existing cluster before bootstrapping even if other new nodes are present. A node that
+    /// is alone listens regardless. This is not needed if `join` names every node that the cluster will ever have.
     pub founders_listen: bool,
     /// How long a voter must be dead before the cluster removes it. It is removed only if the others have a live
     /// majority.
@@ -93,7 +93,7 @@ pub struct Config {
     /// Keeps the traces of calls. Off by default.
     pub tracer: Tracer,
     /// What the program that runs the node adds to its diagnosis.
-    pub program: Option<Arc<dyn Program>>,
+    pub program: Option<Arc<dyn HostProgram>>,
 }
 
 /// How many closed segments a node keeps open: a sixteenth of the file descriptors, and at most `default`.
@@ -123,7 +123,7 @@ impl Config {
             tls: None,
             dialer: Dialer::default(),
             acl: None,
-            passwords: Passwords::default(),
+            passwords: PasswordSettings::default(),
             join: Vec::new(),
             founders_listen: true,
             dead_server_grace: Duration::from_secs(24 * 3600),
@@ -214,7 +214,7 @@ impl BadConfig {
 
 /// What a batch needs in a Raft entry beyond the bytes that the API counts.
 pub(crate) const BATCH_OVERHEAD_BYTES: u64 = 64;
-const NODE_NAME_MAX: usize = 255;
+const NODE_NAME_CHARS_MAX: usize = 255;
 /// The size of an entry in a segment's index.
 const INDEX_ROW_BYTES: u64 = 16;
 
@@ -235,9 +235,9 @@ impl Config {
         if !self.data_dir.is_absolute() {
             return Err(BadConfig::DataDir { given: self.data_dir.clone() });
         }
-        let has_valid_length = (1..=NODE_NAME_MAX).contains(&self.node_name.chars().count());
+        let has_valid_length = (1..=NODE_NAME_CHARS_MAX).contains(&self.node_name.chars().count());
         if !has_valid_length || self.node_name.chars().any(char::is_control) {
-            return Err(BadConfig::NodeName { given: self.node_name.clone(), max: NODE_NAME_MAX });
+            return Err(BadConfig::NodeName { given: self.node_name.clone(), max: NODE_NAME_CHARS_MAX });
         }
 
         self.check_ranges()?;
@@ -306,7 +306,7 @@ impl Config {
     }
 
     fn check_addresses(&self) -> Result<(), BadConfig> {
-        if self.client_addrs.as_ref().is_some_and(|addrs| addrs.of(&self.node_name).is_none()) {
+        if self.client_addrs.as_ref().is_some_and(|addrs| addrs.of_node(&self.node_name).is_none()) {
             return Err(BadConfig::NoClientAddr { name: self.node_name.clone() });
         }
 

@@ -3,7 +3,7 @@
 use seedlog_gossip::{BadKeys, Keys};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::watch;
-use seedlog_runtime::watched_files::{Unreadable, WatchedFiles};
+use seedlog_runtime::watched_files::{UnreadableFile, WatchedFiles};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadKeyFile {
     #[error(transparent)]
-    Unreadable(#[from] Unreadable),
+    Unreadable(#[from] UnreadableFile),
     #[error("{}: {error}", path.display())]
     Keys { path: PathBuf, error: BadKeys },
 }
@@ -22,13 +22,13 @@ pub enum BadKeyFile {
 /// # Errors
 /// If the file cannot be read, or a line is not a valid key.
 pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<watch::Receiver<Keys>, BadKeyFile> {
-    let (mut file, read) = WatchedFiles::open(disk, vec![path.clone()]).await?;
-    let (sender, keys) = watch::channel(parse(&path, &read)?);
+    let (mut file, contents) = WatchedFiles::open(disk, vec![path.clone()]).await?;
+    let (sender, keys) = watch::channel(parse(&path, &contents)?);
 
     drop(seedlog_runtime::spawn(async move {
         loop {
-            let read = file.changed().await.map_err(BadKeyFile::from);
-            let keys = read.and_then(|read| parse(&path, &read));
+            let contents = file.changed().await.map_err(BadKeyFile::from);
+            let keys = contents.and_then(|contents| parse(&path, &contents));
             file.note_rejection(keys.as_ref().err());
             match keys {
                 Ok(keys) => sender.send(keys),
@@ -39,7 +39,7 @@ pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<wat
     Ok(keys)
 }
 
-fn parse(path: &Path, read: &[Vec<u8>]) -> Result<Keys, BadKeyFile> {
-    Keys::parse(&String::from_utf8_lossy(&read.concat()))
+fn parse(path: &Path, contents: &[Vec<u8>]) -> Result<Keys, BadKeyFile> {
+    Keys::parse(&String::from_utf8_lossy(&contents.concat()))
         .map_err(|error| BadKeyFile::Keys { path: path.to_owned(), error })
 }

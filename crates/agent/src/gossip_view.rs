@@ -1,4 +1,5 @@
-//! Converts what gossip knows to the types of the API.
+//! Converts gossip's member list and counters to the form in which the crate `server` reports them, so that `server`
+//! need not depend on `gossip`.
 
 use seedlog_api::v1::{Gossip, Liveness, Server};
 use seedlog_gossip::{Counters, Member, Members, State};
@@ -8,28 +9,28 @@ use std::time::Duration;
 /// This node and all others that gossip knows, and what it has counted.
 pub fn gossip_view(members: &Members, counters: Counters) -> GossipView {
     let Counters { foreign, replayed, garbage, suspects, suspicions, .. } = counters;
-    let others = members.others.values().map(|known| server(&known.member, known.state));
+    let others = members.others.values().map(|known| to_api_server(&known.member, known.state));
     GossipView {
-        servers: others.chain([server(&members.me, State::Alive)]).collect(),
+        servers: others.chain([to_api_server(&members.me, State::Alive)]).collect(),
         dropped: vec![("foreign", foreign), ("replayed", replayed), ("garbage", garbage)],
         suspects,
         suspicions,
     }
 }
 
-fn server(member: &Member, state: State) -> Server {
-    let (liveness, gone) = match state {
+fn to_api_server(member: &Member, state: State) -> Server {
+    let (liveness, gone_for) = match state {
         State::Alive => (Liveness::Alive, Duration::ZERO),
         State::Left { at } => (Liveness::Left, at.elapsed()),
         State::Dead { since } => (Liveness::Dead, since.elapsed()),
     };
-    let gone_ms = u64::try_from(gone.as_millis()).unwrap_or(u64::MAX);
+    let gone_ms = u64::try_from(gone_for.as_millis()).unwrap_or(u64::MAX);
     let cluster_id = Some(member.cluster_id).filter(|cluster_id| *cluster_id != 0);
     Server {
-        id: seedlog_server::shown_id(member.node_id),
+        id: seedlog_server::format_node_id(member.node_id),
         name: member.name.clone(),
         rpc_addr: member.rpc_addr.clone(),
-        cluster_id: cluster_id.map(seedlog_server::shown_cluster_id).unwrap_or_default(),
+        cluster_id: cluster_id.map(seedlog_server::format_cluster_id).unwrap_or_default(),
         feature_level: member.level,
         gossip: Some(Gossip { addr: member.gossip_addr.to_string(), liveness: liveness.into(), gone_ms }),
         ..Server::default()

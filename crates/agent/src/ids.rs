@@ -1,4 +1,4 @@
-//! New ids. They are random, and never used again.
+//! Generates the ids of new clusters and nodes. They are random, so that an id is never reused.
 
 use rand::Rng as _;
 

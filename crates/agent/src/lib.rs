@@ -27,6 +27,6 @@ pub use gossip_keys::{BadKeyFile, watch_gossip_keys};
 pub use new_cluster::NewCluster;
 pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
 pub use seedlog_raft::{
-    FoundError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_small_files,
+    FoundClusterError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_small_files,
 };
-pub use seedlog_server::{ClientAddrs, FILE_DAMAGED, Limits, Passwords, Program, finding};
+pub use seedlog_server::{ClientAddrs, FILE_DAMAGED, HostProgram, Limits, PasswordSettings, finding};

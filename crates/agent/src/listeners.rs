@@ -4,15 +4,16 @@ use crate::config::Config;
 use crate::error::StartError;
 use seedlog_runtime::rpc::Listener;
 use seedlog_runtime::{JoinHandle, clock};
-use seedlog_server::{Endpoints, Stopping};
+use seedlog_server::{Endpoints, StopSignal};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// How long a stopping node waits for open requests. The gRPC listener ends its own a moment earlier.
+/// How long a stopping node waits for open requests. This is slightly longer than the gRPC listener's own limit, so
+/// that the listener normally ends by itself.
 const DRAIN_MAX: Duration = seedlog_runtime::rpc::DRAIN_MAX.saturating_add(Duration::from_millis(500));
 
 /// Listeners that are bound and do not serve yet.
-pub struct Bound {
+pub struct BoundListeners {
     rpc: Listener,
     /// With TLS, HTTP/JSON is on the gRPC port.
     #[cfg(feature = "http")]
@@ -21,8 +22,8 @@ pub struct Bound {
     http: Option<seedlog_server::http::HttpListener>,
 }
 
-impl Bound {
-    pub async fn bind(config: &Config) -> Result<Bound, StartError> {
+impl BoundListeners {
+    pub async fn bind(config: &Config) -> Result<BoundListeners, StartError> {
         let addr = config.rpc_addr;
         let mut rpc = Listener::bind(addr).await.map_err(|error| StartError::Listen { what: "gRPC", addr, error })?;
         if let Some(tls) = &config.tls {
@@ -37,7 +38,7 @@ impl Bound {
             }
             None => None,
         };
-        Ok(Bound {
+        Ok(BoundListeners {
             rpc,
             #[cfg(feature = "http")]
             has_tls: config.tls.is_some(),
@@ -47,7 +48,7 @@ impl Bound {
     }
 
     /// The gRPC address that other nodes and clients use.
-    pub fn advertised(&self, config: &Config) -> String {
+    pub fn advertised_rpc_addr(&self, config: &Config) -> String {
         let rpc_addr = self.rpc.local_addr();
         let Some(host) = &config.rpc_advertised else { return rpc_addr.to_string() };
         match host.parse::<IpAddr>() {
@@ -59,7 +60,7 @@ impl Bound {
 
     /// Serves `endpoints` until [`Listeners::closing`] is set.
     pub fn serve(self, endpoints: &Endpoints) -> Listeners {
-        let closing = Stopping::default();
+        let closing = StopSignal::default();
         let rpc_addr = self.rpc.local_addr();
         let services = endpoints.services();
         let stop = closing.clone();
@@ -98,16 +99,17 @@ impl Bound {
     }
 }
 
-/// Listeners that serve until `closing` is set. A stopping node sets it later than the signal that the services get: to
-/// transfer the leadership or leave the cluster, the node must respond to its peers.
+/// The running listeners, which serve until `closing` is set. A stopping node first tells its services to stop, and
+/// sets `closing` only later, because it must still respond to its peers while it transfers the leadership or leaves
+/// the cluster.
 pub struct Listeners {
     pub rpc_addr: SocketAddr,
     pub http_addr: Option<SocketAddr>,
     pub tasks: Vec<JoinHandle<()>>,
-    pub closing: Stopping,
+    pub closing: StopSignal,
     /// What the listeners serve.
     #[cfg(feature = "http")]
-    pub stage: seedlog_runtime::watch::Receiver<seedlog_server::Stage>,
+    pub stage: seedlog_runtime::watch::Receiver<seedlog_server::NodeStage>,
 }
 
 impl Listeners {

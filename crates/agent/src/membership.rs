@@ -12,9 +12,13 @@ use std::sync::Arc;
 
 /// Passes the peer addresses that gossip reports to Raft, and to the gRPC listener, which recognizes peers by their IP
 /// address. Runs until gossip stops.
-pub async fn update_addresses(addresses: Addresses, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
+pub async fn update_addresses(
+    addresses: Addresses,
+    cluster_id: u128,
+    mut member_updates: watch::Receiver<Arc<Members>>,
+) {
     loop {
-        let members = seen.borrow_and_update().clone();
+        let members = member_updates.borrow_and_update().clone();
         let ours = || members.others.values().filter(|known| known.member.cluster_id == cluster_id);
         for known in ours().filter(|known| known.is_alive()) {
             addresses.set(known.member.node_id, &known.member.rpc_addr);
@@ -23,25 +27,26 @@ pub async fn update_addresses(addresses: Addresses, cluster_id: u128, mut seen: 
         // Include dead nodes, which may only be partitioned from this one.
         let all = ours().filter(|known| known.is_alive()).chain(ours().filter(|known| !known.is_alive()));
         member_ips::set(all.map(|known| (known.member.rpc_addr.clone(), known.member.gossip_addr.ip())));
-        if seen.changed().await.is_err() {
+        if member_updates.changed().await.is_err() {
             return;
         }
     }
 }
 
 /// Stops the node if another process uses a copy of its data directory.
-pub async fn watch_for_copies(node: Node, mut seen: watch::Receiver<Arc<Members>>) {
-    let copy = seen.wait_for(|members| members.copy.is_some()).await.map(|members| members.copy);
+pub async fn watch_for_copies(node: Node, mut member_updates: watch::Receiver<Arc<Members>>) {
+    let copy = member_updates.wait_for(|members| members.copy.is_some()).await.map(|members| members.copy);
     if let Ok(Some(gossip_addr)) = copy {
         node.fail(StartError::Copied { gossip_addr });
     }
 }
 
-/// Stops a node that has chosen its cluster before it heard that a member has its name.
-pub async fn stop_if_name_taken(node: Node, seen: watch::Receiver<Arc<Members>>) {
+/// Stops a joining node if another node turns out to have its name. Startup checks this too, but gossip may report the
+/// other node only after this one has chosen its cluster.
+pub async fn stop_if_name_taken(node: Node, member_updates: watch::Receiver<Arc<Members>>) {
     select! {
         _ = node.stopped() => {}
-        checked = names::check(seen) => if let Err(taken) = checked {
+        checked = names::watch_for_conflict(member_updates) => if let Err(taken) = checked {
             node.fail(taken);
         },
     }
@@ -53,7 +58,7 @@ pub async fn note_member(node: Node, data_dir: Arc<Mutex<DataDir>>, gossip: Opti
     if data_dir.lock().was_member() {
         return;
     }
-    if node.membership().committed_member().await.is_err() {
+    if node.membership().wait_until_committed_member().await.is_err() {
         return;
     }
 
@@ -80,10 +85,10 @@ pub async fn publish_level(node: Node, gossip: Gossip) {
 
 /// Stops a node that wants to join and is too old or too new for the cluster. A member learns this from its leader, and
 /// not from gossip.
-pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut seen: watch::Receiver<Arc<Members>>) {
+pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut member_updates: watch::Receiver<Arc<Members>>) {
     while node.membership().is_pristine() && !node.membership().is_committed_member() {
         let cluster_level = {
-            let members = seen.borrow_and_update();
+            let members = member_updates.borrow_and_update();
             let ours = members.others.values().filter(|known| known.member.cluster_id == cluster_id);
             ours.map(|known| known.member.cluster_level).max()
         };
@@ -96,7 +101,7 @@ pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut seen: watch::
             return;
         }
 
-        if seen.changed().await.is_err() {
+        if member_updates.changed().await.is_err() {
             return;
         }
     }

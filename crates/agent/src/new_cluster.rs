@@ -1,16 +1,16 @@
-//! The data directory of a new cluster that continues with the log of an old one, after a lost majority or from a
-//! backup.
+//! Creates a new cluster from the log of an old one, to recover from a lost majority or to restore a backup. The result
+//! is the data directory of its first node.
 
 use crate::ids::{new_cluster_id, new_node_id};
 use seedlog_log::{DataDir, Identity, OpenError};
-use seedlog_raft::{FoundError, found_cluster};
+use seedlog_raft::{FoundClusterError, found_cluster};
 use seedlog_runtime::disk::Disk;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A data directory that is being prepared: [`NewCluster::begin`], then copy or write the log to
-/// [`NewCluster::log_dir`], then [`NewCluster::found`]. No node starts in the directory before that, also after a
-/// crash: the start says that the directory is incomplete.
+/// A data directory under construction. Call [`NewCluster::begin`], put the log into [`NewCluster::log_dir`], and call
+/// [`NewCluster::finish`]. Until then, the directory is marked as incomplete, so that no node starts in it even after a
+/// crash.
 ///
 /// The cluster and its only node get new ids. Nodes of different clusters do not accept each other's calls, so a node
 /// of the old cluster that still runs can neither change the new one nor join it.
@@ -31,8 +31,8 @@ impl NewCluster {
         Ok(NewCluster { disk: disk.clone(), data_dir: DataDir::create_unfinished(disk, root, identity)? })
     }
 
-    /// An empty directory. The log that the caller creates there may belong to any node, and may have been written with
-    /// the default [`seedlog_log::Config`].
+    /// The directory for the log, which is empty at first. The log that the caller puts there may come from any node,
+    /// and may have been written with the default [`seedlog_log::Config`].
     pub fn log_dir(&self) -> PathBuf {
         self.data_dir.raft_dir()
     }
@@ -64,7 +64,7 @@ impl NewCluster {
     ///
     /// # Errors
     /// If the log is damaged, or if a file cannot be read or written. The directory stays incomplete.
-    pub fn found(mut self, node_name: &str, rpc_addr: &str) -> Result<Identity, FoundError> {
+    pub fn finish(mut self, node_name: &str, rpc_addr: &str) -> Result<Identity, FoundClusterError> {
         let identity = self.data_dir.identity();
         found_cluster(&self.disk, &self.log_dir(), identity, node_name, rpc_addr)?;
         self.data_dir.finish()?;

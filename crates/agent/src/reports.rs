@@ -1,5 +1,5 @@
-//! Logs changes of the cluster, each once: which node leads, and which members do not respond to the leader. Gossip
-//! logs which nodes are reachable.
+//! Logs leader changes, and members that respond to gossip but not to the leader. The autopilot passes in the current
+//! status at each iteration, and each event is logged once.
 
 use seedlog_gossip::Members;
 use seedlog_raft::{Node, Status};
@@ -7,12 +7,13 @@ use seedlog_runtime::clock::Instant;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// After this time, gossip has long noticed a dead node, and the leader has long reached a node that is back.
-const SILENT: Duration = Duration::from_secs(15);
+/// How long a member must ignore the leader before this is reported. It is ample time for gossip to detect a dead node,
+/// and for the leader to reconnect to a restarted one.
+const SILENCE_THRESHOLD: Duration = Duration::from_secs(15);
 
-/// What was logged last.
+/// Remembers what was logged, so that only changes are logged.
 #[derive(Default)]
-pub struct Reports {
+pub struct ClusterEventLogger {
     /// The leader and its term.
     leader: Option<(u64, u64)>,
     /// The members that respond to gossip but not to the leader's calls.
@@ -24,10 +25,10 @@ struct SilentMember {
     is_logged: bool,
 }
 
-impl Reports {
-    pub fn update(&mut self, node: &Node, status: &Status, seen: &Members, now: Instant) {
+impl ClusterEventLogger {
+    pub fn update(&mut self, node: &Node, status: &Status, gossip: &Members, now: Instant) {
         self.log_leader_change(status);
-        self.log_silent_members(node, status, seen, now);
+        self.log_silent_members(node, status, gossip, now);
     }
 
     fn log_leader_change(&mut self, status: &Status) {
@@ -37,16 +38,16 @@ impl Reports {
             && self.leader != Some((leader, status.term))
         {
             self.leader = Some((leader, status.term));
-            let who = shown(status, leader);
+            let who = format_member(status, leader);
             let term = status.term;
             let who = if leader == status.node_id { "this node" } else { &who };
             tracing::info!("{who} is the leader in term {term}");
         }
     }
 
-    fn log_silent_members(&mut self, node: &Node, status: &Status, seen: &Members, now: Instant) {
-        let is_alive = |node_id| seen.get(node_id).is_some_and(|known| known.is_alive());
-        let silent = node.membership().silent_members(SILENT);
+    fn log_silent_members(&mut self, node: &Node, status: &Status, gossip: &Members, now: Instant) {
+        let is_alive = |node_id| gossip.get(node_id).is_some_and(|known| known.is_alive());
+        let silent = node.membership().silent_members(SILENCE_THRESHOLD);
         let is_leader = status.leader_id == Some(status.node_id);
 
         self.silent.retain(|node_id, member| {
@@ -55,18 +56,18 @@ impl Reports {
             }
             let is_silent = silent.contains(node_id);
             if !is_silent && member.is_logged && is_leader {
-                tracing::info!("{} is responding to RPCs again", shown(status, *node_id));
+                tracing::info!("{} is responding to RPCs again", format_member(status, *node_id));
             }
             is_silent
         });
 
         for node_id in silent.into_iter().filter(|node_id| is_alive(*node_id)) {
             let member = self.silent.entry(node_id).or_insert(SilentMember { since: now, is_logged: false });
-            if !member.is_logged && now - member.since >= SILENT {
+            if !member.is_logged && now - member.since >= SILENCE_THRESHOLD {
                 member.is_logged = true;
                 tracing::warn!(
                     "{} responds to gossip, but not to RPCs: can this node reach its gRPC port?",
-                    shown(status, node_id)
+                    format_member(status, node_id)
                 );
             }
         }
@@ -74,7 +75,7 @@ impl Reports {
 }
 
 /// The name and the id of a member, as `seedlog status` shows them.
-fn shown(status: &Status, node_id: u64) -> String {
+fn format_member(status: &Status, node_id: u64) -> String {
     let member = status.members.iter().find(|member| member.node_id == node_id);
     member.map_or_else(|| format!("{node_id:016x}"), |member| format!("{} ({node_id:016x})", member.name))
 }

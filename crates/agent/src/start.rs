@@ -4,10 +4,10 @@
 use crate::config::{BATCH_OVERHEAD_BYTES, Config};
 use crate::data_dir::{open_data_dir, open_if_exists};
 use crate::error::StartError;
-use crate::formation::{self, Formation};
+use crate::formation::{self, FormationDecision};
 use crate::gossip_view::gossip_view;
 use crate::ids::new_cluster_id;
-use crate::listeners::{Bound, Listeners};
+use crate::listeners::{BoundListeners, Listeners};
 use crate::membership::{
     note_member, publish_level, stop_if_name_taken, update_addresses, watch_cluster_level, watch_for_copies,
 };
@@ -16,18 +16,18 @@ use futures_util::future::BoxFuture;
 use seedlog_broker::Broker;
 use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, Identity, OpenError};
-use seedlog_raft::{Node, NodeConfig, Repairing, StartContext};
+use seedlog_raft::{Node, NodeConfig, StartContext, StartupRepairStatus};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{Mutex, blocking, clock, select, spawn, watch};
-use seedlog_server::{Endpoints, GossipView, Service, Stopping};
+use seedlog_server::{Endpoints, GossipView, Service, StopSignal};
 use seedlog_state::FeatureLevel;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-pub struct Started {
+pub struct StartedAgent {
     pub listeners: Listeners,
-    pub stopping: Stopping,
+    pub stopping: StopSignal,
     pub running: RunningNode,
 }
 
@@ -51,12 +51,12 @@ impl ChosenCluster {
     }
 }
 
-/// Returns None if `stop` completes first.
+/// Starts a node and its listeners. Returns `None` if `stop` completes first.
 pub fn start(
     config: Config,
     disk: Arc<dyn Disk>,
     stop: BoxFuture<'_, ()>,
-) -> BoxFuture<'_, Result<Option<Started>, StartError>> {
+) -> BoxFuture<'_, Result<Option<StartedAgent>, StartError>> {
     Box::pin(bind_and_start(config, disk, stop))
 }
 
@@ -64,7 +64,7 @@ async fn bind_and_start(
     config: Config,
     disk: Arc<dyn Disk>,
     mut stop: BoxFuture<'_, ()>,
-) -> Result<Option<Started>, StartError> {
+) -> Result<Option<StartedAgent>, StartError> {
     config.check()?;
 
     // Open the data directory before binding any port, so that a second process on the same directory gets an error
@@ -74,10 +74,10 @@ async fn bind_and_start(
         () = &mut stop => return Ok(None),
     };
 
-    let bound = Bound::bind(&config).await?;
+    let bound = BoundListeners::bind(&config).await?;
     let socket = bind_gossip(&config).await?;
-    let advertised = bound.advertised(&config);
-    let stopping = Stopping::default();
+    let advertised = bound.advertised_rpc_addr(&config);
+    let stopping = StopSignal::default();
     let endpoints = Endpoints::new(&advertised, "it is opening its data directory", config.acl.clone());
     let listeners = bound.serve(&endpoints);
 
@@ -90,7 +90,7 @@ async fn bind_and_start(
     match result {
         Some(Ok(running)) => {
             log_started(&config, running.identity.node_id, &listeners);
-            Ok(Some(Started { listeners, stopping, running }))
+            Ok(Some(StartedAgent { listeners, stopping, running }))
         }
         Some(Err(error)) => {
             listeners.stop().await;
@@ -110,7 +110,7 @@ async fn start_node(
     gossip_socket: Option<Socket>,
     advertised: &str,
     endpoints: Endpoints,
-    stopping: Stopping,
+    stopping: StopSignal,
 ) -> Result<RunningNode, StartError> {
     let mut data_dir = match existing_dir {
         Some(data_dir) => data_dir,
@@ -193,7 +193,7 @@ async fn choose_cluster(
     match gossip {
         Some(gossip) => select! {
             found = find_cluster(config, gossip, endpoints) => found,
-            Err(name_taken) = names::check(gossip.members()) => Err(name_taken),
+            Err(name_taken) = names::watch_for_conflict(gossip.members()) => Err(name_taken),
         },
         None if config.bootstrap => Ok(ChosenCluster::bootstrap()),
         None => Err(StartError::nothing_to_join(config)),
@@ -206,10 +206,10 @@ async fn choose_cluster(
 /// # Errors
 /// [`StartError::Copied`].
 async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -> Result<ChosenCluster, StartError> {
-    let mut seen = gossip.members();
+    let mut member_updates = gossip.members();
     let mut logged = String::new();
     loop {
-        let members = seen.borrow_and_update().clone();
+        let members = member_updates.borrow_and_update().clone();
         if let Some(gossip_addr) = members.copy {
             return Err(StartError::Copied { gossip_addr });
         }
@@ -217,20 +217,20 @@ async fn find_cluster(config: &Config, gossip: &Gossip, endpoints: &Endpoints) -
         let now = clock::now();
         let listens_until = formation::listens_until(config, &members);
         match formation::decide(config, &members, now) {
-            Formation::Begin => return Ok(ChosenCluster::bootstrap()),
-            Formation::Join(id) => return Ok(ChosenCluster { id, exists: true }),
-            Formation::Wait(what) => {
+            FormationDecision::Bootstrap => return Ok(ChosenCluster::bootstrap()),
+            FormationDecision::Join(id) => return Ok(ChosenCluster { id, exists: true }),
+            FormationDecision::Wait(what) => {
                 if what != logged {
                     tracing::info!("this node belongs to no cluster yet; waiting for {what}");
                 }
-                let asked = formation::asked(config, &members);
+                let asked = formation::describe_join_responses(config, &members);
                 endpoints.set_starting_reason(format!("it belongs to no cluster and waits for {what}{asked}"));
                 logged = what;
             }
         }
 
         select! {
-            changed = seen.changed() => if changed.is_err() {
+            changed = member_updates.changed() => if changed.is_err() {
                 std::future::pending::<()>().await;
             },
             () = clock::sleep_until(listens_until), if now < listens_until => {}
@@ -303,16 +303,19 @@ async fn start_raft(
     let repairing = context.repairing.subscribe();
     select! {
         started = Node::start_in_context(disk, data_dir.raft_dir(), config, context) => started,
-        never = show_repair(endpoints, repairing) => match never {},
+        never = serve_during_repair(endpoints, repairing) => match never {},
     }
 }
 
 /// While the node repairs its log, shows the progress to clients, and serves its intact entries to peers.
-async fn show_repair(endpoints: &Endpoints, mut repairing: watch::Receiver<Option<Repairing>>) -> Infallible {
+async fn serve_during_repair(
+    endpoints: &Endpoints,
+    mut repairing: watch::Receiver<Option<StartupRepairStatus>>,
+) -> Infallible {
     loop {
         let current = repairing.borrow_and_update().clone();
         if let Some(repair) = current {
-            endpoints.set_starting_reason(repair.about.clone());
+            endpoints.set_starting_reason(repair.description.clone());
             endpoints.serve_while_starting(|services| seedlog_raft::add_entries_service(services, &repair));
         }
 
@@ -336,11 +339,11 @@ fn spawn_membership_tasks(config: &Config, running: &RunningNode) {
 }
 
 /// The service behind the gRPC, HTTP and Kafka handlers.
-fn api_service(config: &Config, running: &RunningNode, advertised: &str, stopping: Stopping) -> Service {
-    let gossip: seedlog_server::Gossip = match &running.gossip {
+fn api_service(config: &Config, running: &RunningNode, advertised: &str, stopping: StopSignal) -> Service {
+    let gossip: seedlog_server::GossipViewSource = match &running.gossip {
         Some(gossip) => {
             let members = gossip.members();
-            let read_counters = gossip.counter();
+            let read_counters = gossip.counters_reader();
             Box::new(move || gossip_view(&members.borrow(), read_counters()))
         }
         None => Box::new(GossipView::default),

@@ -1,6 +1,6 @@
-//! Decodes the messages of clients, and refuses those that would take much more memory than their bytes.
+//! A protobuf codec for gRPC that refuses messages whose decoded form would take too much memory.
 //!
-//! An empty record has two bytes in a message and some hundred in memory. So a message of 8 MiB could take a gigabyte.
+//! An empty record takes two bytes on the wire but hundreds in memory, so an 8 MiB message could decode to a gigabyte.
 
 use prost::Message;
 use std::marker::PhantomData;
@@ -8,14 +8,14 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
-/// Smaller messages cannot take much memory, and are not looked at.
+/// Messages below this size are not checked, because they cannot take much memory.
 const CHECKED_FROM_BYTES: usize = 64 << 10;
 /// How much memory the fields of a message may take, besides their bytes.
 const FIELDS_BYTES_MAX: usize = crate::ELEMENTS_MAX * NESTED_BYTES[0];
-/// The memory of a nested message, such as a record, and of a message in that one, such as a header. Rounded up.
+/// The estimated memory of a nested message by depth: first that of a record, then that of a header within it.
 const NESTED_BYTES: [usize; 2] = [256, 64];
 
-/// The codec of the generated clients and servers. `build.rs` puts it there.
+/// The codec that `build.rs` substitutes for the default one in the generated clients and servers.
 pub struct CheckingCodec<T, U>(PhantomData<(T, U)>);
 
 impl<T, U> Default for CheckingCodec<T, U> {
@@ -48,7 +48,7 @@ impl<U: Message + Default> Decoder for CheckingDecoder<U> {
     fn decode(&mut self, source: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
         use bytes::Buf as _;
         if source.remaining() >= CHECKED_FROM_BYTES {
-            let bytes = fields_bytes(source.chunk(), &NESTED_BYTES);
+            let bytes = estimate_fields_bytes(source.chunk(), &NESTED_BYTES);
             if bytes > FIELDS_BYTES_MAX {
                 return Err(Status::invalid_argument(format!(
                     "the message has too many records or headers: they would take {bytes} bytes of memory, and the limit \
@@ -60,16 +60,16 @@ impl<U: Message + Default> Decoder for CheckingDecoder<U> {
     }
 }
 
-/// The memory that the fields of a message may take. Each field with a length counts as a nested message, since only
-/// the decoder knows which ones are. Stops at the first byte that cannot be decoded.
-fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
+/// Estimates the memory of a message's fields without decoding it. The schema is not known here, so every
+/// length-delimited field counts as a nested message. Stops at the first invalid byte.
+fn estimate_fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
     const VARINT: u64 = 0;
     const FIXED_64: u64 = 1;
-    const WITH_LENGTH: u64 = 2;
+    const LENGTH_DELIMITED: u64 = 2;
     const GROUP_START: u64 = 3;
     const GROUP_END: u64 = 4;
     const FIXED_32: u64 = 5;
-    let Some((here, deeper)) = nested_bytes.split_first() else { return 0 };
+    let Some((bytes_per_field, deeper)) = nested_bytes.split_first() else { return 0 };
     let mut bytes: usize = 0;
     while let Ok(key) = prost::encoding::decode_varint(&mut message) {
         let length = match key & 7 {
@@ -81,7 +81,7 @@ fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
             GROUP_START | GROUP_END => 0,
             FIXED_64 => 8,
             FIXED_32 => 4,
-            WITH_LENGTH => match prost::encoding::decode_varint(&mut message) {
+            LENGTH_DELIMITED => match prost::encoding::decode_varint(&mut message) {
                 Ok(length) => usize::try_from(length).unwrap_or(usize::MAX),
                 Err(_) => break,
             },
@@ -89,8 +89,8 @@ fn fields_bytes(mut message: &[u8], nested_bytes: &[usize]) -> usize {
         };
         let Some((field, rest)) = message.split_at_checked(length) else { break };
         message = rest;
-        if key & 7 == WITH_LENGTH {
-            bytes = bytes.saturating_add(here + fields_bytes(field, deeper));
+        if key & 7 == LENGTH_DELIMITED {
+            bytes = bytes.saturating_add(bytes_per_field + estimate_fields_bytes(field, deeper));
         }
     }
     bytes
@@ -102,7 +102,7 @@ mod tests {
     use crate::v1::{Header, ProduceRequest, Record};
 
     fn counted(records: Vec<Record>) -> usize {
-        fields_bytes(&ProduceRequest { records, ..ProduceRequest::default() }.encode_to_vec(), &NESTED_BYTES)
+        estimate_fields_bytes(&ProduceRequest { records, ..ProduceRequest::default() }.encode_to_vec(), &NESTED_BYTES)
     }
 
     #[test]
@@ -122,6 +122,6 @@ mod tests {
 
     #[test]
     fn records_behind_an_unknown_group_count() {
-        assert_eq!(fields_bytes(&[0x7b, 0x7c, 0x1a, 0, 0x1a, 0], &NESTED_BYTES), 512);
+        assert_eq!(estimate_fields_bytes(&[0x7b, 0x7c, 0x1a, 0, 0x1a, 0], &NESTED_BYTES), 512);
     }
 }

@@ -1,4 +1,7 @@
-//! The macro [`errors`]: all forms of an error follow from one declaration.
+//! The [`errors`] macro, which generates `ApiError` and its accessors from the table in `error.rs`.
+//!
+//! An error is sent as a reason, such as `OFFSET_OUT_OF_RANGE`, and the names and values of its fields, called its
+//! *facts*. A client rebuilds the error from these.
 
 use crate::v1::Bookmark;
 use std::fmt;
@@ -19,18 +22,18 @@ impl fmt::Display for Fact {
     }
 }
 
-/// The type of a field of an error.
-pub trait Field: Sized {
-    /// `None` if the field is not sent.
+/// A type that the fields of an error can have.
+pub trait ErrorField: Sized {
+    /// Returns the value to send, or `None` to omit the field.
     fn fact(&self) -> Option<Fact>;
 
-    /// `None` if the text is missing or wrong.
+    /// Parses a received value. Returns `None` if a required value is missing or invalid.
     fn parse(text: Option<&String>) -> Option<Self>;
 }
 
 macro_rules! fields {
     ($($type:ty: |$value:ident| $fact:expr;)+) => {$(
-        impl Field for $type {
+        impl ErrorField for $type {
             fn fact(&self) -> Option<Fact> {
                 let $value = self;
                 Some($fact)
@@ -51,7 +54,7 @@ fields! {
     String: |text| Fact::Text(text.clone());
 }
 
-impl<T: Field> Field for Option<T> {
+impl<T: ErrorField> ErrorField for Option<T> {
     fn fact(&self) -> Option<Fact> {
         self.as_ref()?.fact()
     }
@@ -109,13 +112,13 @@ macro_rules! errors {
             pub fn examples() -> Vec<ApiError> {
                 let mut numbers = (1..).map(|number: u32| number.to_string());
                 vec![$(
-                    ApiError::$name { $($($field: Field::parse(numbers.next().as_ref()).expect("it is a number")),+)? }
+                    ApiError::$name { $($($field: ErrorField::parse(numbers.next().as_ref()).expect("it is a number")),+)? }
                 ),+]
             }
 
             fn from_facts(reason: &str, facts: &BTreeMap<String, String>) -> Option<ApiError> {
                 Some(match reason {
-                    $($reason => ApiError::$name { $($($field: Field::parse(facts.get(stringify!($field)))?),+)? },)+
+                    $($reason => ApiError::$name { $($($field: ErrorField::parse(facts.get(stringify!($field)))?),+)? },)+
                     _ => return None,
                 })
             }

@@ -27,7 +27,8 @@ pub struct ErrorInfo {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// google.rpc.LocalizedMessage: the error's message, for people. The client of the book prints it.
+/// google.rpc.LocalizedMessage: the error's message, for people. The client from *Distributed Services with Go* prints
+/// it.
 #[derive(Clone, PartialEq, Message)]
 pub struct LocalizedMessage {
     #[prost(string, tag = "1")]
@@ -44,7 +45,7 @@ pub struct RetryInfo {
 }
 
 /// A message that travels in a `google.protobuf.Any`.
-pub trait Detail: Message + Default {
+pub trait ErrorDetail: Message + Default {
     const TYPE_URL: &'static str;
 
     fn pack(&self) -> Any {
@@ -57,14 +58,14 @@ pub trait Detail: Message + Default {
     }
 }
 
-impl Detail for ErrorInfo {
+impl ErrorDetail for ErrorInfo {
     const TYPE_URL: &'static str = "type.googleapis.com/google.rpc.ErrorInfo";
 }
 
-impl Detail for LocalizedMessage {
+impl ErrorDetail for LocalizedMessage {
     const TYPE_URL: &'static str = "type.googleapis.com/google.rpc.LocalizedMessage";
 }
 
-impl Detail for RetryInfo {
+impl ErrorDetail for RetryInfo {
     const TYPE_URL: &'static str = "type.googleapis.com/google.rpc.RetryInfo";
 }

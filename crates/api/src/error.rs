@@ -1,8 +1,8 @@
 //! [`ApiError`]: all errors of the API, each with its reason, its gRPC code and its HTTP status. Their doc comments
 //! are the descriptions in docs/reference/errors.md.
 
-use crate::declare::{Fact, Field, errors};
-use crate::details::{Detail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
+use crate::declare::{ErrorField, Fact, errors};
+use crate::details::{ErrorDetail, ErrorInfo, LocalizedMessage, RetryInfo, RpcStatus};
 use crate::v1::{Bookmark, StreamError};
 use bytes::Bytes;
 use prost::Message;

@@ -19,15 +19,14 @@ pub use error::ApiError;
 /// The metadata key with which a follower names the leader in its responses: `ID@HOST:PORT`.
 pub const LEADER: &str = "seedlog-leader";
 
-/// The metadata of a request, or its HTTP header, with the id of the cluster that the caller expects: 32 hex digits. A
+/// The metadata key, or HTTP header, in which a client sends the id of the cluster that it expects, as 32 hex digits. A
 /// node of another cluster responds with [`ApiError::OtherCluster`].
 pub const CLUSTER: &str = "seedlog-cluster";
 
-/// The binary metadata of a response to `GetServers` for a caller without rights: why the node refuses all other
-/// calls.
+/// The binary metadata key under which `GetServers` tells a caller without permissions why its other calls are refused.
 pub const REFUSAL: &str = "seedlog-refusal-bin";
 
-pub use record::{DECOMPRESSED_BYTES_MAX, encode, is_field, record_bytes};
+pub use record::{DECOMPRESSED_BYTES_MAX, encode, is_type_header, record_bytes};
 pub use seedlog_records::{DEFAULT_TOPIC, check_group_name, check_topic_name, partition_of_key};
 pub use topic_limits::MAX_MESSAGE_BYTES;
 

@@ -5,9 +5,9 @@ use crate::v1::{Header, Record, StoredBatch};
 use bytes::Bytes;
 use seedlog_records::{BadBatch, Batch, Builder, Compression};
 
-/// The header for `Record::type`, as a decimal number.
-const TYPE: &str = "seedlog.type";
-/// No batch of a log decompresses to more.
+/// The header that stores `Record::type` as a decimal number, because Kafka's record format has no such field.
+const TYPE_HEADER: &str = "seedlog.type";
+/// The maximum decompressed size of any batch in a log.
 pub const DECOMPRESSED_BYTES_MAX: usize = 6 << 20;
 
 /// Encodes records without their offsets, terms and append times. A record without a timestamp gets `now_ms`.
@@ -30,18 +30,18 @@ pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Bat
             continue;
         }
         let kind = record.r#type.to_string();
-        builder.push(time, key, value, headers.chain([(TYPE, Some(kind.as_bytes()))]));
+        builder.push(time, key, value, headers.chain([(TYPE_HEADER, Some(kind.as_bytes()))]));
     }
     Ok(builder.finish(codec))
 }
 
-/// Whether the header stands for a field of `log.v1.Record`.
-pub fn is_field((name, value): seedlog_records::Header<'_>) -> bool {
-    name == TYPE && value.is_some_and(|value| value.len() <= 10)
+/// Whether the header is the one that stores the field `type` of `log.v1.Record`.
+pub fn is_type_header((name, value): seedlog_records::Header<'_>) -> bool {
+    name == TYPE_HEADER && value.is_some_and(|value| value.len() <= 10)
 }
 
 impl StoredBatch {
-    /// The records after the skipped ones. They refer to the bytes of the batch.
+    /// Decodes the records, omitting those that `skip` excludes. The results share the memory of the batch.
     ///
     /// # Errors
     /// If the batch does not decode.
@@ -49,39 +49,40 @@ impl StoredBatch {
         let batch = Batch::parse(self.batch.clone())?;
         let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
         let mut decoded = Vec::with_capacity(crate::ELEMENTS_MAX.min(batch.count() as usize));
-        for record in records.from(self.skip) {
+        for record in records.iter_from(self.skip) {
             decoded.push(self.record(record?, |part| records.bytes().slice_ref(part)));
         }
         Ok(decoded)
     }
 
-    /// The timestamp that consumers see for a record of this batch to which its producer gave `produced_ms`.
+    /// The timestamp that consumers see: the append time if the topic uses it, or else the producer's `produced_ms`.
     pub fn timestamp_ms(&self, produced_ms: i64) -> i64 {
         if self.shows_append_time { self.append_time_ms } else { produced_ms }
     }
 
-    /// Converts a record of this batch. `keep` copies or shares its bytes. A null value of a header becomes empty.
-    pub fn record(&self, record: seedlog_records::Record<'_>, keep: impl Fn(&[u8]) -> Bytes) -> Record {
+    /// Converts a record of this batch. `to_bytes` copies or shares its bytes. A null value of a header becomes empty.
+    pub fn record(&self, record: seedlog_records::Record<'_>, to_bytes: impl Fn(&[u8]) -> Bytes) -> Record {
         let mut out = Record {
             offset: self.first_offset + u64::from(record.offset_delta),
             partition: self.partition,
             term: self.term,
             append_time_ms: self.append_time_ms,
             timestamp_ms: Some(self.timestamp_ms(record.timestamp_ms)),
-            key: record.key.map(&keep),
-            value: keep(record.value.unwrap_or_default()),
+            key: record.key.map(&to_bytes),
+            value: to_bytes(record.value.unwrap_or_default()),
             tombstone: record.value.is_none(),
             ..Record::default()
         };
 
         let header = |(name, value): seedlog_records::Header<'_>| Header {
             name: name.to_owned(),
-            value: keep(value.unwrap_or_default()),
+            value: to_bytes(value.unwrap_or_default()),
         };
         out.headers.extend(record.headers.map(header));
 
         // `encode` writes the type last, and without a sign or leading zeros. All other headers belong to the client.
-        let last = out.headers.last().filter(|last| last.name == TYPE && matches!(last.value[..], [b'1'..=b'9', ..]));
+        let last =
+            out.headers.last().filter(|last| last.name == TYPE_HEADER && matches!(last.value[..], [b'1'..=b'9', ..]));
         if let Some(kind) = last.and_then(|last| str::from_utf8(&last.value).ok()?.parse().ok()) {
             out.r#type = kind;
             out.headers.pop();
@@ -99,7 +100,7 @@ impl From<BadBatch> for ApiError {
     }
 }
 
-/// The bytes that count for the limit of one record: only those that the client chose.
+/// The size of a record for the purpose of the size limit: its key, value and headers, without encoding overhead.
 pub fn record_bytes(record: &Record) -> usize {
     let headers: usize = record.headers.iter().map(|header| header.name.len() + header.value.len()).sum();
     record.value.len() + record.key.as_ref().map_or(0, Bytes::len) + headers
@@ -111,7 +112,7 @@ mod tests {
 
     #[test]
     fn each_field_comes_back_and_the_log_adds_the_position() {
-        let headers = ["no number", "5"].map(|value| Header { name: TYPE.into(), value: value.into() }).to_vec();
+        let headers = ["no number", "5"].map(|value| Header { name: TYPE_HEADER.into(), value: value.into() }).to_vec();
         let records = [
             Record::default(),
             Record { value: "v".into(), headers, r#type: 7, timestamp_ms: Some(-3), ..Record::default() },

@@ -1,4 +1,4 @@
-//! What the description of a topic says about compaction and transactions.
+//! Helper methods for the generated topic and partition messages, concerning compaction and transactions.
 
 use crate::v1::{GroupPartition, Partition, Topic};
 

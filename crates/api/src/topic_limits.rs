@@ -1,4 +1,4 @@
-//! What a client can tell from the size limits in the description of a topic.
+//! Lets a client check a record against the size limits that DescribeTopic reports, before it sends the record.
 
 use crate::v1::{DescribeTopicResponse, Record};
 use crate::{encode, record_bytes};
@@ -18,6 +18,7 @@ impl DescribeTopicResponse {
         if record_bytes(record) as u64 <= self.record_bytes_max {
             return true;
         }
+        // A topic's own `max.message.bytes` applies to the compressed batch, so a larger record may still fit.
         if self.message_bytes_max().is_none() {
             return false;
         }

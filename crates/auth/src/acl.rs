@@ -1,9 +1,12 @@
-//! [`Acl`]: the access control list of a running node.
+//! [`Acl`]: decides whether a caller has a permission.
+//!
+//! Either of two sources can allow a call: the node's local *files* (a casbin model and policy), or the Kafka-style ACL
+//! *bindings* in the replicated state.
 
 use crate::action::Action;
-use crate::decisions::Decisions;
+use crate::decisions::CachedRules;
 use crate::identity::Identity;
-use crate::object::shown;
+use crate::object::describe_object;
 use crate::permission::Permission;
 use crate::rules::{BadPolicy, Rules};
 use seedlog_state::access::Access;
@@ -11,15 +14,15 @@ use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
-/// Says who may do what. All clones share one policy.
+/// The access control list of a running node. All clones share one policy.
 #[derive(Clone)]
 pub struct Acl {
-    shared: Arc<Shared>,
+    shared: Arc<AclState>,
 }
 
-struct Shared {
+struct AclState {
     /// Replaced as a whole: a call is checked either with the old policy or with the new one.
-    current: RwLock<Arc<Decisions>>,
+    current: RwLock<Arc<CachedRules>>,
     refused: AtomicU64,
     replaced: AtomicU64,
     rejected: AtomicU64,
@@ -27,7 +30,7 @@ struct Shared {
 
 /// What an [`Acl`] has counted since its start, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counters {
+pub struct AclCounters {
     /// Calls that were refused.
     pub refused: u64,
     /// New policies that took effect.
@@ -36,6 +39,7 @@ pub struct Counters {
     pub policies_rejected: u64,
 }
 
+/// The result of a permission check, and the source that decided it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     AllowedByFiles,
@@ -59,38 +63,38 @@ impl Decision {
 
 /// The error for a caller that lacks a permission.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub struct Refused {
+pub struct AccessDenial {
     who: Identity,
     permission: Permission,
     object: String,
 }
 
-impl Display for Refused {
+impl Display for AccessDenial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Refused { who, permission, object } = self;
+        let AccessDenial { who, permission, object } = self;
         if *permission == Permission::BACKUP {
             return write!(
                 f,
                 "the policy file does not allow {:?} the action admin on {}; a backup contains all records and \
                  password keys, so no ACL can allow it",
                 who.subject(),
-                shown(object)
+                describe_object(object)
             );
         }
 
         write!(f, "the access control list does not allow {:?} ", who.subject())?;
-        // Users mostly get their permissions from bindings, so the message has the terms of those.
+        // Users usually get their permissions from bindings, so their message names Kafka's operation.
         match permission.missing_operation(object).filter(|_| who.user_name().is_some()) {
-            Some((operation, object)) => write!(f, "the operation {operation:?} on {}", shown(object)),
+            Some((operation, object)) => write!(f, "the operation {operation:?} on {}", describe_object(object)),
             None if who.user_name().is_some() && *permission == Permission::ANY => {
                 f.write_str("anything; an administrator can grant access with `seedlog acl allow`")
             }
-            None => write!(f, "the action {} on {}", listed(permission.actions()), shown(object)),
+            None => write!(f, "the action {} on {}", format_actions(permission.actions()), describe_object(object)),
         }
     }
 }
 
-fn listed(actions: &[Action]) -> String {
+fn format_actions(actions: &[Action]) -> String {
     actions.iter().map(|action| action.name()).collect::<Vec<_>>().join(" or ")
 }
 
@@ -107,8 +111,8 @@ impl Acl {
     /// The first error.
     pub fn new(model: &str, policy: &str) -> Result<Acl, BadPolicy> {
         let rules = Rules::read(model, policy)?;
-        let current = RwLock::new(Arc::new(Decisions::new(rules)));
-        let shared = Shared {
+        let current = RwLock::new(Arc::new(CachedRules::new(rules)));
+        let shared = AclState {
             current,
             refused: AtomicU64::default(),
             replaced: AtomicU64::default(),
@@ -124,7 +128,7 @@ impl Acl {
     pub fn replace(&self, model: &str, policy: &str) -> Result<(), BadPolicy> {
         match Rules::read(model, policy) {
             Ok(rules) => {
-                let next = Arc::new(Decisions::new(rules));
+                let next = Arc::new(CachedRules::new(rules));
                 *self.shared.current.write().unwrap_or_else(PoisonError::into_inner) = next;
                 self.shared.replaced.fetch_add(1, Ordering::Relaxed);
                 Ok(())
@@ -143,10 +147,10 @@ impl Acl {
     /// Whether the policy allows `who` to do this with `object`: a topic's name, [`crate::CLUSTER`] or
     /// [`crate::ANY_TOPIC`]. Takes less than a microsecond, if the decision is cached.
     pub fn allows(&self, who: &Identity, action: Action, object: &str) -> bool {
-        self.decisions().allow(who.subject(), action, object)
+        self.cached_rules().allow(who.subject(), action, object)
     }
 
-    /// Asks the files, as [`Acl::allows`], and then the bindings of `access`.
+    /// Checks the permission against the files and then, if they do not allow it, against the bindings in `access`.
     pub fn decide(&self, who: &Identity, permission: Permission, object: &str, access: &Access) -> Decision {
         if permission.actions().iter().any(|action| self.allows(who, *action, object)) {
             return Decision::AllowedByFiles;
@@ -158,39 +162,39 @@ impl Acl {
     }
 
     /// Counts a refusal, and writes one line to the log with the target `audit`. `from` is the caller's address.
-    pub fn refuse(&self, who: &Identity, permission: Permission, object: &str, from: impl Display) -> Refused {
+    pub fn refuse(&self, who: &Identity, permission: Permission, object: &str, from: impl Display) -> AccessDenial {
         self.shared.refused.fetch_add(1, Ordering::Relaxed);
         let subject = who.subject();
-        let action = listed(permission.actions());
+        let action = format_actions(permission.actions());
         let operation = permission.missing_operation(object).map(|(operation, _)| tracing::field::debug(operation));
         tracing::warn!(target: "audit", subject, action, object, address = %from, operation, "refused");
-        Refused { who: who.clone(), permission, object: object.to_owned() }
+        AccessDenial { who: who.clone(), permission, object: object.to_owned() }
     }
 
-    /// Whether the model can deny. Bindings do not count then, so that none overrides a denial.
+    /// Whether the model supports deny rules. If so, bindings are ignored, so that they cannot override a denial.
     pub fn can_deny(&self) -> bool {
-        self.decisions().rules.can_deny
+        self.cached_rules().rules.can_deny
     }
 
     /// A rule of the files that gives the permission, such as `line 3: p, web, orders, consume`. Blocks the thread
     /// about ten times as long as [`Acl::new`].
     pub fn allowing_line(&self, who: &Identity, permission: Permission, object: &str) -> Option<String> {
-        let decisions = self.decisions();
-        permission.actions().iter().find_map(|action| decisions.rules.allowing_line(who.subject(), *action, object))
+        let cached_rules = self.cached_rules();
+        permission.actions().iter().find_map(|action| cached_rules.rules.allowing_line(who.subject(), *action, object))
     }
 
     /// 12 hex digits that identify the model and the policy in effect. Comments and blank lines do not count.
     pub fn digest(&self) -> String {
-        self.decisions().rules.digest.clone()
+        self.cached_rules().rules.digest.clone()
     }
 
-    fn decisions(&self) -> Arc<Decisions> {
+    fn cached_rules(&self) -> Arc<CachedRules> {
         self.shared.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub fn counters(&self) -> Counters {
+    pub fn counters(&self) -> AclCounters {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Counters {
+        AclCounters {
             refused: read(&self.shared.refused),
             policies_replaced: read(&self.shared.replaced),
             policies_rejected: read(&self.shared.rejected),
@@ -204,7 +208,7 @@ impl Acl {
 
 /// Does not keep the [`Acl`] alive.
 pub(crate) struct WeakAcl {
-    shared: Weak<Shared>,
+    shared: Weak<AclState>,
 }
 
 impl WeakAcl {
@@ -235,7 +239,7 @@ mod tests {
             acl.replace(broken, POLICY).unwrap_err();
             assert_eq!(allowed(), [false, true]);
         }
-        assert_eq!(acl.counters(), Counters { refused: 0, policies_replaced: 1, policies_rejected: 6 });
+        assert_eq!(acl.counters(), AclCounters { refused: 0, policies_replaced: 1, policies_rejected: 6 });
     }
 
     #[test]

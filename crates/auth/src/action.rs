@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The third value of a policy's rule.
+/// An action in the policy file, such as `consume` in the rule `p, web, orders, consume`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Action {
     /// Append records. For a transactional id: write transactions with it.

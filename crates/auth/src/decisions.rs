@@ -1,4 +1,5 @@
-//! [`Decisions`]: rules with a cache of their decisions.
+//! [`CachedRules`]: caches the decisions of the policy file, because casbin evaluates its rules one by one for each
+//! check.
 
 use crate::action::Action;
 use crate::rules::Rules;
@@ -9,30 +10,31 @@ use std::sync::{PoisonError, RwLock};
 const CACHED_MAX: usize = 10_000;
 const OBJECT_BYTES_MAX: usize = 256;
 
-/// A new policy gets new `Decisions`. So no decision outlives its policy.
-pub struct Decisions {
+/// The rules of one policy with their cache. Both are replaced together, so a cached decision is never stale.
+pub struct CachedRules {
     pub rules: Rules,
-    cached: RwLock<Cache>,
+    cached: RwLock<DecisionCache>,
 }
 
-/// By subject, then by object.
+/// The cached decisions by subject, object and action. The cache is emptied when it is full.
 #[derive(Default)]
-struct Cache {
+struct DecisionCache {
     decisions: BTreeMap<String, BTreeMap<String, [Option<bool>; Action::ALL.len()]>>,
+    /// The number of (subject, object) pairs.
     len: usize,
 }
 
-impl Decisions {
-    pub fn new(rules: Rules) -> Decisions {
-        Decisions { rules, cached: RwLock::default() }
+impl CachedRules {
+    pub fn new(rules: Rules) -> CachedRules {
+        CachedRules { rules, cached: RwLock::default() }
     }
 
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
         let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner).get(subject, action, object);
-        cached.unwrap_or_else(|| self.decide(subject, action, object))
+        cached.unwrap_or_else(|| self.evaluate_and_cache(subject, action, object))
     }
 
-    fn decide(&self, subject: &str, action: Action, object: &str) -> bool {
+    fn evaluate_and_cache(&self, subject: &str, action: Action, object: &str) -> bool {
         let allowed = self.rules.allow(subject, action, object);
         if object.len() <= OBJECT_BYTES_MAX {
             self.cached.write().unwrap_or_else(PoisonError::into_inner).insert(subject, action, object, allowed);
@@ -41,22 +43,22 @@ impl Decisions {
     }
 }
 
-impl Cache {
+impl DecisionCache {
     fn get(&self, subject: &str, action: Action, object: &str) -> Option<bool> {
         self.decisions.get(subject)?.get(object)?[action as usize]
     }
 
     fn insert(&mut self, subject: &str, action: Action, object: &str, allowed: bool) {
         if self.len >= CACHED_MAX {
-            *self = Cache::default();
+            *self = DecisionCache::default();
         }
 
         let objects = self.decisions.entry(subject.to_owned()).or_default();
-        let of_object = objects.entry(object.to_owned()).or_default();
-        if of_object.iter().all(Option::is_none) {
+        let by_action = objects.entry(object.to_owned()).or_default();
+        if by_action.iter().all(Option::is_none) {
             self.len += 1;
         }
-        of_object[action as usize] = Some(allowed);
+        by_action[action as usize] = Some(allowed);
     }
 }
 
@@ -68,7 +70,7 @@ mod tests {
 
     #[test]
     fn remembered_decisions_are_those_of_the_rules_and_their_number_is_limited() {
-        let decisions = Decisions::new(Rules::read(MODEL, POLICY).unwrap());
+        let decisions = CachedRules::new(Rules::read(MODEL, POLICY).unwrap());
         for round in 0..2 {
             for action in Action::ALL {
                 for subject in ["root", "nobody"] {
@@ -80,7 +82,7 @@ mod tests {
         assert_eq!(decisions.cached.read().unwrap().len, 2);
         assert!(decisions.allow("root", Action::Produce, &"n".repeat(OBJECT_BYTES_MAX + 1)));
         assert_eq!(decisions.cached.read().unwrap().len, 2);
-        let mut cached = Cache::default();
+        let mut cached = DecisionCache::default();
         for number in 0..CACHED_MAX + 5 {
             cached.insert("root", Action::Produce, &number.to_string(), true);
         }

@@ -1,15 +1,15 @@
-//! Reads the access control list from files, and follows their changes.
+//! Loads the casbin model and policy from their files, and reloads them when they change.
 
 use crate::acl::{Acl, WeakAcl};
 use crate::rules::BadPolicy;
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::watched_files::{Unreadable, WatchedFiles};
+use seedlog_runtime::watched_files::{UnreadableFile, WatchedFiles};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Where the model and the policy are.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Files {
+pub struct PolicyFiles {
     pub model: PathBuf,
     pub policy: PathBuf,
 }
@@ -18,7 +18,7 @@ pub struct Files {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadFile {
     #[error("access control: {0}")]
-    Unreadable(#[from] Unreadable),
+    Unreadable(#[from] UnreadableFile),
     #[error("{}: {error}", path.display())]
     Policy { path: PathBuf, error: BadPolicy },
 }
@@ -29,35 +29,35 @@ impl Acl {
     ///
     /// # Errors
     /// If a file cannot be read, or has an error.
-    pub async fn open(disk: Arc<dyn Disk>, files: Files) -> Result<Acl, BadFile> {
+    pub async fn open(disk: Arc<dyn Disk>, files: PolicyFiles) -> Result<Acl, BadFile> {
         let paths = vec![files.model.clone(), files.policy.clone()];
         let (watched, read) = WatchedFiles::open(disk, paths).await?;
-        let [model, policy] = texts(read);
+        let [model, policy] = decode_files(read);
         let acl = seedlog_runtime::blocking(move || Acl::new(&model, &policy)).await;
-        let acl = acl.map_err(|error| files.bad(error))?;
+        let acl = acl.map_err(|error| files.error_with_path(error))?;
 
-        drop(seedlog_runtime::spawn(reload(acl.downgrade(), files, watched)));
+        drop(seedlog_runtime::spawn(reload_on_change(acl.downgrade(), files, watched)));
         Ok(acl)
     }
 }
 
-impl Files {
-    fn bad(&self, error: BadPolicy) -> BadFile {
+impl PolicyFiles {
+    fn error_with_path(&self, error: BadPolicy) -> BadFile {
         let path = if matches!(error, BadPolicy::Model { .. }) { &self.model } else { &self.policy };
         BadFile::Policy { path: path.clone(), error }
     }
 }
 
-async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
+async fn reload_on_change(acl: WeakAcl, files: PolicyFiles, mut watched: WatchedFiles) {
     loop {
         let read = watched.changed().await;
         let Some(acl) = acl.upgrade() else { return };
 
         let replaced = match read {
             Ok(read) => {
-                let [model, policy] = texts(read);
+                let [model, policy] = decode_files(read);
                 let replaced = seedlog_runtime::blocking(move || acl.replace(&model, &policy)).await;
-                replaced.map_err(|error| files.bad(error))
+                replaced.map_err(|error| files.error_with_path(error))
             }
             Err(error) => {
                 acl.count_rejected();
@@ -73,8 +73,9 @@ async fn reload(acl: WeakAcl, files: Files, mut watched: WatchedFiles) {
     }
 }
 
-/// Invalid UTF-8 becomes U+FFFD, which no name contains. So it matches nothing, or is reported as an error.
-fn texts(read: Vec<Vec<u8>>) -> [String; 2] {
+/// Decodes the contents of the model file and the policy file. Invalid UTF-8 becomes U+FFFD, which no name contains. So
+/// it matches nothing, or is reported as an error.
+fn decode_files(read: Vec<Vec<u8>>) -> [String; 2] {
     let files: [Vec<u8>; 2] = read.try_into().expect("two files were read");
     files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
@@ -97,7 +98,7 @@ mod tests {
     #[tokio::test]
     async fn a_changed_policy_comes_into_force_and_a_broken_one_does_not() {
         let disk = SimDisk::new(1);
-        let files = Files { model: "/model.conf".into(), policy: "/policy.csv".into() };
+        let files = PolicyFiles { model: "/model.conf".into(), policy: "/policy.csv".into() };
         let open = || Acl::open(Arc::new(disk.clone()), files.clone());
         let error = open().await.map(drop).unwrap_err().to_string();
         assert!(error.starts_with("access control: cannot read /model.conf: "), "{error}");

@@ -1,10 +1,11 @@
-//! The functions that a matcher may call, besides `g`.
+//! `keyMatch` and `regexMatch`: the functions that the matcher expression of a casbin model may call, in addition to
+//! the role lookup `g`.
 //!
 //! They replace those of casbin 2.20, whose `keyMatch` panics on a name with non-ASCII characters, and whose
 //! `regexMatch` compiles its pattern for each call and panics on a wrong one.
 
 use crate::identity::USER;
-use crate::object::{GROUP, TRANSACTION};
+use crate::object::{GROUP_PREFIX, TRANSACTION_PREFIX};
 use casbin::function_map::{OperatorFunction, dynamic_to_str};
 use casbin::rhai::Dynamic;
 use regex::Regex;
@@ -14,10 +15,10 @@ use std::sync::{PoisonError, RwLock};
 pub const FUNCTIONS: [(&str, OperatorFunction); 2] =
     [("keyMatch", OperatorFunction::Arg2(key_match)), ("regexMatch", OperatorFunction::Arg2(regex_match))];
 
-/// The patterns of all policies so far. casbin's functions have no state of their own.
+/// The compiled patterns of all policies loaded so far. This is global because casbin's functions cannot carry state.
 static PATTERNS: RwLock<BTreeMap<String, Regex>> = RwLock::new(BTreeMap::new());
 
-/// Compiles a pattern for `regexMatch`, which matches nothing with any other pattern.
+/// Compiles and registers a pattern for `regexMatch`. A pattern that was not registered never matches.
 pub fn add_pattern(pattern: &str) -> Result<(), String> {
     let compiled =
         Regex::new(pattern).map_err(|error| format!("{pattern:?} is not a valid regular expression: {error}"))?;
@@ -39,7 +40,7 @@ fn key_match(key: Dynamic, pattern: Dynamic) -> Dynamic {
 }
 
 fn kind_of(name: &str) -> Option<&'static str> {
-    [GROUP, TRANSACTION, USER].into_iter().find(|kind| name.starts_with(kind))
+    [GROUP_PREFIX, TRANSACTION_PREFIX, USER].into_iter().find(|kind| name.starts_with(kind))
 }
 
 fn regex_match(text: Dynamic, pattern: Dynamic) -> Dynamic {

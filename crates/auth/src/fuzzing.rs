@@ -1,6 +1,6 @@
 //! Checks that hold for any login message. The fuzz target `logins` and a test call them.
 
-use crate::scram::{self, Challenge, ClientFirst};
+use crate::scram::{self, Challenge, ClientFirstMessage};
 use crate::{BadLogin, Password};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use seedlog_state::access::{Credential, Mechanism, Secret};
@@ -24,10 +24,10 @@ pub fn logins(input: &[u8]) {
     let mut messages = input.splitn(2, |byte| *byte == b'\n');
     let first = messages.next().unwrap_or_default();
     let last = messages.next().unwrap_or_default();
-    if ClientFirst::parse(first).is_ok() {
+    if ClientFirstMessage::parse(first).is_ok() {
         let first = str::from_utf8(first).expect("it was parsed");
         for mechanism in Mechanism::ALL {
-            Exchange { first, credential: credential(mechanism) }.check(last);
+            ScramExchange { first, credential: credential(mechanism) }.check(last);
         }
     }
 }
@@ -58,12 +58,12 @@ fn check_basic(input: &[u8]) {
 }
 
 /// A SCRAM exchange after a valid first message.
-struct Exchange<'a> {
+struct ScramExchange<'a> {
     first: &'a str,
     credential: Credential,
 }
 
-impl Exchange<'_> {
+impl ScramExchange<'_> {
     fn check(&self, last: &[u8]) {
         let header = self.first.strip_suffix(self.bare()).expect("it is the end of the message");
         let binding = format!("c={},", BASE64_STANDARD.encode(header));
@@ -73,7 +73,7 @@ impl Exchange<'_> {
         assert!(!self.accepts(self.with_proof(&correct, "guess")));
 
         let decoy = scram::decoy(&Secret::default(), USER, self.credential.mechanism, ITERATIONS);
-        assert!(!Exchange { first: self.first, credential: decoy }.accepts(last));
+        assert!(!ScramExchange { first: self.first, credential: decoy }.accepts(last));
 
         let text = String::from_utf8_lossy(last);
         let signed = text.rsplit_once(",p=").map_or(&*text, |(signed, _)| signed);
@@ -93,7 +93,7 @@ impl Exchange<'_> {
     }
 
     fn challenge(&self) -> Challenge {
-        let first = ClientFirst::parse(self.first.as_bytes()).expect("it was parsed");
+        let first = ClientFirstMessage::parse(self.first.as_bytes()).expect("it was parsed");
         Challenge::new(first, self.credential.clone(), SERVER_NONCE)
     }
 

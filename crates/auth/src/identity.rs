@@ -1,4 +1,4 @@
-//! [`Identity`]: who calls.
+//! [`Identity`]: an authenticated caller, which is either the owner of a certificate or a user with a password.
 
 use seedlog_state::access::Principal;
 use std::fmt;
@@ -17,8 +17,8 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The identity with this subject. Callers must have proof: [`Identity::of_certificate`] has it from a certificate
-    /// that the TLS handshake has verified. The simulation needs none.
+    /// Creates an identity without checking anything. `subject` must already be authenticated, for example by the TLS
+    /// handshake.
     pub fn new(subject: &str) -> Identity {
         Identity { subject: subject.into() }
     }

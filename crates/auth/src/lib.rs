@@ -27,9 +27,9 @@ mod permission;
 mod rules;
 pub mod scram;
 
-pub use acl::{Acl, Counters, Decision, Refused};
+pub use acl::{AccessDenial, Acl, AclCounters, Decision};
 pub use action::Action;
-pub use files::{BadFile, Files};
+pub use files::{BadFile, PolicyFiles};
 pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;

@@ -1,4 +1,7 @@
-//! [`Model`]: casbin's model, checked and extended.
+//! [`Model`]: parses and validates a casbin model, and adapts it to seedlog.
+//!
+//! A model defines the fields of a request (`r`) and of a policy rule (`p`), the *matcher* expression that compares the
+//! two (`m`), and the *effect* that combines the matching rules (`e`). Internally, casbin writes `p.obj` as `p_obj`.
 //!
 //! casbin finds most errors in a model only when a call reaches them, and panics on some. So this file looks for them
 //! first.
@@ -9,7 +12,7 @@ use futures_util::FutureExt as _;
 use regex::{Captures, Regex};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The model of the book, which compares subject, object and action with each rule of the policy.
+/// The model from *Distributed Services with Go*, which compares subject, object and action with each rule.
 pub const MODEL: &str = "\
 # Request definition
 [request_definition]
@@ -44,7 +47,7 @@ e = some(where (p.eft == allow))
 m = r.sub == p.sub && keyMatch(r.obj, p.obj) && r.act == p.act
 ";
 
-/// As casbin stores them.
+/// The effects that casbin supports, in its internal notation.
 const EFFECTS: [&str; 4] = [
     "some(where (p_eft == allow))",
     "some(where (p_eft == allow)) && !some(where (p_eft == deny))",
@@ -54,20 +57,22 @@ const EFFECTS: [&str; 4] = [
 const ALLOWS_BY_DEFAULT: &str = "!some(where (p_eft == deny))";
 
 pub struct Model {
-    /// A request has a fourth value: whether it asks for any topic.
+    /// The adapted model. Its requests have a fourth field, `any`, which is true in a check for [`crate::ANY_TOPIC`].
     pub casbin: DefaultModel,
-    /// The names of a rule's values.
-    pub names: Vec<String>,
+    /// The names of a rule's fields. The positions below are indexes into this list.
+    pub field_names: Vec<String>,
     pub has_roles: bool,
-    /// The positions of a rule's values that are an action, a pattern of `regexMatch`, and one of `keyMatch`.
-    pub actions: Vec<usize>,
-    pub patterns: Vec<usize>,
-    pub prefixes: Vec<usize>,
-    /// The positions of a rule's values that are compared with the object only by `==`.
-    pub literals: Vec<usize>,
-    /// The values of `eft` that the model's effect heeds.
+    /// The fields that the matcher compares with the action.
+    pub action_positions: Vec<usize>,
+    /// The fields that are patterns for `regexMatch`.
+    pub regex_positions: Vec<usize>,
+    /// The fields that are patterns for `keyMatch`.
+    pub prefix_positions: Vec<usize>,
+    /// The fields that are compared with the object only by `==`.
+    pub literal_positions: Vec<usize>,
+    /// The values of a rule's `eft` field that have a meaning in this model.
     pub effects: &'static [&'static str],
-    /// Only the rules with the caller as their first value can allow a call.
+    /// Whether a rule can apply only if its first field equals the caller, so that rules can be sharded by subject.
     pub is_by_subject: bool,
 }
 
@@ -89,7 +94,7 @@ impl Model {
     /// # Errors
     /// What is missing, wrong or not supported.
     pub fn parse(text: &str) -> Result<Model, String> {
-        let mut casbin = at_once(DefaultModel::from_str(text))?;
+        let mut casbin = run_now(DefaultModel::from_str(text))?;
         let get = |key: &str, section: &str| {
             let found = casbin.get_model().get(key).and_then(|all| all.get(key)).cloned();
             found.ok_or_else(|| format!("it has no `{key} = ..` in a section [{section}]"))
@@ -116,39 +121,42 @@ impl Model {
         check_names(&matcher, &known)?;
         add_literal_patterns(&matcher)?;
 
-        let in_rule = |place: &str| {
-            let is_there = |at: &usize| pattern(&place.replace('@', &regex::escape(&rule[*at]))).is_match(&matcher);
+        // Finds the rule fields that the matcher uses in a certain way. `usage` is a regular expression in which `@`
+        // stands for the field.
+        let field_positions = |usage: &str| {
+            let is_there =
+                |at: &usize| compile_regex(&usage.replace('@', &regex::escape(&rule[*at]))).is_match(&matcher);
             (0..rule.len()).filter(is_there).collect::<Vec<_>>()
         };
         let [subject, object, action] = [subject, object, action].map(|name| regex::escape(name));
-        let actions = in_rule(&format!(r"{action}\s*==\s*@\b|@\s*==\s*{action}\b"));
-        let patterns = in_rule(r"regexMatch\([^,]*,\s*@\b");
+        let action_positions = field_positions(&format!(r"{action}\s*==\s*@\b|@\s*==\s*{action}\b"));
+        let regex_positions = field_positions(r"regexMatch\([^,]*,\s*@\b");
         let is_by_subject = roles.is_none()
             && effect != ALLOWS_BY_DEFAULT
-            && in_rule(&format!(r"^{subject}\s*==\s*@\s*&&[^|]*$")) == [0];
+            && field_positions(&format!(r"^{subject}\s*==\s*@\s*&&[^|]*$")) == [0];
 
-        let prefixes = in_rule(r"keyMatch\([^,]*,\s*@\b");
-        let mut literals = in_rule(&format!(r"{object}\s*==\s*@\b|@\s*==\s*{object}\b"));
-        literals.retain(|at| !prefixes.contains(at) && !patterns.contains(at));
+        let prefix_positions = field_positions(r"keyMatch\([^,]*,\s*@\b");
+        let mut literal_positions = field_positions(&format!(r"{object}\s*==\s*@\b|@\s*==\s*{object}\b"));
+        literal_positions.retain(|at| !prefix_positions.contains(at) && !regex_positions.contains(at));
         let effects = if effect == EFFECTS[0] { &["allow"][..] } else { &["allow", "deny"] };
 
-        // With these operators, a trial evaluates every part of the matcher.
+        // Evaluate the matcher once without short-circuiting, so that an error in any part of it is found now.
         casbin.add_def("m", "m", &matcher.replace("&&", "&").replace("||", "|"));
         enforcer(casbin.clone())?.enforce(("", "", "")).map_err(|error| format!("the matcher fails: {error}"))?;
 
         casbin.add_def("r", "r", &format!("{}, any", request.value));
         let has_eft = rule.iter().any(|name| name == "p_eft");
-        casbin.add_def("m", "m", &extend(&matcher, &object, has_eft));
+        casbin.add_def("m", "m", &add_object_wildcards(&matcher, &object, has_eft));
 
-        let names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
+        let field_names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
         Ok(Model {
             casbin,
-            names,
+            field_names,
             has_roles: roles.is_some(),
-            actions,
-            patterns,
-            prefixes,
-            literals,
+            action_positions,
+            regex_positions,
+            prefix_positions,
+            literal_positions,
             effects,
             is_by_subject,
         })
@@ -161,16 +169,16 @@ fn with_double_quotes(matcher: &str) -> String {
         Some(single_quoted) => format!("{:?}", single_quoted.as_str()),
         None => literal[0].to_owned(),
     };
-    pattern(r#"("[^"]*")|'([^']*)'"#).replace_all(matcher, requote).into_owned()
+    compile_regex(r#"("[^"]*")|'([^']*)'"#).replace_all(matcher, requote).into_owned()
 }
 
 /// Checks that the matcher uses only the `known` variables and functions.
 fn check_names(matcher: &str, known: &[&str]) -> Result<(), String> {
-    for token in pattern(r#""[^"]*"|[\w.]+"#).find_iter(matcher) {
+    for token in compile_regex(r#""[^"]*"|[\w.]+"#).find_iter(matcher) {
         let word = token.as_str();
         if !word.starts_with('"') && !known.contains(&word) {
             let why = format!("the matcher has `{word}`, expected one of {}", known.join(", "));
-            return Err(pattern(r"\b([rp])_").replace_all(&why, "$1.").into_owned());
+            return Err(compile_regex(r"\b([rp])_").replace_all(&why, "$1.").into_owned());
         }
     }
     Ok(())
@@ -178,17 +186,19 @@ fn check_names(matcher: &str, known: &[&str]) -> Result<(), String> {
 
 /// Compiles the string literals that the matcher passes to `regexMatch`.
 fn add_literal_patterns(matcher: &str) -> Result<(), String> {
-    for literal in pattern(r#"regexMatch\([^,]*,\s*"([^"]*)""#).captures_iter(matcher) {
+    for literal in compile_regex(r#"regexMatch\([^,]*,\s*"([^"]*)""#).captures_iter(matcher) {
         add_pattern(&literal[1].replace(r"\\", r"\"))?;
     }
     Ok(())
 }
 
-/// Extends each comparison with the `object` of the request. A rule for `*` holds for each object. In a request for any
-/// topic, a rule that allows holds if it can hold for some topic, and a rule that denies only if it holds for all.
-fn extend(matcher: &str, object: &str, has_eft: bool) -> String {
+/// Rewrites each comparison with the request's `object` to support two wildcards.
+///
+/// First, a rule whose object is `*` matches every object. Second, in a check for [`crate::ANY_TOPIC`], an allow rule
+/// matches if it could match some topic, whereas a deny rule matches only if it covers all topics.
+fn add_object_wildcards(matcher: &str, object: &str, has_eft: bool) -> String {
     const VALUE: &str = r#"(?:p_\w+|"[^"]*")"#;
-    let unequal = pattern(&format!(r"({object}|{VALUE})\s*!=\s*({object}\b|{VALUE})"));
+    let unequal = compile_regex(&format!(r"({object}|{VALUE})\s*!=\s*({object}\b|{VALUE})"));
     let matcher = unequal.replace_all(matcher, "!($1 == $2)");
 
     let comparison =
@@ -200,10 +210,10 @@ fn extend(matcher: &str, object: &str, has_eft: bool) -> String {
         let is_negated = is_negated(&matcher[..found.get_match().start()]);
         format!("({}{every} || r_any && {denies} == {is_negated})", &found[0])
     };
-    pattern(&comparison).replace_all(&matcher, extended).into_owned()
+    compile_regex(&comparison).replace_all(&matcher, extended).into_owned()
 }
 
-/// Whether an odd number of `!` applies to what follows this beginning of a matcher.
+/// Whether the expression that follows `beginning`, a prefix of the matcher, is under an odd number of `!` operators.
 fn is_negated(beginning: &str) -> bool {
     let mut enclosing = Vec::new();
     let mut is_negated = false;
@@ -224,7 +234,7 @@ fn is_negated(beginning: &str) -> bool {
 
 /// An enforcer for the rules in `model`.
 pub fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
-    let mut enforcer = at_once(Enforcer::new_raw(model, NullAdapter))?;
+    let mut enforcer = run_now(Enforcer::new_raw(model, NullAdapter))?;
     for (name, function) in FUNCTIONS {
         enforcer.add_function(name, function);
     }
@@ -235,11 +245,11 @@ pub fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
     Ok(enforcer)
 }
 
-fn pattern(text: &str) -> Regex {
+fn compile_regex(text: &str) -> Regex {
     Regex::new(text).expect("names are escaped")
 }
 
-/// The result of a function of casbin, which is async only because it could read files.
-fn at_once<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
+/// Runs a casbin function synchronously. Such functions are async only because they could read files.
+fn run_now<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
     result.now_or_never().expect("it reads no file").map_err(|error| error.to_string())
 }

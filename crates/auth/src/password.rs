@@ -50,11 +50,11 @@ impl Password {
     /// If the message is malformed, or asks to act as another user.
     pub fn of_plain(message: &[u8]) -> Result<Password, BadLogin> {
         let parts: Vec<&[u8]> = message.splitn(3, |byte| *byte == 0).collect();
-        let [acts_as, user, password] = parts[..] else { return Err(BadLogin::Malformed) };
-        if !acts_as.is_empty() && acts_as != user {
+        let [authorization_id, user, password] = parts[..] else { return Err(BadLogin::Malformed) };
+        if !authorization_id.is_empty() && authorization_id != user {
             return Err(BadLogin::OtherUser);
         }
-        Password::received(user, password)
+        Password::from_login_fields(user, password)
     }
 
     /// Reads an `authorization` header. `None` if its scheme is not Basic.
@@ -64,11 +64,11 @@ impl Password {
         scheme.eq_ignore_ascii_case(SCHEME).then(|| {
             let decoded = BASE64_STANDARD.decode(encoded.trim_ascii()).map_err(|_| BadLogin::Malformed)?;
             let colon = decoded.iter().position(|byte| *byte == b':').ok_or(BadLogin::Malformed)?;
-            Password::received(&decoded[..colon], &decoded[colon + 1..])
+            Password::from_login_fields(&decoded[..colon], &decoded[colon + 1..])
         })
     }
 
-    fn received(user: &[u8], password: &[u8]) -> Result<Password, BadLogin> {
+    fn from_login_fields(user: &[u8], password: &[u8]) -> Result<Password, BadLogin> {
         let user = str::from_utf8(user).map_err(|_| BadLogin::Malformed)?;
         Password::new(user.to_owned(), password.to_vec()).map_err(|_| BadLogin::Malformed)
     }

@@ -12,12 +12,12 @@ const ANY_ACTION: &[Action] = &[Consume, Produce, Admin];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Permission {
     actions: &'static [Action],
-    grant: Grant,
+    grant: RequiredBinding,
 }
 
 /// The bindings that grant a permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Grant {
+enum RequiredBinding {
     Never,
     AnyBinding,
     OnObject(Operation),
@@ -44,30 +44,30 @@ impl Permission {
     pub const DESCRIBE_TRANSACTION: Permission = Permission::new(&[Produce, Admin], Operation::Describe);
     pub const ABORT_TRANSACTION: Permission = Permission::either(&[Admin], Operation::Alter, Operation::Alter);
 
-    // The object of these is `ANY_TOPIC`.
+    // The following permissions are checked with the object `ANY_TOPIC`.
     /// The caller has some permission. That is enough to see the nodes.
-    pub const ANY: Permission = Permission { actions: ANY_ACTION, grant: Grant::AnyBinding };
+    pub const ANY: Permission = Permission { actions: ANY_ACTION, grant: RequiredBinding::AnyBinding };
     pub const REGISTER_PRODUCER: Permission =
         Permission::either(&[Produce], Operation::Write, Operation::IdempotentWrite);
     pub const DESCRIBE_CLUSTER: Permission = Permission::on_cluster(ANY_ACTION, Operation::Describe);
     pub const DESCRIBE_CLUSTER_CONFIGS: Permission = Permission::on_cluster(ANY_ACTION, Operation::DescribeConfigs);
 
-    // The object of these is `CLUSTER`.
+    // The following permissions are checked with the object `CLUSTER`.
     /// To see users and ACLs.
     pub const DESCRIBE_ACCESS: Permission = Permission::new(&[Admin], Operation::Describe);
-    pub const BACKUP: Permission = Permission { actions: &[Admin], grant: Grant::Never };
-    pub const PEER: Permission = Permission { actions: &[Peer], grant: Grant::Never };
+    pub const BACKUP: Permission = Permission { actions: &[Admin], grant: RequiredBinding::Never };
+    pub const PEER: Permission = Permission { actions: &[Peer], grant: RequiredBinding::Never };
 
     const fn new(actions: &'static [Action], operation: Operation) -> Permission {
-        Permission { actions, grant: Grant::OnObject(operation) }
+        Permission { actions, grant: RequiredBinding::OnObject(operation) }
     }
 
     const fn on_cluster(actions: &'static [Action], operation: Operation) -> Permission {
-        Permission { actions, grant: Grant::OnCluster(operation) }
+        Permission { actions, grant: RequiredBinding::OnCluster(operation) }
     }
 
     const fn either(actions: &'static [Action], on_object: Operation, on_cluster: Operation) -> Permission {
-        Permission { actions, grant: Grant::Either { on_object, on_cluster } }
+        Permission { actions, grant: RequiredBinding::Either { on_object, on_cluster } }
     }
 
     /// The permission for exactly this operation of Kafka.
@@ -86,24 +86,27 @@ impl Permission {
         Permission::new(actions, operation)
     }
 
-    /// In the files, each of these is enough.
+    /// The actions of the policy file that give this permission. Any one of them is sufficient.
     pub(crate) fn actions(self) -> &'static [Action] {
         self.actions
     }
 
     pub(crate) fn is_only_for_files(self) -> bool {
-        self.grant == Grant::Never
+        self.grant == RequiredBinding::Never
     }
 
     /// The operation and the object of a binding that would grant the permission.
     pub(crate) fn missing_operation(self, object: &str) -> Option<(Operation, &str)> {
         match self.grant {
-            Grant::Never | Grant::AnyBinding => None,
-            Grant::OnObject(operation) | Grant::Either { on_object: operation, .. } => Some((operation, object)),
-            Grant::OnCluster(operation) => Some((operation, CLUSTER)),
+            RequiredBinding::Never | RequiredBinding::AnyBinding => None,
+            RequiredBinding::OnObject(operation) | RequiredBinding::Either { on_object: operation, .. } => {
+                Some((operation, object))
+            }
+            RequiredBinding::OnCluster(operation) => Some((operation, CLUSTER)),
         }
     }
 
+    /// Whether a binding for the caller, or for everyone, grants the permission.
     pub(crate) fn is_granted(self, who: &Identity, object: &str, access: &Access) -> bool {
         [who.principal(), Principal::Everyone]
             .iter()
@@ -112,27 +115,29 @@ impl Permission {
 
     /// The bindings of exactly this principal that grant the permission. For [`ANY_TOPIC`], only the first of them.
     pub fn grants<'a>(self, principal: &Principal, object: &str, access: &'a Access) -> Vec<&'a Binding> {
-        let on = |resource_type, name, wanted| {
+        let bindings_on = |resource_type, name, wanted| {
             let mut bindings = access.bindings_for(principal, resource_type, name);
             bindings.retain(|binding| binding.operation.includes(wanted));
             bindings
         };
-        let cluster = |wanted| on(ResourceType::Cluster, CLUSTER_NAME, wanted);
-        let own = |wanted| {
+        let cluster_bindings = |wanted| bindings_on(ResourceType::Cluster, CLUSTER_NAME, wanted);
+        let object_bindings = |wanted| {
             if object == ANY_TOPIC {
                 let mut topics = access.bindings_of(principal).filter(|it| it.resource_type == ResourceType::Topic);
                 return Vec::from_iter(topics.find(|binding| binding.operation.includes(wanted)));
             }
             let (resource_type, name) = resource_of(object);
-            on(resource_type, name, wanted)
+            bindings_on(resource_type, name, wanted)
         };
 
         match self.grant {
-            Grant::Never => Vec::new(),
-            Grant::AnyBinding => access.bindings_of(principal).take(1).collect(),
-            Grant::OnObject(operation) => own(operation),
-            Grant::OnCluster(operation) => cluster(operation),
-            Grant::Either { on_object, on_cluster } => [own(on_object), cluster(on_cluster)].concat(),
+            RequiredBinding::Never => Vec::new(),
+            RequiredBinding::AnyBinding => access.bindings_of(principal).take(1).collect(),
+            RequiredBinding::OnObject(operation) => object_bindings(operation),
+            RequiredBinding::OnCluster(operation) => cluster_bindings(operation),
+            RequiredBinding::Either { on_object, on_cluster } => {
+                [object_bindings(on_object), cluster_bindings(on_cluster)].concat()
+            }
         }
     }
 }

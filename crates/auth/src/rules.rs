@@ -1,4 +1,4 @@
-//! [`Rules`]: a model and a policy, and casbin's decisions about them.
+//! [`Rules`]: parses and validates a policy file, and evaluates it with casbin.
 //!
 //! This file reads the lines of the policy itself, because casbin ignores a line that it does not understand.
 
@@ -22,8 +22,8 @@ pub enum BadPolicy {
 }
 
 pub struct Rules {
-    /// casbin tries each rule for each decision. So the subjects are divided among several enforcers, if the model
-    /// allows that.
+    /// One enforcer for each shard of the rules. casbin tries every rule for each decision, so the rules are sharded by
+    /// subject if the model permits it.
     enforcers: BTreeMap<u8, Enforcer>,
     is_by_subject: bool,
     /// Whether the model has rules that deny.
@@ -39,21 +39,21 @@ impl Rules {
         let bad_model = |why| BadPolicy::Model { why };
         let model = Model::read(model_text).map_err(bad_model)?;
 
-        let mut parts = BTreeMap::new();
+        let mut shards = BTreeMap::new();
         let mut has_rule = false;
         for (index, text) in policy.lines().enumerate() {
             if !has_content(text) {
                 continue;
             }
 
-            let mut values = values(text);
+            let mut values = split_values(text);
             let kind = values.remove(0);
             let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
             check_line(&model, &kind, &values).map_err(bad)?;
 
-            let key = if model.is_by_subject { part_of(&values[0]) } else { 0 };
-            let part = parts.entry(key).or_insert_with(|| model.casbin.clone());
-            part.add_policy(&kind, &kind, values);
+            let key = if model.is_by_subject { shard_of(&values[0]) } else { 0 };
+            let shard = shards.entry(key).or_insert_with(|| model.casbin.clone());
+            shard.add_policy(&kind, &kind, values);
             has_rule |= kind == "p";
         }
         if !has_rule {
@@ -61,8 +61,8 @@ impl Rules {
         }
 
         let mut enforcers = BTreeMap::new();
-        for (key, part) in parts {
-            enforcers.insert(key, enforcer(part).map_err(bad_model)?);
+        for (key, shard) in shards {
+            enforcers.insert(key, enforcer(shard).map_err(bad_model)?);
         }
         let can_deny = model.effects.contains(&"deny");
         Ok(Rules {
@@ -84,7 +84,7 @@ impl Rules {
 
         let lines: Vec<&str> = self.policy_text.lines().collect();
         let allows_up_to = |last: usize| {
-            let roles = lines[last + 1..].iter().filter(|line| values(line)[0] == "g");
+            let roles = lines[last + 1..].iter().filter(|line| split_values(line)[0] == "g");
             let policy: Vec<&str> = lines[..=last].iter().chain(roles).copied().collect();
             Rules::read(&self.model_text, &policy.join("\n")).is_ok_and(|rules| rules.allow(subject, action, object))
         };
@@ -93,9 +93,9 @@ impl Rules {
         Some(format!("line {}: {}", index + 1, lines[index].trim()))
     }
 
-    /// A matcher that fails allows nothing.
+    /// Whether the policy allows the action. An error in the evaluation counts as a denial.
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
-        let key = if self.is_by_subject { part_of(subject) } else { 0 };
+        let key = if self.is_by_subject { shard_of(subject) } else { 0 };
         let Some(enforcer) = self.enforcers.get(&key) else { return false };
 
         let is_any = object == ANY_TOPIC;
@@ -108,11 +108,12 @@ fn has_content(line: &str) -> bool {
     !line.trim().is_empty() && !line.trim().starts_with('#')
 }
 
-/// The order of the rules matters only if some of them can deny.
+/// Hashes the model and the policy, ignoring comments and blank lines. The order of the rules matters only if some of
+/// them can deny.
 fn digest(model: &str, policy: &str, can_deny: bool) -> String {
     let model: Vec<&str> = model.lines().filter(|line| has_content(line)).map(str::trim).collect();
     let mut rules: Vec<String> =
-        policy.lines().filter(|line| has_content(line)).map(|line| values(line).join("\0")).collect();
+        policy.lines().filter(|line| has_content(line)).map(|line| split_values(line).join("\0")).collect();
     if !can_deny {
         rules.sort();
         rules.dedup();
@@ -123,8 +124,8 @@ fn digest(model: &str, policy: &str, can_deny: bool) -> String {
     hash.as_ref()[..6].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// An enforcer takes about 10 KiB, so there are at most 256.
-fn part_of(subject: &str) -> u8 {
+/// The shard that holds the rules of `subject`. There are only 256 shards, because an enforcer takes about 10 KiB.
+fn shard_of(subject: &str) -> u8 {
     subject.bytes().fold(0, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte))
 }
 
@@ -139,36 +140,36 @@ fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String
 
 fn check_rule(model: &Model, values: &[String]) -> Result<(), String> {
     let has = values.len();
-    let wants = model.names.len();
+    let wants = model.field_names.len();
     if has != wants {
-        let names = model.names.join(", ");
+        let names = model.field_names.join(", ");
         return Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"));
     }
 
-    for &at in &model.actions {
+    for &at in &model.action_positions {
         check_action(&values[at])?;
     }
-    for &at in &model.prefixes {
+    for &at in &model.prefix_positions {
         check_prefix(&values[at])?;
     }
-    for &at in &model.literals {
+    for &at in &model.literal_positions {
         check_literal(&values[at])?;
     }
 
-    let effect = model.names.iter().position(|name| name == "eft").map(|at| &*values[at]);
+    let effect = model.field_names.iter().position(|name| name == "eft").map(|at| &*values[at]);
     if let Some(effect) = effect
         && !model.effects.contains(&effect)
     {
         return Err(format!("this model ignores the effect {effect:?}, expected {}", model.effects.join(" or ")));
     }
 
-    for &at in &model.patterns {
+    for &at in &model.regex_positions {
         add_pattern(&values[at])?;
     }
     Ok(())
 }
 
-/// `*-public` would match everything.
+/// Rejects text after the `*` of a `keyMatch` pattern. It would be ignored, so `*-public` would match everything.
 fn check_prefix(pattern: &str) -> Result<(), String> {
     match pattern.split_once('*') {
         None | Some((_, "")) => Ok(()),
@@ -176,7 +177,7 @@ fn check_prefix(pattern: &str) -> Result<(), String> {
     }
 }
 
-/// `shop.*` would match nothing.
+/// Rejects a pattern such as `shop.*` where the model compares with `==`, because it would never match.
 fn check_literal(object: &str) -> Result<(), String> {
     let is_topic = resource_of(object).0 == ResourceType::Topic;
     let is_pattern = object.ends_with('*') || (is_topic && object.contains('*'));
@@ -189,7 +190,7 @@ fn check_literal(object: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// A misspelt action would never match.
+/// Rejects an unknown action, which would never match.
 fn check_action(name: &str) -> Result<(), String> {
     if Action::ALL.iter().any(|action| action.name() == name) {
         return Ok(());
@@ -198,7 +199,7 @@ fn check_action(name: &str) -> Result<(), String> {
 }
 
 /// The values of a line, separated by commas. A value in quotes may contain commas.
-fn values(line: &str) -> Vec<String> {
+fn split_values(line: &str) -> Vec<String> {
     let mut values = Vec::new();
     let mut rest = line.trim();
     loop {

@@ -1,7 +1,7 @@
 //! SCRAM without channel binding (RFC 5802, RFC 7677): its keys, and the server's side of the exchange.
 //!
 //! ```text
-//! client: n,,n=USER,r=CLIENT_NONCE                  ClientFirst::parse
+//! client: n,,n=USER,r=CLIENT_NONCE                  ClientFirstMessage::parse
 //! server: r=NONCE,s=SALT,i=ITERATIONS               Challenge::message
 //! client: c=biws,r=NONCE,p=PROOF                    Challenge::verify
 //! server: v=SIGNATURE
@@ -16,7 +16,7 @@ use seedlog_state::access::{Credential, Mechanism, Secret};
 use std::num::NonZeroU32;
 use subtle::ConstantTimeEq as _;
 
-/// The limits of Kafka.
+/// The range of PBKDF2 iterations that Kafka accepts.
 pub const ITERATIONS_MIN: u32 = 4096;
 pub const ITERATIONS_MAX: u32 = 16_384;
 
@@ -69,7 +69,7 @@ pub fn decoy(key: &Secret, user: &str, mechanism: Mechanism, iterations: u32) ->
 }
 
 /// The first message of a client.
-pub struct ClientFirst {
+pub struct ClientFirstMessage {
     pub user: String,
     gs2_header: String,
     /// The message after its header.
@@ -77,23 +77,23 @@ pub struct ClientFirst {
     nonce: String,
 }
 
-impl ClientFirst {
+impl ClientFirstMessage {
     /// # Errors
     /// If the message is malformed, demands channel binding, or asks to act as another user.
-    pub fn parse(message: &[u8]) -> Result<ClientFirst, BadLogin> {
+    pub fn parse(message: &[u8]) -> Result<ClientFirstMessage, BadLogin> {
         let message = str::from_utf8(message).map_err(|_| BadLogin::Malformed)?;
         let parts: Vec<&str> = message.splitn(3, ',').collect();
-        let [binding @ ("n" | "y"), acts_as, bare] = parts[..] else { return Err(BadLogin::Malformed) };
+        let [binding @ ("n" | "y"), authorization_id, bare] = parts[..] else { return Err(BadLogin::Malformed) };
 
         let mut attributes = bare.split(',');
         let user = attribute(attributes.next(), "n=")?;
         let nonce = attribute(attributes.next(), "r=")?;
-        if !acts_as.is_empty() && attribute(Some(acts_as), "a=")? != user {
+        if !authorization_id.is_empty() && attribute(Some(authorization_id), "a=")? != user {
             return Err(BadLogin::OtherUser);
         }
-        Ok(ClientFirst {
+        Ok(ClientFirstMessage {
             user: user.replace("=2C", ",").replace("=3D", "="),
-            gs2_header: format!("{binding},{acts_as},"),
+            gs2_header: format!("{binding},{authorization_id},"),
             bare: bare.to_owned(),
             nonce: nonce.to_owned(),
         })
@@ -102,7 +102,7 @@ impl ClientFirst {
 
 /// The server's state between the two messages of a client.
 pub struct Challenge {
-    first: ClientFirst,
+    first: ClientFirstMessage,
     credential: Credential,
     /// The client's nonce, followed by the server's.
     nonce: String,
@@ -110,7 +110,7 @@ pub struct Challenge {
 
 impl Challenge {
     /// `server_nonce` must be new for each exchange: see [`random_text`].
-    pub fn new(first: ClientFirst, credential: Credential, server_nonce: &str) -> Challenge {
+    pub fn new(first: ClientFirstMessage, credential: Credential, server_nonce: &str) -> Challenge {
         Challenge { nonce: format!("{}{server_nonce}", first.nonce), first, credential }
     }
 
@@ -192,7 +192,7 @@ mod tests {
     static SALTED: LazyLock<Vec<u8>> = LazyLock::new(|| salted_password(Sha256, b"pencil", &SALT, 4096));
 
     fn challenge(first: &[u8], server_nonce: &str) -> Result<Challenge, BadLogin> {
-        Ok(Challenge::new(ClientFirst::parse(first)?, credential(Sha256, &SALTED, &SALT, 4096), server_nonce))
+        Ok(Challenge::new(ClientFirstMessage::parse(first)?, credential(Sha256, &SALTED, &SALT, 4096), server_nonce))
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn a_first_message_names_one_user() {
-        let user = |message: &str| ClientFirst::parse(message.as_bytes()).map(|first| first.user);
+        let user = |message: &str| ClientFirstMessage::parse(message.as_bytes()).map(|first| first.user);
         assert_eq!(user("y,,n=a=2Cb=3D2C,r=1,tokenauth=false").unwrap(), "a,b=2C");
         assert_eq!(user("n,a=ann,n=ann,r=1").unwrap(), "ann");
         assert_eq!(user("n,a=root,n=ann,r=1"), Err(BadLogin::OtherUser));

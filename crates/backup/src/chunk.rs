@@ -1,12 +1,14 @@
-//! The bytes of a chunk, and the check that entries follow each other.
+//! Encodes, decodes and checks chunks, the files that hold the entries of a backup.
+//!
+//! A chunk starts with the checkpoint before its first entry, so it can be replayed without the earlier chunks.
 //!
 //! ```text
 //! | magic 8 bytes | length of the checkpoint u32 | checkpoint | frame | frame | .. |
 //! ```
-//! The name of the file has the CRC-32C of all bytes.
+//! The file name consists of the index of the first entry and the CRC-32C of the whole file.
 
 use crate::error::Error;
-use crate::manifest::{CHUNK_SUFFIX, ChunkInfo, Position};
+use crate::manifest::{CHUNK_SUFFIX, ChunkInfo, LogPosition};
 use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_log::format::crc32c;
@@ -52,44 +54,46 @@ impl Chunk {
     }
 }
 
-/// A chunk to which entries are added.
-pub struct NewChunk {
-    before: Position,
+/// Builds a chunk entry by entry, and tracks the state after the last one.
+pub struct ChunkBuilder {
+    before: LogPosition,
     pub after: Checkpoint,
     bytes: BytesMut,
     checkpoint_bytes: usize,
 }
 
-impl NewChunk {
-    pub fn new(before: Checkpoint) -> NewChunk {
+impl ChunkBuilder {
+    pub fn new(before: Checkpoint) -> ChunkBuilder {
         let checkpoint = before.encode();
         let mut bytes = BytesMut::with_capacity(MAGIC.len() + 4 + checkpoint.len());
         bytes.put_slice(&MAGIC);
         bytes.put_u32_le(checkpoint.len() as u32);
         bytes.put_slice(&checkpoint);
-        NewChunk { before: Position::from(&before), after: before, bytes, checkpoint_bytes: checkpoint.len() }
+        ChunkBuilder { before: LogPosition::from(&before), after: before, bytes, checkpoint_bytes: checkpoint.len() }
     }
 
-    /// Like a segment, a chunk grows with its checkpoint.
+    /// Whether the chunk should be written now. As with segments, a large checkpoint raises the size limit, so that
+    /// checkpoints remain a small part of the backup.
     pub fn is_full(&self) -> bool {
         self.bytes.len() >= CHUNK_BYTES.max(CHECKPOINTS_PER_SEGMENT as usize * self.checkpoint_bytes)
     }
 
     /// # Errors
-    /// As [`apply_next`].
+    /// The same as for [`apply_next`].
     pub fn add(&mut self, mut entry: Entry) -> Result<Outcome, String> {
         let outcome = apply_next(&mut self.after, &entry)?;
-        // An entry that the node had in memory comes with the time of its leader's clock.
+        // Store the append time that the state machine assigned. An entry that the node sent from memory still carries
+        // the time that its leader proposed, which can be earlier.
         entry.time_ms = self.after.state.time_ms;
         put_frame(&mut self.bytes, &entry);
         Ok(outcome)
     }
 
-    /// The chunk as a file.
+    /// Returns the chunk's description for the manifest, and the content of its file.
     pub fn finish(self) -> (ChunkInfo, Bytes) {
         let bytes = self.bytes.freeze();
         let file = file_name(self.before.index, &bytes);
-        let after = Position::from(&self.after);
+        let after = LogPosition::from(&self.after);
         (ChunkInfo { file, bytes: bytes.len() as u64, before: self.before, after }, bytes)
     }
 }
@@ -115,7 +119,7 @@ fn apply_next(checkpoint: &mut Checkpoint, entry: &Entry) -> Result<Outcome, Str
 }
 
 /// # Errors
-/// If this version may not be able to read what follows.
+/// If `level` is newer than this version supports, so that later entries may be unreadable.
 fn check_level(level: FeatureLevel) -> Result<(), String> {
     let supported = FeatureLevel::SUPPORTED;
     if level <= supported {
@@ -139,7 +143,7 @@ impl ChunkInfo {
     /// # Errors
     /// If the file is missing, is damaged, or cannot be read. The error names the file.
     pub async fn read(&self, target: &Target) -> Result<Chunk, Error> {
-        let file = target.shown(&self.file);
+        let file = target.full_name(&self.file);
         let bytes = target.read(&self.file).await?;
         let bytes = bytes.ok_or_else(|| Error::Missing { file: file.clone() })?;
         self.decode(bytes).map_err(|what| Error::Damaged { file, what })
@@ -153,18 +157,18 @@ impl ChunkInfo {
             return Err("it does not match the checksum in its name".to_owned());
         }
 
-        let other = || "it is not a backup chunk".to_owned();
-        let body = bytes.strip_prefix(&MAGIC).ok_or_else(other)?;
+        let not_a_chunk = || "it is not a backup chunk".to_owned();
+        let body = bytes.strip_prefix(&MAGIC).ok_or_else(not_a_chunk)?;
         bytes.advance(bytes.len() - body.len());
-        let length = bytes.try_get_u32_le().map_err(|_| other())? as usize;
-        let before = decode_checkpoint(bytes.get(..length).ok_or_else(other)?)?;
+        let length = bytes.try_get_u32_le().map_err(|_| not_a_chunk())? as usize;
+        let before = decode_checkpoint(bytes.get(..length).ok_or_else(not_a_chunk)?)?;
         let entries = take_frames(bytes.slice(length..))?;
 
         let mut after = before.clone();
         for entry in &entries {
             apply_next(&mut after, entry)?;
         }
-        if Position::from(&before) != self.before || Position::from(&after) != self.after {
+        if LogPosition::from(&before) != self.before || LogPosition::from(&after) != self.after {
             return Err("the manifest describes other entries".to_owned());
         }
         Ok(Chunk { before, entries, after })

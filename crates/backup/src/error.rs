@@ -1,7 +1,9 @@
+//! The errors of all backup operations.
+
 /// Why a backup was not taken, not read or not restored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// `file` has the directory or the bucket in its name.
+    /// A file operation failed. `file` is the full path or URL.
     #[error("cannot {what} {file}: {error}")]
     File { what: &'static str, file: String, error: Box<dyn std::error::Error + Send + Sync> },
     #[error("{file} is damaged: {what}")]
@@ -24,12 +26,13 @@ pub enum Error {
     OtherCluster { target: String, found: String, cluster: String },
     #[error("the node belongs to no cluster yet")]
     NoCluster,
-    /// The node found no leader.
+    /// The node's log is shorter than the backup, but it may merely be lagging: it could not reach a leader.
     #[error(
         "the backup has entries up to index {}, and the node knows only those before {end_index}: ask another node",
         backup_end - 1
     )]
     Behind { backup_end: u64, end_index: u64 },
+    /// The cluster's log is not a continuation of the log in the backup.
     #[error(
         "the cluster has lost committed entries: the backup has entries up to index {}, and the log does not; the \
          backup was not changed",
@@ -41,6 +44,7 @@ pub enum Error {
     Log { what: String },
     #[error("the call to the node failed: {0}")]
     Call(#[from] seedlog_client::Error),
+    /// The backup cannot be restored to the requested point.
     #[error("the backup has no log that ends {until}: {why}")]
     NotCovered { until: String, why: String },
     #[error(transparent)]

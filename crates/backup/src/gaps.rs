@@ -1,45 +1,50 @@
-//! The records of the segments that the log removed before a backup had them. The live ones come later, in relocations.
+//! Tracks which records a backup has missed.
+//!
+//! If the cluster purges a segment before a backup has copied it, the backup has a gap. Records of that segment that
+//! were still live reappear in later relocation entries, which fill the gap. The remaining records are missed.
 
-use crate::offsets::{Offsets, next_offset};
+use crate::offsets::{PartitionRange, next_offset};
 use seedlog_state::Outcome;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
-/// Offsets that no entry has contained so far.
+/// A range of offsets whose records have not appeared in the backup so far.
 struct Gap {
-    offsets: Offsets,
-    /// False for records from before the first backup.
+    offsets: PartitionRange,
+    /// Whether the records count as missed. Records that were purged before the first backup do not.
     is_missed: bool,
 }
 
 #[derive(Default)]
-pub struct Gaps {
-    open: BTreeMap<PartitionId, Vec<Gap>>,
+pub struct GapTracker {
+    unfilled: BTreeMap<PartitionId, Vec<Gap>>,
     missed_records: u64,
-    /// The records that relocations have brought, including those that compaction has left out.
+    /// The number of offsets that relocations have filled, including those whose records compaction has removed.
     pub filled_records: u64,
 }
 
-impl Gaps {
-    /// The backup lacks the entries from `had` to `start`. Records from before the first backup do not count as missed.
-    pub fn add(&mut self, had: &Checkpoint, start: &Checkpoint) {
-        let is_missed = had.last.is_some();
+impl GapTracker {
+    /// Records that the backup lacks the entries between the checkpoints `gap_start` and `gap_end`.
+    pub fn add(&mut self, gap_start: &Checkpoint, gap_end: &Checkpoint) {
+        let is_missed = gap_start.last.is_some();
         if is_missed {
-            self.missed_records += start.state.appended_records.saturating_sub(had.state.appended_records);
+            self.missed_records += gap_end.state.appended_records.saturating_sub(gap_start.state.appended_records);
         }
 
-        let skipped = Offsets::of_each(&start.state, |now| next_offset(&had.state, now.id)..now.next_offset);
+        let skipped =
+            PartitionRange::per_partition(&gap_end.state, |now| next_offset(&gap_start.state, now.id)..now.next_offset);
         for (id, offsets) in skipped {
-            self.open.entry(id).or_default().push(Gap { offsets, is_missed });
+            self.unfilled.entry(id).or_default().push(Gap { offsets, is_missed });
         }
     }
 
+    /// If `outcome` is that of a relocation, removes the relocated offsets from the gaps.
     pub fn fill(&mut self, outcome: &Outcome) {
         let Outcome::Relocated { partition, offsets: filled, .. } = outcome else { return };
-        let Some(open) = self.open.get_mut(partition) else { return };
+        let Some(unfilled) = self.unfilled.get_mut(partition) else { return };
 
-        for Gap { offsets, is_missed } in std::mem::take(open) {
+        for Gap { offsets, is_missed } in std::mem::take(unfilled) {
             let gap = &offsets.range;
             let overlap = gap.start.max(filled.start)..gap.end.min(filled.end);
             let records = overlap.end.saturating_sub(overlap.start);
@@ -52,15 +57,15 @@ impl Gaps {
             let after = gap.start.max(filled.end)..gap.end;
             for range in [before, after] {
                 if !range.is_empty() {
-                    open.push(Gap { offsets: Offsets { range, ..offsets.clone() }, is_missed });
+                    unfilled.push(Gap { offsets: PartitionRange { range, ..offsets.clone() }, is_missed });
                 }
             }
         }
     }
 
     /// The number of missed records, and their offsets. The offsets omit topics that were deleted in a gap.
-    pub fn missed(&self) -> (u64, Vec<Offsets>) {
-        let missed = self.open.values().flatten().filter(|gap| gap.is_missed);
+    pub fn missed(&self) -> (u64, Vec<PartitionRange>) {
+        let missed = self.unfilled.values().flatten().filter(|gap| gap.is_missed);
         (self.missed_records, missed.map(|gap| gap.offsets.clone()).collect())
     }
 }

@@ -1,8 +1,8 @@
 //! Backups of a log with all its topics: [`take`] copies the new entries from a running node, [`verify`] checks a
-//! whole backup, and a [`Plan`] writes it as the log of a new node.
+//! whole backup, and a [`RestorePlan`] writes it as the log of a new node.
 //!
-//! A backup has the committed entries of the Raft log, because all other state is computed from them. Segment files
-//! would not do: they differ between the nodes, and after a repair.
+//! A backup consists of the committed entries of the Raft log, from which all other state is computed. It does not copy
+//! segment files, because they differ between nodes and change in a repair.
 //!
 //! ```text
 //! manifest                           the list of the chunks, and how many of them belong to finished backups
@@ -24,9 +24,9 @@ mod until;
 mod verify;
 
 pub use error::Error;
-pub use offsets::Offsets;
-pub use restore::{Plan, Restored, plan};
-pub use take::{Taken, take};
+pub use offsets::PartitionRange;
+pub use restore::{RestorePlan, RestoreSummary, plan};
+pub use take::{BackupSummary, take};
 pub use target::Target;
-pub use until::Until;
-pub use verify::{Verified, VerifiedTopic, verify};
+pub use until::RestorePoint;
+pub use verify::{VerifiedBackup, VerifiedTopic, verify};

@@ -1,4 +1,5 @@
-//! The file `manifest`: the list of all chunks. It has a checksum, and its body is JSON.
+//! The file `manifest`, which lists the chunks of a backup and says how many of them can be restored. Its body is JSON,
+//! protected by the checksummed header of [`atomic_file`].
 
 use crate::error::Error;
 use crate::target::{MANIFEST, Target};
@@ -19,29 +20,30 @@ pub struct Manifest {
     /// In the order of the log. If the log was trimmed between two backups, the entries between two chunks are missing.
     pub chunks: Vec<ChunkInfo>,
     /// `None` until the first backup is finished.
-    pub finished: Option<Finished>,
+    pub finished: Option<FinishedBackup>,
 }
 
 /// The last finished backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finished {
+pub struct FinishedBackup {
     /// The number of its chunks. Later ones belong to a backup that is in progress or was interrupted.
     pub chunks: usize,
-    /// When the backup last had all acknowledged records, in milliseconds since 1970.
+    /// The backup includes everything that was acknowledged before this time, in milliseconds since 1970.
     pub time_ms: u64,
 }
 
+/// The name and size of a chunk's file, and the part of the log that it covers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkInfo {
     pub file: String,
     pub bytes: u64,
-    pub before: Position,
-    pub after: Position,
+    pub before: LogPosition,
+    pub after: LogPosition,
 }
 
 /// A position between two entries. The partition offsets are in the chunks, so that the manifest stays small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Position {
+pub struct LogPosition {
     /// The index of the next entry.
     pub index: u64,
     /// The number of records that were appended to all topics before this position.
@@ -50,17 +52,17 @@ pub struct Position {
     pub time_ms: u64,
 }
 
-impl From<&Checkpoint> for Position {
-    fn from(checkpoint: &Checkpoint) -> Position {
+impl From<&Checkpoint> for LogPosition {
+    fn from(checkpoint: &Checkpoint) -> LogPosition {
         let state = &checkpoint.state;
-        Position { index: checkpoint.next_index(), records: state.appended_records, time_ms: state.time_ms }
+        LogPosition { index: checkpoint.next_index(), records: state.appended_records, time_ms: state.time_ms }
     }
 }
 
 impl Manifest {
     pub async fn read(target: &mut Target) -> Result<Option<Manifest>, Error> {
         let Some(bytes) = target.read_manifest().await? else { return Ok(None) };
-        let damaged = |what: String| Error::Damaged { file: target.shown(MANIFEST), what };
+        let damaged = |what: String| Error::Damaged { file: target.full_name(MANIFEST), what };
         if bytes.starts_with(b"SLBACKU") && !bytes.starts_with(&MAGIC) {
             return Err(damaged("it has the format of another version of seedlog; use that version".to_owned()));
         }
@@ -72,7 +74,7 @@ impl Manifest {
     ///
     /// # Errors
     /// If there is none.
-    pub async fn read_finished(target: &mut Target) -> Result<(Manifest, Finished), Error> {
+    pub async fn read_finished(target: &mut Target) -> Result<(Manifest, FinishedBackup), Error> {
         let mut manifest =
             Manifest::read(target).await?.ok_or_else(|| Error::NoBackup { target: target.to_string() })?;
         let finished = manifest.finished.ok_or_else(|| Error::Unfinished { target: target.to_string() })?;
@@ -99,18 +101,18 @@ impl Manifest {
 
         for chunk in &manifest.chunks {
             let Some(&size) = sizes.get(&chunk.file) else {
-                return Err(Error::Missing { file: target.shown(&chunk.file) });
+                return Err(Error::Missing { file: target.full_name(&chunk.file) });
             };
             if size != chunk.bytes {
                 let what = format!("it has {size} bytes instead of {}", chunk.bytes);
-                return Err(Error::Damaged { file: target.shown(&chunk.file), what });
+                return Err(Error::Damaged { file: target.full_name(&chunk.file), what });
             }
         }
         Ok(Some(manifest))
     }
 
     /// The end of the last chunk.
-    pub fn end(&self) -> Position {
-        self.chunks.last().map_or(Position::default(), |last| last.after)
+    pub fn end(&self) -> LogPosition {
+        self.chunks.last().map_or(LogPosition::default(), |last| last.after)
     }
 }

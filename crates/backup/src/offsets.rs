@@ -1,4 +1,4 @@
-//! Names the records that a backup lacks.
+//! Offset ranges with their topic name and partition number, for telling the user which records a backup lacks.
 
 use seedlog_state::State;
 use seedlog_state::topics::{PartitionId, PartitionState};
@@ -7,22 +7,25 @@ use std::ops::Range;
 
 /// Consecutive offsets of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Offsets {
+pub struct PartitionRange {
     pub topic: String,
     /// The number of the partition in its topic.
     pub partition: u32,
     pub range: Range<u64>,
 }
 
-impl Offsets {
-    /// The `range` of each partition in `state`, without the empty ones.
-    pub(crate) fn of_each(state: &State, range: impl Fn(&PartitionState) -> Range<u64>) -> Vec<(PartitionId, Offsets)> {
+impl PartitionRange {
+    /// Calls `range` for each partition in `state`, and returns the results that are not empty.
+    pub(crate) fn per_partition(
+        state: &State,
+        range: impl Fn(&PartitionState) -> Range<u64>,
+    ) -> Vec<(PartitionId, PartitionRange)> {
         let mut found = Vec::new();
         for topic in state.topics.infos() {
             for (number, partition) in (0..).zip(&topic.partitions) {
                 let range = range(partition);
                 if !range.is_empty() {
-                    found.push((partition.id, Offsets { topic: topic.name.clone(), partition: number, range }));
+                    found.push((partition.id, PartitionRange { topic: topic.name.clone(), partition: number, range }));
                 }
             }
         }
@@ -30,13 +33,13 @@ impl Offsets {
     }
 }
 
-impl fmt::Display for Offsets {
+impl fmt::Display for PartitionRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "offsets {:?} in partition {} of {:?}", self.range, self.partition, self.topic)
     }
 }
 
-/// 0 if the partition does not exist yet.
+/// The next offset of the partition, or 0 if it does not exist in `state`.
 pub fn next_offset(state: &State, partition: PartitionId) -> u64 {
     state.topics.partition(partition).map_or(0, |partition| partition.next_offset)
 }

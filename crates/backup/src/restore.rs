@@ -1,50 +1,54 @@
-//! Writes the log of a new node from a backup.
+//! Restores a backup as the log of a new node.
+//!
+//! [`plan`] first selects the chunks without writing anything, so that the caller can see which records would be
+//! missing. It ends the log with entries that abort open transactions and trim the missing records.
+//! [`RestorePlan::write`] then writes the log.
 
 use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::manifest::{ChunkInfo, Manifest};
-use crate::offsets::Offsets;
+use crate::offsets::PartitionRange;
 use crate::target::Target;
-use crate::until::Until;
+use crate::until::RestorePoint;
 use rand::Rng as _;
 use seedlog_log::{Config, WriteError, Writer};
 use seedlog_runtime::blocking;
-use seedlog_runtime::clock::shown;
+use seedlog_runtime::clock::format_timestamp;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
 use seedlog_state::Command;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use seedlog_state::settings::{ConfigKey, TopicChange};
 use seedlog_state::topics::{PartitionId, TopicInfo};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Clocks that differ by more are wrong. After a clock was ahead, append times stand still, and no longer say when a
-/// record came.
-const CLOCKS_APART_MS: u64 = 60_000;
+/// How far append times may be ahead of the backup's clock before a restore to a time is refused. Append times never
+/// decrease, so after a clock was ahead they stand still and no longer tell when a record arrived.
+const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 
 /// The writer syncs after this many entries, or about this many bytes.
 const BATCH_ENTRIES_MAX: usize = 16 << 10;
 const BATCH_BYTES: usize = 8 << 20;
 
-/// A log that was written from a backup.
+/// Describes a restored log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Restored {
+pub struct RestoreSummary {
     /// The cluster from which the backup was taken.
     pub cluster_id: String,
     /// The log has all records from the first to the next offset of each partition.
     pub topics: Vec<TopicInfo>,
-    /// The records that the cluster had at this moment and the restored log does not have, because the cluster removed
-    /// a segment before a backup had it.
-    pub lacking: Vec<Offsets>,
-    /// The log ends before a gap of the backup, and so earlier than [`Until::Deletion`] asks. The deleted topic has all
-    /// of its records.
+    /// The records that existed at the restore point but cannot be restored, because the cluster purged their segment
+    /// before a backup copied it.
+    pub lacking: Vec<PartitionRange>,
+    /// Whether the log ends earlier than [`RestorePoint::Deletion`] requested, before a gap in the backup. The deleted
+    /// topic still has all of its records.
     pub ends_early: bool,
-    /// The transactional ids whose transactions were open at this moment. The restore has aborted them.
+    /// The transactional ids that had an open transaction at the restore point. The restore aborts these transactions.
     pub aborted: Vec<String>,
-    /// The numbers of users and ACLs at this moment, including those that the cluster deleted later.
+    /// The numbers of users and ACLs at the restore point, including those that the cluster deleted later.
     pub users: usize,
     pub acls: usize,
     /// The append time of the last entry, in milliseconds since 1970.
@@ -52,12 +56,12 @@ pub struct Restored {
 }
 
 /// The part of a backup that a restore will write.
-pub struct Plan<'a> {
+pub struct RestorePlan<'a> {
     target: &'a Target,
     /// The chunks before `last`.
     chunks: Vec<ChunkInfo>,
     last: Chunk,
-    restored: Restored,
+    restored: RestoreSummary,
 }
 
 /// Chooses the part of the last finished backup until `until`, or all of it.
@@ -65,9 +69,9 @@ pub struct Plan<'a> {
 /// # Errors
 /// If there is no finished backup, if it lacks records just before `until` or has none before it, or if `until` is an
 /// offset inside a batch or names no partition of the backup.
-pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>, Error> {
+pub async fn plan(target: &mut Target, until: Option<RestorePoint>) -> Result<RestorePlan<'_>, Error> {
     let (Manifest { cluster_id, chunks, .. }, finished) = Manifest::read_finished(target).await?;
-    if let Some(until @ Until::Time(time_ms)) = &until {
+    if let Some(until @ RestorePoint::Time(time_ms)) = &until {
         check_time(*time_ms, &chunks, finished.time_ms).map_err(|why| until.not_covered(why))?;
     }
 
@@ -79,17 +83,18 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
 
     let asked_at = at;
     let (first, start, lacking) = loop {
-        let first = first_needed(target, &chunks[..=at], &last.after).await?;
+        let first = first_needed_chunk(target, &chunks[..=at], &last.after).await?;
         let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
         let lacking = lacking(&start, &last.after);
 
-        // A deletion lets the log remove old segments at once, so the backup often has a gap before it.
-        if let Some(Until::Deletion(name)) = &until
+        // Deleting a topic lets the cluster purge old segments at once, so the backup often has a gap just before the
+        // deletion. If the topic received no records since the gap began, end the log before the gap instead.
+        if let Some(RestorePoint::Deletion(name)) = &until
             && let Some(gap) = last_gap(&chunks[..=at])
             && lacking.iter().any(|it| it.topic == *name)
         {
             let before_gap = chunks[gap].read(target).await?;
-            if ends(&before_gap.after, name) == ends(&last.after, name) {
+            if partition_ends(&before_gap.after, name) == partition_ends(&last.after, name) {
                 at = gap;
                 last = before_gap;
                 continue;
@@ -99,11 +104,11 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
     };
 
     let aborted = last.after.state.transactions.open().map(|(name, ..)| name.to_owned()).collect();
-    if let Some(reset) = last.after.reset_of_transactions() {
+    if let Some(reset) = last.after.reset_transactions_entry() {
         last.after.apply(&reset).expect("an encoded command decodes");
         last.entries.push(reset);
     }
-    if let Some(trim) = last.after.trim_of_lacking(&start) {
+    if let Some(trim) = last.after.trim_missing_records_entry(&start) {
         last.after.apply(&trim).expect("an encoded command decodes");
         last.entries.push(trim);
     }
@@ -114,7 +119,7 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         return Err(until.not_covered("that log would have no records".to_owned()));
     }
 
-    let restored = Restored {
+    let restored = RestoreSummary {
         cluster_id,
         topics: end.topics.infos(),
         lacking,
@@ -124,7 +129,7 @@ pub async fn plan(target: &mut Target, until: Option<Until>) -> Result<Plan<'_>,
         acls: end.access.bindings().len(),
         time_ms: end.time_ms,
     };
-    Ok(Plan { target, chunks: chunks[first..at].to_vec(), last, restored })
+    Ok(RestorePlan { target, chunks: chunks[first..at].to_vec(), last, restored })
 }
 
 /// Checks that a backup taken at `taken_ms` reaches `time_ms`, and that its append times can be trusted.
@@ -133,11 +138,11 @@ fn check_time(time_ms: u64, chunks: &[ChunkInfo], taken_ms: u64) -> Result<(), S
     let last_append_ms = chunks.last().map_or(0, |last| last.after.time_ms);
     let end_ms = last_append_ms.max(taken_ms);
     if time_ms > end_ms + 1 {
-        return Err(format!("it ends at {}; leave out the time to restore all of it", shown(end_ms)));
+        return Err(format!("it ends at {}; leave out the time to restore all of it", format_timestamp(end_ms)));
     }
 
     let ahead_ms = end_ms - taken_ms;
-    if ahead_ms > CLOCKS_APART_MS {
+    if ahead_ms > CLOCK_SKEW_MS_MAX {
         return Err(format!(
             "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
         ));
@@ -145,9 +150,9 @@ fn check_time(time_ms: u64, chunks: &[ChunkInfo], taken_ms: u64) -> Result<(), S
     Ok(())
 }
 
-impl Plan<'_> {
-    /// See [`Restored::lacking`].
-    pub fn lacking(&self) -> &[Offsets] {
+impl RestorePlan<'_> {
+    /// See [`RestoreSummary::lacking`].
+    pub fn lacking(&self) -> &[PartitionRange] {
         &self.restored.lacking
     }
 
@@ -158,7 +163,7 @@ impl Plan<'_> {
             let end = &mut self.last.after;
             let id = EntryId { index: end.next_index(), term: end.last.map_or(0, |last| last.term) };
             let payload = Command::SetTopic { topic: topic.id, change }.encode().into();
-            let entry = Entry { id, kind: Kind::Command, time_ms: end.state.time_ms, payload };
+            let entry = Entry { id, kind: EntryKind::Command, time_ms: end.state.time_ms, payload };
             end.apply(&entry).expect("an encoded command decodes");
             self.last.entries.push(entry);
         }
@@ -170,14 +175,14 @@ impl Plan<'_> {
     ///
     /// # Errors
     /// If a file is damaged, or cannot be read or written. `dir` then has a part of the log.
-    pub async fn write(self, disk: &Arc<dyn Disk>, dir: &Path) -> Result<Restored, Error> {
+    pub async fn write(self, disk: &Arc<dyn Disk>, dir: &Path) -> Result<RestoreSummary, Error> {
         let write = |writer: Option<Writer>, chunk: Chunk| {
             let disk = disk.clone();
             let dir = dir.to_owned();
             blocking(move || {
                 let mut writer = match writer {
                     Some(writer) => writer,
-                    None => begin(disk, &dir, &chunk.before)?,
+                    None => create_log(disk, &dir, &chunk.before)?,
                 };
                 append(&mut writer, &chunk.entries)?;
                 Ok::<_, Error>(writer)
@@ -195,14 +200,15 @@ impl Plan<'_> {
 }
 
 /// The records that the cluster had at `end`, and that a log from `start` to `end` does not have.
-fn lacking(start: &Checkpoint, end: &Checkpoint) -> Vec<Offsets> {
-    let whole_from: BTreeMap<_, _> = end.lacking(start).into_iter().collect();
-    let lacking = Offsets::of_each(&end.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
+fn lacking(start: &Checkpoint, end: &Checkpoint) -> Vec<PartitionRange> {
+    let whole_from: BTreeMap<_, _> = end.missing_records(start).into_iter().collect();
+    let lacking =
+        PartitionRange::per_partition(&end.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
     lacking.into_iter().map(|(_, offsets)| offsets).collect()
 }
 
 /// The id and the next offset of each partition of the topic `name`.
-fn ends(at: &Checkpoint, name: &str) -> Vec<(PartitionId, u64)> {
+fn partition_ends(at: &Checkpoint, name: &str) -> Vec<(PartitionId, u64)> {
     let topic = at.state.topics.find(name).and_then(|id| at.state.topics.info(id));
     topic.iter().flat_map(|topic| &topic.partitions).map(|it| (it.id, it.next_offset)).collect()
 }
@@ -214,14 +220,15 @@ fn last_gap(chunks: &[ChunkInfo]) -> Option<usize> {
 
 /// The number of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`,
 /// or a gap follows them. Reads a few chunks in a binary search.
-async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -> Result<usize, Error> {
+async fn first_needed_chunk(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -> Result<usize, Error> {
     let mut low = last_gap(chunks).map_or(0, |before| before + 1);
     let mut high = chunks.len();
     while high - low > 1 {
         let middle = low.midpoint(high);
         match chunks[middle].read(target).await {
-            Ok(chunk) if !end.lacking(&chunk.before).is_empty() => high = middle,
-            // If the restore needs a damaged chunk, the search ends at one, and the next read fails.
+            Ok(chunk) if !end.missing_records(&chunk.before).is_empty() => high = middle,
+            // Skip damaged chunks, which may not be needed. If one is needed, the search ends at a damaged chunk, and
+            // the caller's next read reports the error.
             Ok(_) | Err(Error::Damaged { .. } | Error::Missing { .. }) => low = middle,
             Err(error) => return Err(error),
         }
@@ -230,7 +237,7 @@ async fn first_needed(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -
 }
 
 /// Creates a log that begins after `before`.
-fn begin(disk: Arc<dyn Disk>, dir: &Path, before: &Checkpoint) -> Result<Writer, Error> {
+fn create_log(disk: Arc<dyn Disk>, dir: &Path, before: &Checkpoint) -> Result<Writer, Error> {
     let salt = seedlog_runtime::rng("log salt").next_u64();
     // A node of any size must be able to repair these segments. A large checkpoint needs a large node anyway.
     let segment_bytes_max = Budget::MIN.segment_bytes();
@@ -263,7 +270,7 @@ fn append(writer: &mut Writer, entries: &[Entry]) -> Result<(), WriteError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{Finished, Position};
+    use crate::manifest::{FinishedBackup, LogPosition};
     use seedlog_runtime::disk::SimDisk;
 
     #[tokio::test]
@@ -271,11 +278,11 @@ mod tests {
         for (ahead_ms, wanted) in [(60_001, "a clock was wrong"), (60_000, "missing")] {
             let mut target = Target::directory(Arc::new(SimDisk::new(1)), "/backup".as_ref());
             target.lock().await.unwrap();
-            let after = Position { index: 1, records: 1, time_ms: 1_000 + ahead_ms };
-            let chunks = vec![ChunkInfo { file: "0.chunk".into(), bytes: 1, before: Position::default(), after }];
-            let finished = Some(Finished { chunks: 1, time_ms: 1_000 });
+            let after = LogPosition { index: 1, records: 1, time_ms: 1_000 + ahead_ms };
+            let chunks = vec![ChunkInfo { file: "0.chunk".into(), bytes: 1, before: LogPosition::default(), after }];
+            let finished = Some(FinishedBackup { chunks: 1, time_ms: 1_000 });
             Manifest { cluster_id: String::new(), raft_group: 0, chunks, finished }.write(&mut target).await.unwrap();
-            let error = plan(&mut target, Some(Until::Time(500))).await.err().unwrap().to_string();
+            let error = plan(&mut target, Some(RestorePoint::Time(500))).await.err().unwrap().to_string();
             assert!(error.contains(wanted), "{error}");
         }
     }

@@ -1,10 +1,13 @@
-//! Takes a backup from a running node.
+//! Takes an incremental backup from a running node.
+//!
+//! The node streams its committed entries, starting with the last one that the backup already has. If it has purged
+//! that entry, it first sends the checkpoint at which its log begins, which can leave a gap (see `gaps.rs`).
 
-use crate::chunk::{NewChunk, decode_checkpoint};
+use crate::chunk::{ChunkBuilder, decode_checkpoint};
 use crate::error::Error;
-use crate::gaps::Gaps;
-use crate::manifest::{Finished, Manifest};
-use crate::offsets::Offsets;
+use crate::gaps::GapTracker;
+use crate::manifest::{FinishedBackup, Manifest};
+use crate::offsets::PartitionRange;
 use crate::target::Target;
 use futures_util::StreamExt as _;
 use seedlog_client::{BackupResponse, Client};
@@ -14,9 +17,9 @@ use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};
 use seedlog_state::entry::{CheckedBytes, Entry};
 use seedlog_state::topics::TopicInfo;
 
-/// A finished backup.
+/// The result of a successful call of [`take`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Taken {
+pub struct BackupSummary {
     pub cluster_id: String,
     /// The topics as they are at the end of the backup.
     pub topics: Vec<TopicInfo>,
@@ -26,17 +29,17 @@ pub struct Taken {
     /// The number of records that were deleted before any backup had them.
     pub missed_records: u64,
     /// The offsets of these records. Topics that were deleted meanwhile can be absent here.
-    pub missed: Vec<Offsets>,
+    pub missed: Vec<PartitionRange>,
     /// Whether the backup has all records that were acknowledged before it began. Otherwise the node found no leader.
     pub is_confirmed: bool,
 }
 
-/// Copies to `target` what it does not have yet of the node's log. Calls `progress` with the number of entries that the
-/// backup has, and will have.
+/// Copies the node's new entries to `target`. Calls `progress` with the index that the backup has reached and the index
+/// at which it will end.
 ///
 /// # Errors
 /// The target then has the last finished backup, and the next call continues where this one stopped.
-pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<Taken, Error> {
+pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<BackupSummary, Error> {
     target.lock().await?;
     let found = Manifest::read_checked(target).await?;
     let is_first = found.is_none();
@@ -50,30 +53,30 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         after = chunk.after;
     }
 
-    let backup = manifest.end();
+    let previous_end = manifest.end();
     let began_ms = clock::wall_ms();
-    // The first entry is the last one that the backup has. It shows that both belong to the same log.
-    let mut responses = Box::pin(client.backup(backup.index.saturating_sub(1)).await?);
+    // Request the backup's last entry again, to verify that the node's log continues the same history.
+    let mut responses = Box::pin(client.backup(previous_end.index.saturating_sub(1)).await?);
     let ended = || Error::Call(seedlog_client::Error::StreamEnded);
     let Some(header) = responses.next().await else { return Err(ended()) };
     let BackupResponse { cluster_id, mut end_index, mut confirmed, .. } = header?;
     check_cluster(&manifest, target, &cluster_id)?;
-    if end_index < backup.index {
-        let backup_end = backup.index;
+    if end_index < previous_end.index {
+        let backup_end = previous_end.index;
         return Err(if confirmed { Error::Diverged { backup_end } } else { Error::Behind { backup_end, end_index } });
     }
 
     let manifest = Manifest { cluster_id, raft_group: RAFT_GROUP, ..manifest };
     if is_first {
-        // So a chunk without a manifest proves that the manifest is lost.
+        // Write the manifest before the first chunk, so that chunks without a manifest always mean that it was lost.
         manifest.write(target).await?;
     }
     let gaps = unreported_gaps(target, &manifest).await?;
-    let mut copy = Copy {
+    let mut writer = BackupWriter {
         target,
         manifest,
         last_entry,
-        chunk: NewChunk::new(after),
+        chunk: ChunkBuilder::new(after),
         new_records: 0,
         new_bytes: 0,
         gaps,
@@ -86,18 +89,18 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
             end_index = response.end_index;
             confirmed = confirmed && response.confirmed;
         }
-        copy.add(response).await?;
-        progress(copy.chunk.after.next_index(), end_index);
+        writer.add(response).await?;
+        progress(writer.chunk.after.next_index(), end_index);
     }
-    if copy.chunk.after.next_index() < end_index {
+    if writer.chunk.after.next_index() < end_index {
         return Err(ended());
     }
 
-    copy.finish(confirmed.then_some(began_ms)).await?;
-    let Copy { manifest, chunk, new_records, new_bytes, gaps, .. } = copy;
+    writer.finish(confirmed.then_some(began_ms)).await?;
+    let BackupWriter { manifest, chunk, new_records, new_bytes, gaps, .. } = writer;
     let (missed_records, missed) = gaps.missed();
     let topics = chunk.after.state.topics.infos();
-    Ok(Taken {
+    Ok(BackupSummary {
         cluster_id: manifest.cluster_id,
         topics,
         new_records: new_records + gaps.filled_records,
@@ -108,24 +111,24 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     })
 }
 
-/// The gaps before the chunks of an interrupted backup, which could not report them.
-async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<Gaps, Error> {
+/// Finds the gaps that an interrupted backup left, so that this run can report them.
+async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<GapTracker, Error> {
     let last_finished = manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1));
     let chunks = &manifest.chunks[last_finished..];
     let before_first_gap = chunks.windows(2).position(|pair| pair[0].after.index != pair[1].before.index);
-    let Some(before_first_gap) = before_first_gap else { return Ok(Gaps::default()) };
+    let Some(before_first_gap) = before_first_gap else { return Ok(GapTracker::default()) };
 
-    let mut gaps = Gaps::default();
-    let mut had = None;
+    let mut gaps = GapTracker::default();
+    let mut gap_start = None;
     for info in &chunks[before_first_gap..] {
         let chunk = info.read(target).await?;
-        if let Some(had) = had.filter(|had| *had != chunk.before) {
-            gaps.add(&had, &chunk.before);
+        if let Some(gap_start) = gap_start.filter(|gap_start| *gap_start != chunk.before) {
+            gaps.add(&gap_start, &chunk.before);
         }
         for (_, outcome) in chunk.outcomes() {
             gaps.fill(&outcome);
         }
-        had = Some(chunk.after);
+        gap_start = Some(chunk.after);
     }
 
     // These records are not new in this run.
@@ -145,21 +148,21 @@ fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Resu
     Err(Error::OtherCluster { target: target.to_string(), found, cluster })
 }
 
-/// A backup that is in progress.
-struct Copy<'a> {
+/// Collects the node's responses into chunks, and writes them to the target.
+struct BackupWriter<'a> {
     target: &'a mut Target,
     manifest: Manifest,
-    /// The last entry of the earlier backup, unless that ends with a checkpoint. The id does not identify it: a node
-    /// whose data directory went back to an earlier copy uses terms and indexes again.
+    /// The last entry of the previous backup, unless that backup ends with a checkpoint. Comparing only its id is not
+    /// enough, because a node whose data directory was rolled back reuses terms and indexes.
     last_entry: Option<Entry>,
-    chunk: NewChunk,
+    chunk: ChunkBuilder,
     new_records: u64,
     new_bytes: u64,
-    gaps: Gaps,
+    gaps: GapTracker,
     pieces: ReceivedPieces,
 }
 
-impl Copy<'_> {
+impl BackupWriter<'_> {
     async fn add(&mut self, response: BackupResponse) -> Result<(), Error> {
         let damaged = |what: &str| Error::Log { what: what.to_owned() };
         if !response.checkpoint.is_empty() {
@@ -177,7 +180,7 @@ impl Copy<'_> {
         }
 
         if self.chunk.is_full() {
-            self.save().await?;
+            self.flush_chunk().await?;
             self.manifest.write(self.target).await?;
         }
         Ok(())
@@ -189,7 +192,7 @@ impl Copy<'_> {
         if start == self.chunk.after {
             return Ok(());
         }
-        self.save().await?;
+        self.flush_chunk().await?;
 
         let end = self.manifest.end();
         let is_later = start.next_index() > end.index
@@ -200,7 +203,7 @@ impl Copy<'_> {
         }
 
         self.gaps.add(&self.chunk.after, &start);
-        self.chunk = NewChunk::new(start);
+        self.chunk = ChunkBuilder::new(start);
         Ok(())
     }
 
@@ -219,12 +222,12 @@ impl Copy<'_> {
     }
 
     /// Writes the chunk if it has anything new, and begins the next one.
-    async fn save(&mut self) -> Result<(), Error> {
+    async fn flush_chunk(&mut self) -> Result<(), Error> {
         if self.chunk.after.next_index() == self.manifest.end().index {
             return Ok(());
         }
 
-        let next = NewChunk::new(self.chunk.after.clone());
+        let next = ChunkBuilder::new(self.chunk.after.clone());
         let (info, bytes) = std::mem::replace(&mut self.chunk, next).finish();
         self.target.write(&info.file, bytes).await?;
 
@@ -234,13 +237,13 @@ impl Copy<'_> {
         Ok(())
     }
 
-    /// The backup has all records that were acknowledged before `confirmed_ms`. Without this time it can be restored,
-    /// but does not count as fresh.
+    /// Writes the last chunk, and marks the backup as finished. It includes all records acknowledged before
+    /// `confirmed_ms`. If that is `None`, the backup can be restored, but its recorded time does not advance.
     async fn finish(&mut self, confirmed_ms: Option<u64>) -> Result<(), Error> {
-        self.save().await?;
+        self.flush_chunk().await?;
         let before_ms = self.manifest.finished.map_or(self.manifest.end().time_ms, |before| before.time_ms);
         let time_ms = confirmed_ms.unwrap_or(before_ms);
-        self.manifest.finished = Some(Finished { chunks: self.manifest.chunks.len(), time_ms });
+        self.manifest.finished = Some(FinishedBackup { chunks: self.manifest.chunks.len(), time_ms });
         self.manifest.write(self.target).await
     }
 }

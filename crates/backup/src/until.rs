@@ -1,13 +1,16 @@
-//! Finds the position in a backup where a restored log ends.
+//! Point-in-time restore: finds the entry of a backup at which the restored log ends.
+//!
+//! A backup has a gap wherever the cluster purged entries before they were copied. If the requested point may lie in a
+//! gap, the search fails unless it can show that nothing relevant happened there.
 
 use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
-use seedlog_runtime::clock::shown;
+use seedlog_runtime::clock::format_timestamp;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Entry, Kind};
+use seedlog_state::entry::{Entry, EntryKind};
 use seedlog_state::topics::{PartitionId, TopicInfo, Topics};
 use seedlog_state::{Command, Outcome};
 use std::fmt;
@@ -16,7 +19,7 @@ use std::sync::Arc;
 /// Where the restored log ends. All topics are restored as they were at this moment. A batch is restored completely or
 /// not at all.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Until {
+pub enum RestorePoint {
     /// The log ends with the record before this offset. Later commands, such as a trim, are left out.
     Offset {
         /// The newest topic of this name in the backup, even if it was deleted.
@@ -32,15 +35,15 @@ pub enum Until {
     Deletion(String),
 }
 
-impl Until {
+impl RestorePoint {
     /// The number of the last chunk to restore, and this chunk without its later entries.
     pub(crate) async fn find(&self, target: &Target, chunks: &[ChunkInfo]) -> Result<(usize, Chunk), Error> {
         match self {
-            Until::Offset { topic, partition, offset } => {
+            RestorePoint::Offset { topic, partition, offset } => {
                 self.find_offset(target, chunks, topic, *partition, *offset).await
             }
-            Until::Time(time_ms) => self.find_time(target, chunks, *time_ms).await,
-            Until::Deletion(name) => self.find_deletion(target, chunks, name).await,
+            RestorePoint::Time(time_ms) => self.find_time(target, chunks, *time_ms).await,
+            RestorePoint::Deletion(name) => self.find_deletion(target, chunks, name).await,
         }
     }
 
@@ -60,13 +63,13 @@ impl Until {
             if found.is_none()
                 && let Some(topic) = newest_topic(&chunk, name)
             {
-                found = Some(partition_with(&topic, number, offset).map_err(|why| self.not_covered(why))?);
+                found = Some(resolve_partition(&topic, number, offset).map_err(|why| self.not_covered(why))?);
             }
 
             let Some(id) = found else { continue };
             let start = next_offset(&chunk.before.state, id);
             if start < offset {
-                cut(&mut chunk, id, offset, later).map_err(|why| self.not_covered(why))?;
+                cut_at_offset(&mut chunk, id, offset, later).map_err(|why| self.not_covered(why))?;
                 return Ok((at, chunk));
             }
             later = start;
@@ -80,7 +83,7 @@ impl Until {
     async fn find_time(&self, target: &Target, chunks: &[ChunkInfo], time_ms: u64) -> Result<(usize, Chunk), Error> {
         let Some(at) = chunks.iter().rposition(|chunk| chunk.before.time_ms < time_ms) else {
             let start_ms = chunks.first().map_or(0, |first| first.before.time_ms);
-            return Err(self.not_covered(format!("it begins at {}", shown(start_ms))));
+            return Err(self.not_covered(format!("it begins at {}", format_timestamp(start_ms))));
         };
 
         let end = chunks[at].after;
@@ -89,8 +92,8 @@ impl Until {
             && later.records > end.records
         {
             let lacking = later.records - end.records;
-            let from = shown(end.time_ms);
-            let to = shown(later.time_ms);
+            let from = format_timestamp(end.time_ms);
+            let to = format_timestamp(later.time_ms);
             return Err(self.not_covered(format!("it lacks {lacking} records from between {from} and {to}")));
         }
 
@@ -99,8 +102,8 @@ impl Until {
             && end.time_ms + 1 < time_ms
             && hides_a_change(&chunk.after, &later.read(target).await?.before)
         {
-            let from = shown(end.time_ms);
-            let to = shown(later.before.time_ms);
+            let from = format_timestamp(end.time_ms);
+            let to = format_timestamp(later.before.time_ms);
             return Err(self.not_covered(format!(
                 "it lacks topic or group changes from between {from} and {to}; --until-offset restores the \
                  records without them"
@@ -108,10 +111,10 @@ impl Until {
         }
 
         chunk.end_before(|checkpoint| checkpoint.state.time_ms >= time_ms);
-        // Time counts have no append time. The last ones may be from after the moment, and would make its records
-        // older.
+        // Drop trailing time counts. They have no append time of their own, so they may date from after the restore
+        // point, and would make the restored records appear older.
         let is_count = |entry: &&Entry| {
-            entry.kind == Kind::Command && matches!(Command::decode(&entry.payload), Ok(Command::CountTime { .. }))
+            entry.kind == EntryKind::Command && matches!(Command::decode(&entry.payload), Ok(Command::CountTime { .. }))
         };
         let trailing_counts = chunk.entries.iter().rev().take_while(is_count);
         if let Some(first) = trailing_counts.last().map(|entry| entry.id) {
@@ -120,7 +123,8 @@ impl Until {
         Ok((at, chunk))
     }
 
-    /// A time cannot name this moment, because the last records may have the same append time as the deletion.
+    /// Finds the last deletion of the topic `name`. A restore to a time is no substitute, because the topic's last
+    /// records may have the same append time as the deletion.
     async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<(usize, Chunk), Error> {
         // The topics at the start of the chunk that was read last.
         let mut later: Option<Arc<Topics>> = None;
@@ -128,7 +132,7 @@ impl Until {
             let mut chunk = info.read(target).await?;
             let id = chunk.after.state.topics.find(name);
             if id.is_some() && later.as_ref().is_some_and(|later| later.find(name) != id) {
-                // The log has removed the segment with the deletion before a backup had it.
+                // The deletion lies in the gap after this chunk.
                 return match chunks[at + 1].before.records - info.after.records {
                     0 => Ok((at, chunk)),
                     lacking => Err(self.not_covered(format!(
@@ -161,15 +165,15 @@ impl Until {
     }
 }
 
-impl fmt::Display for Until {
+impl fmt::Display for RestorePoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Until::Offset { topic, partition: None, offset } => write!(f, "before offset {offset} of {topic:?}"),
-            Until::Offset { topic, partition: Some(partition), offset } => {
+            RestorePoint::Offset { topic, partition: None, offset } => write!(f, "before offset {offset} of {topic:?}"),
+            RestorePoint::Offset { topic, partition: Some(partition), offset } => {
                 write!(f, "before offset {offset} in partition {partition} of {topic:?}")
             }
-            Until::Deletion(name) => write!(f, "before the deletion of {name:?}"),
-            Until::Time(time_ms) => write!(f, "before {}", shown(*time_ms)),
+            RestorePoint::Deletion(name) => write!(f, "before the deletion of {name:?}"),
+            RestorePoint::Time(time_ms) => write!(f, "before {}", format_timestamp(*time_ms)),
         }
     }
 }
@@ -202,7 +206,7 @@ fn newest_topic(chunk: &Chunk, name: &str) -> Option<TopicInfo> {
 }
 
 /// The id of the partition, if the partition has reached `offset`.
-fn partition_with(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result<PartitionId, String> {
+fn resolve_partition(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result<PartitionId, String> {
     let count = topic.partitions.len();
     if number.is_none() && count > 1 {
         return Err(format!("the topic has {count} partitions: name one of them with --partition"));
@@ -218,7 +222,7 @@ fn partition_with(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result
 }
 
 /// Ends the chunk with the record before `offset`. `later` is the offset with which the next chunk begins.
-fn cut(chunk: &mut Chunk, id: PartitionId, offset: u64, later: u64) -> Result<(), String> {
+fn cut_at_offset(chunk: &mut Chunk, id: PartitionId, offset: u64, later: u64) -> Result<(), String> {
     // The offsets of the last entry that stays.
     let mut last = 0..next_offset(&chunk.before.state, id);
     chunk.end_before(|checkpoint| {

@@ -1,8 +1,8 @@
-//! Checks a backup.
+//! Verifies a backup by replaying all of its chunks, and lists the topics and offsets that it contains.
 
 use crate::chunk::Chunk;
 use crate::error::Error;
-use crate::gaps::Gaps;
+use crate::gaps::GapTracker;
 use crate::manifest::Manifest;
 use crate::target::Target;
 use seedlog_state::checkpoint::Checkpoint;
@@ -14,11 +14,11 @@ use std::ops::Range;
 
 /// The contents of an intact backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verified {
+pub struct VerifiedBackup {
     pub cluster_id: String,
     /// When the backup was taken, in milliseconds since 1970.
     pub taken_ms: u64,
-    /// With the deleted ones, sorted by name. Of topics with the same name, the oldest comes first.
+    /// All topics, including deleted ones, sorted by name. Among topics with the same name, the oldest comes first.
     pub topics: Vec<VerifiedTopic>,
     /// The number of records that were appended and deleted between two backups.
     pub missed_records: u64,
@@ -42,16 +42,16 @@ pub struct VerifiedTopic {
 ///
 /// # Errors
 /// The first damage, with the name of the file.
-pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
+pub async fn verify(target: &mut Target) -> Result<VerifiedBackup, Error> {
     let (Manifest { cluster_id, chunks, .. }, finished) = Manifest::read_finished(target).await?;
 
-    let mut contents = Contents::default();
+    let mut contents = BackupContents::default();
     let mut end = Checkpoint::default();
     for info in &chunks {
         let chunk = info.read(target).await?;
         if chunk.before.next_index() <= end.next_index() && chunk.before != end {
             let what = "it does not follow the chunk before it".to_owned();
-            return Err(Error::Damaged { file: target.shown(&info.file), what });
+            return Err(Error::Damaged { file: target.full_name(&info.file), what });
         }
         if chunk.before != end {
             contents.gaps.add(&end, &chunk.before);
@@ -62,7 +62,7 @@ pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
 
     let bytes = chunks.iter().map(|chunk| chunk.bytes).sum();
     let (missed_records, _) = contents.gaps.missed();
-    Ok(Verified {
+    Ok(VerifiedBackup {
         cluster_id,
         taken_ms: finished.time_ms,
         topics: contents.topics(&end.state),
@@ -72,16 +72,16 @@ pub async fn verify(target: &mut Target) -> Result<Verified, Error> {
     })
 }
 
-/// What the chunks so far have.
+/// The topics, offset ranges and gaps of the chunks read so far.
 #[derive(Default)]
-struct Contents {
+struct BackupContents {
     /// Each topic as it was last seen, and the time of its deletion.
     topics: BTreeMap<TopicId, (TopicInfo, Option<u64>)>,
     records: BTreeMap<PartitionId, Vec<Range<u64>>>,
-    gaps: Gaps,
+    gaps: GapTracker,
 }
 
-impl Contents {
+impl BackupContents {
     fn add(&mut self, chunk: &Chunk) {
         for (entry, outcome) in chunk.outcomes() {
             self.gaps.fill(&outcome);
@@ -120,7 +120,7 @@ impl Contents {
     }
 
     fn topics(self, end: &State) -> Vec<VerifiedTopic> {
-        let Contents { topics, mut records, .. } = self;
+        let BackupContents { topics, mut records, .. } = self;
         let verified = topics.into_values().map(|(topic, deleted_ms)| VerifiedTopic {
             id: topic.id,
             is_deleted: end.topics.find(&topic.name) != Some(topic.id),

@@ -1,7 +1,7 @@
 //! [`Broker`]: starts the leader's tasks, and opens the handles of topics, groups, transactions and users.
 
 use crate::access::AccessStore;
-use crate::groups::queue::Queue;
+use crate::groups::queue::CoordinatorQueue;
 use crate::groups::{Group, coordinator, forward};
 use crate::status::BrokerStatus;
 use crate::topics::{self, Topics};
@@ -22,21 +22,22 @@ pub struct Broker {
 }
 
 struct BrokerInner {
-    coordinator_queue: Queue,
+    coordinator_queue: CoordinatorQueue,
     topic_change_permits: Arc<Semaphore>,
     status: Arc<BrokerStatus>,
 }
 
 impl Broker {
-    /// Starts the tasks that work while `node` leads. They end when it stops. Call this once for each node.
+    /// Starts the background tasks, which are active only while `node` is the leader and end when it stops. Call this
+    /// once for each node.
     pub fn start(node: Node) -> Broker {
         let status = Arc::new(BrokerStatus::default());
-        let (coordinator_queue, group_requests) = Queue::new();
+        let (coordinator_queue, group_requests) = CoordinatorQueue::new();
         drop(spawn(housekeeping::run(node.clone())));
         node.spawn_until_stopped(cleaner::run(node.clone(), status.clone()));
         node.spawn_until_stopped(coordinator::run(node.clone(), status.clone(), group_requests));
 
-        let topic_change_permits = Arc::new(Semaphore::new(topics::CHANGES_MAX));
+        let topic_change_permits = Arc::new(Semaphore::new(topics::CONCURRENT_CHANGES_MAX));
         Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status }) }
     }
 
@@ -50,7 +51,8 @@ impl Broker {
         seedlog_raft::add_peer_service(services, self.node.clone(), handler)
     }
 
-    /// The same broker for one request, which is refused if it may be stale. See [`Node::for_request`].
+    /// Returns a handle for serving the request that arrived at `received_at`. The node uses this time to refuse
+    /// requests that may be stale; see [`Node::for_request`].
     #[must_use]
     pub fn for_request(&self, received_at: Instant) -> Broker {
         Broker { node: self.node.for_request(received_at), inner: self.inner.clone() }
@@ -68,12 +70,12 @@ impl Broker {
         Topics::new(self.node.clone(), self.inner.topic_change_permits.clone())
     }
 
-    /// The group need not exist.
+    /// Returns a handle to the consumer group `name`, which need not exist.
     pub fn consumer_group<'a>(&'a self, name: &'a str) -> Group<'a> {
         Group { node: &self.node, queue: &self.inner.coordinator_queue, name }
     }
 
-    /// The transactional id `name` need not exist.
+    /// Returns a handle to the transactional id `name`, which need not exist.
     pub fn transaction<'a>(&'a self, name: &'a str) -> Transaction<'a> {
         Transaction { node: &self.node, name }
     }

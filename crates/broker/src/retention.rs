@@ -1,11 +1,13 @@
-//! Retention: the leader trims the partitions that exceed the size or age limit of their topic. It reads the log only for
-//! the partitions that may need a trim.
+//! Retention: the leader trims the partitions that exceed the size or age limit of their topic.
+//!
+//! Finding a partition's *trim point*, the first offset to keep, requires reading the log. [`TrimPointFinder`] caches
+//! earlier results, so that it reads only for partitions that may need a trim.
 
 use seedlog_log::{ReadError, Reader};
 use seedlog_raft::{Node, payload_bytes_max};
 use seedlog_runtime::blocking;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::cleaner::Location;
+use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::EntryId;
 use seedlog_state::settings::Retention;
 use seedlog_state::topics::{PartitionId, PartitionState};
@@ -13,29 +15,30 @@ use seedlog_state::{Command, Outcome};
 use std::collections::BTreeMap;
 use std::error::Error;
 
-/// The most partitions in one trim, and the most bytes that each of them takes there.
+/// The maximum number of partitions in one trim command.
 const TRIM_PARTITIONS_MAX: usize = 10_000;
+/// An upper bound for the encoded size of one partition in that command.
 const TRIM_PARTITION_BYTES: usize = 40;
 
 /// Trims the partitions that exceed a limit.
 pub(crate) async fn trim_partitions(
     node: &Node,
-    trim_points: &mut TrimPoints,
+    finder: &mut TrimPointFinder,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     let applied = node.applied().clone();
-    if !trim_points.needs_search(&applied) {
+    if !finder.needs_search(&applied) {
         return Ok(());
     }
 
-    node.durable(applied.last).await?;
+    node.wait_until_durable(applied.last).await?;
     let reader = node.log_reader().clone();
-    let mut searching = std::mem::take(trim_points);
+    let mut searching = std::mem::take(finder);
     let search = move || {
         let found = searching.find(&reader, &applied);
         (found, searching)
     };
     let (found, searched) = blocking(search).await;
-    *trim_points = searched;
+    *finder = searched;
 
     let partitions_max = TRIM_PARTITIONS_MAX.min(payload_bytes_max() / TRIM_PARTITION_BYTES);
     for points in found.points.chunks(partitions_max) {
@@ -54,33 +57,34 @@ pub(crate) fn shortest_age_limit_ms(node: &Node) -> Option<u64> {
     let topics = node.monitor().state().topics;
     let has_records = |id: &u32| topics.partition(*id).is_some_and(|partition| partition.kept_records() > 0);
     let limits = topics.iter().filter_map(|topic| {
-        let age_ms_max = topic.settings.limits().age_ms_max;
+        let age_ms_max = topic.settings.effective_retention().age_ms_max;
         let applies = age_ms_max > 0 && topic.partitions.iter().any(has_records);
         applies.then_some(age_ms_max)
     });
     limits.min()
 }
 
-/// Remembers what earlier searches have found.
+/// Searches for trim points, and remembers enough to skip searches that would find nothing.
 #[derive(Default)]
-pub struct TrimPoints {
-    /// No partition needed a trim after this entry.
+pub struct TrimPointFinder {
+    /// The last applied entry at the previous search, if that search found nothing to trim.
     settled_at: Option<EntryId>,
-    known: BTreeMap<PartitionId, Known>,
+    cache: BTreeMap<PartitionId, PartitionCache>,
 }
 
-/// What is known of a partition, as long as it begins at `first_offset`.
+/// The results of earlier searches in one partition. They are valid until its first offset changes.
 #[derive(Default)]
-struct Known {
+struct PartitionCache {
     first_offset: u64,
-    /// The entry that appended the first record has at least this index.
+    /// A lower bound for the index of the entry that appended the first record.
     first_index: u64,
-    /// With these values, the size limit needed no trim.
-    fitting: Option<SizeFacts>,
+    /// The input of the last size check, if that check found nothing to trim.
+    passed_size_check: Option<SizeCheckInput>,
 }
 
+/// The values on which the result of a size check depends.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct SizeFacts {
+struct SizeCheckInput {
     appended_bytes: u64,
     relocated_bytes: u64,
     bytes_max: u64,
@@ -88,49 +92,57 @@ struct SizeFacts {
     boundary: Option<u64>,
 }
 
+/// The result of a search.
 #[derive(Default)]
-pub struct Found {
-    /// For [`seedlog_state::Command::ApplyRetention`].
+pub struct TrimPoints {
+    /// Each partition to trim, with its new first offset and the limits from which that offset was computed.
     pub points: Vec<(PartitionId, u64, Retention)>,
-    /// Damage in one partition does not stop the retention of the others.
+    /// The last read error. It is reported at the end, so that one damaged partition does not block the others.
     pub unreadable: Option<ReadError>,
 }
 
-/// A partition that has records and a limit.
-struct Limited<'a> {
+/// A non-empty partition with its retention limits.
+struct PartitionRetention<'a> {
     partition: &'a PartitionState,
-    location: Location,
+    location: PartitionLocation,
     /// 0 without a size limit.
     bytes_max: u64,
     /// The entries before this index have reached the age limit. 0 without such a limit.
     aged_index: u64,
 }
 
-impl TrimPoints {
+impl TrimPointFinder {
     pub fn needs_search(&self, applied: &Checkpoint) -> bool {
-        self.settled_at != applied.last && applied.state.topics.iter().any(|topic| !topic.settings.limits().keeps_all())
+        self.settled_at != applied.last
+            && applied.state.topics.iter().any(|topic| !topic.settings.effective_retention().keeps_all())
     }
 
-    /// Blocking. The entries up to `applied` must be on the disk.
-    pub fn find(&mut self, reader: &Reader, applied: &Checkpoint) -> Found {
+    /// Finds the trim points of all partitions. Blocks on disk reads, and requires the entries up to `applied` to be on
+    /// disk.
+    pub fn find(&mut self, reader: &Reader, applied: &Checkpoint) -> TrimPoints {
         let state = &applied.state;
         let index = applied.last.map_or(0, |last| last.index);
-        self.known
-            .retain(|id, known| state.topics.partition(*id).is_some_and(|it| it.first_offset == known.first_offset));
+        self.cache
+            .retain(|id, cache| state.topics.partition(*id).is_some_and(|it| it.first_offset == cache.first_offset));
         self.settled_at = applied.last;
 
-        let mut found = Found::default();
-        for topic in state.topics.iter().filter(|topic| !topic.settings.limits().keeps_all()) {
-            let retention = topic.settings.limits();
-            let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.older_than(retention.age_ms_max) };
+        let mut found = TrimPoints::default();
+        for topic in state.topics.iter().filter(|topic| !topic.settings.effective_retention().keeps_all()) {
+            let retention = topic.settings.effective_retention();
+            let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.aged_index(retention.age_ms_max) };
             let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
             for partition in partitions.filter(|partition| partition.kept_records() > 0) {
                 let &PartitionState { id, first_offset, .. } = partition;
                 let location = state.topics.location(id);
-                let limited = Limited { partition, location, bytes_max: retention.bytes_max, aged_index };
-                let known = self.known.entry(id).or_insert(Known { first_offset, ..Known::default() });
-                // The end of a transaction is an entry, so the search runs again after it.
-                match limited.point(reader, index, known).map(|point| point.min(partition.stable_end())) {
+                let partition_retention =
+                    PartitionRetention { partition, location, bytes_max: retention.bytes_max, aged_index };
+                let cache =
+                    self.cache.entry(id).or_insert(PartitionCache { first_offset, ..PartitionCache::default() });
+                // A trim stops at an open transaction. Its end is a new entry, which triggers another search.
+                match partition_retention
+                    .trim_point(reader, index, cache)
+                    .map(|point| point.min(partition.stable_end()))
+                {
                     Ok(point) if point <= first_offset => continue,
                     Ok(point) => found.points.push((id, point, retention)),
                     // A relocation has moved the records, and the next search finds them.
@@ -144,38 +156,40 @@ impl TrimPoints {
     }
 }
 
-impl Limited<'_> {
-    /// The first offset that the limits keep, or an earlier one if they keep all. `index` is the last applied entry.
-    fn point(&self, reader: &Reader, index: u64, known: &mut Known) -> Result<u64, ReadError> {
-        let by_age = self.age_point(reader, known)?;
-        let by_size = self.size_point(reader, index, known)?;
+impl PartitionRetention<'_> {
+    /// Returns the first offset to keep. If nothing needs trimming, the result is at or before the partition's first
+    /// offset. `index` is the index of the last applied entry.
+    fn trim_point(&self, reader: &Reader, index: u64, cache: &mut PartitionCache) -> Result<u64, ReadError> {
+        let by_age = self.age_point(reader, cache)?;
+        let by_size = self.size_point(reader, index, cache)?;
         Ok(by_age.max(by_size))
     }
 
-    fn age_point(&self, reader: &Reader, known: &mut Known) -> Result<u64, ReadError> {
-        if self.aged_index <= known.first_index {
+    fn age_point(&self, reader: &Reader, cache: &mut PartitionCache) -> Result<u64, ReadError> {
+        if self.aged_index <= cache.first_index {
             return Ok(0);
         }
-        let point = reader.age_point(self.partition, &self.location, self.aged_index)?;
-        if point <= known.first_offset {
-            known.first_index = reader.index_of(&self.location, known.first_offset)?;
+        let point = reader.trim_point_by_age(self.partition, &self.location, self.aged_index)?;
+        if point <= cache.first_offset {
+            cache.first_index = reader.index_of(&self.location, cache.first_offset)?;
         }
         Ok(point)
     }
 
-    fn size_point(&self, reader: &Reader, index: u64, known: &mut Known) -> Result<u64, ReadError> {
+    fn size_point(&self, reader: &Reader, index: u64, cache: &mut PartitionCache) -> Result<u64, ReadError> {
         let &PartitionState { appended_bytes, relocated_bytes, .. } = self.partition;
         let bytes_max = self.bytes_max;
         if bytes_max == 0 || appended_bytes <= bytes_max {
             return Ok(0);
         }
 
-        let facts = SizeFacts { appended_bytes, relocated_bytes, bytes_max, boundary: reader.last_boundary(index) };
-        if known.fitting == Some(facts) {
+        let input =
+            SizeCheckInput { appended_bytes, relocated_bytes, bytes_max, boundary: reader.last_boundary(index) };
+        if cache.passed_size_check == Some(input) {
             return Ok(0);
         }
-        let point = reader.size_point(self.partition, &self.location, index, bytes_max)?;
-        known.fitting = (point <= known.first_offset).then_some(facts);
+        let point = reader.trim_point_by_size(self.partition, &self.location, index, bytes_max)?;
+        cache.passed_size_check = (point <= cache.first_offset).then_some(input);
         Ok(point)
     }
 }

@@ -1,15 +1,15 @@
 //! [`BrokerStatus`]: what the leader's tasks report about their work.
 
 use crate::cleaner::compaction::CompactionStatus;
-use crate::cleaner::held_back::HeldBack;
+use crate::cleaner::held_back::HeldBackSpace;
 use seedlog_runtime::{Mutex, watch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The facts that are not in the replicated state, so that only the leader knows them.
+/// Status information that is not replicated, and therefore available only on the leader.
 #[derive(Default)]
 pub struct BrokerStatus {
-    pub(crate) held_back: watch::Sender<Option<HeldBack>>,
+    pub(crate) held_back: watch::Sender<Option<HeldBackSpace>>,
     pub(crate) compaction: watch::Sender<CompactionStatus>,
     /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
     pub(crate) waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
@@ -17,7 +17,7 @@ pub struct BrokerStatus {
 
 impl BrokerStatus {
     /// Why the leader cannot free disk space. `None` if it can, and on a follower.
-    pub fn held_back(&self) -> Option<HeldBack> {
+    pub fn held_back(&self) -> Option<HeldBackSpace> {
         self.held_back.borrow().clone()
     }
 
@@ -26,7 +26,8 @@ impl BrokerStatus {
         self.compaction.borrow().clone()
     }
 
-    /// As [`Group::waits_for_joins`](crate::Group::waits_for_joins), without asking the leader: always false on a follower.
+    /// Like [`Group::waits_for_joins`](crate::Group::waits_for_joins), but does not ask the leader, so it is always
+    /// false on a follower.
     pub fn waits_for_joins(&self, group: &str) -> bool {
         self.waiting_for_joins.lock().contains(group)
     }

@@ -1,10 +1,11 @@
-//! Finds members that decide differently about access, for `status` and `doctor`.
+//! Detects nodes whose access control settings differ, for `seedlog status` and `seedlog doctor`. The policy file and
+//! the setting `passwords` are local to each node, so they can drift apart.
 
 use seedlog_agent::finding;
 use seedlog_client::{AccessControl, Certainty, Finding, Server};
 use std::collections::BTreeMap;
 
-/// Compares the nodes, each as it describes itself.
+/// Returns a finding for each setting that differs. Each element of `nodes` must be that node's description of itself.
 pub fn findings(nodes: &[&Server]) -> Vec<Finding> {
     let mut found = Vec::new();
     if let Some(digests) = differences(nodes, |it| if it.policy_digest.is_empty() { "none" } else { &it.policy_digest })

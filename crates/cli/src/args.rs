@@ -62,18 +62,18 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a local node or cluster to try out seedlog
-    Dev(crate::commands::dev::Dev),
+    Dev(crate::commands::dev::DevArgs),
     /// Run a node as a service
-    Agent(crate::commands::agent::args::Agent),
+    Agent(crate::commands::agent::args::AgentArgs),
     /// Append the lines of a file or of stdin as records
-    Produce(crate::commands::produce::Produce),
+    Produce(crate::commands::produce::ProduceArgs),
     /// Print or search the records of a topic
-    Consume(crate::commands::consume::args::Consume),
+    Consume(crate::commands::consume::args::ConsumeArgs),
     /// Show the health of the cluster and of each node
     #[command(after_help = crate::commands::status::HELP)]
     Status(Connection),
     /// Diagnose a cluster or a node, and suggest fixes
-    Doctor(crate::commands::doctor::Doctor),
+    Doctor(crate::commands::doctor::DoctorArgs),
     /// Create, list, describe, change, empty or delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -102,45 +102,45 @@ pub enum Command {
     #[command(subcommand)]
     Debug(DebugCommand),
     /// Copy the topics of another cluster into this one
-    Mirror(crate::commands::mirror::Mirror),
+    Mirror(crate::commands::mirror::MirrorArgs),
     /// Create and show certificates, keys and policy files
-    Certs(crate::commands::certs::Certs),
+    Certs(crate::commands::certs::CertsArgs),
     /// Measure produce and consume throughput and latency
-    Bench(crate::commands::bench::args::Bench),
+    Bench(crate::commands::bench::args::BenchArgs),
     /// Serve the Metacontroller hooks that create a Kubernetes service for each pod
     #[command(hide = true)]
-    K8sHook(crate::commands::k8s_hook::Hook),
+    K8sHook(crate::commands::k8s_hook::HookArgs),
     /// Print a completion script for a shell
     #[command(hide = true)]
-    Completions(crate::commands::completions::Completions),
+    Completions(crate::commands::completions::CompletionsArgs),
     /// Print a man page
     #[command(hide = true)]
-    Man(crate::commands::completions::Man),
+    Man(crate::commands::completions::ManArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum TopicCommand {
     /// Create a topic
-    Create(crate::commands::topic::settings::Create),
+    Create(crate::commands::topic::settings::CreateArgs),
     /// List topics and their sizes
     #[command(after_help = crate::commands::topic::show::LIST_HELP)]
     List(Connection),
     /// Show a topic's settings and partition offsets
-    Describe(crate::commands::topic::show::Describe),
+    Describe(crate::commands::topic::show::DescribeArgs),
     /// Change a topic's retention or partitions, or make it writable
-    Set(crate::commands::topic::settings::Set),
+    Set(crate::commands::topic::settings::SetArgs),
     /// Delete the records before an offset
-    Trim(crate::commands::topic::delete::Trim),
+    Trim(crate::commands::topic::delete::TrimArgs),
     /// Delete all records, and keep the topic
     #[command(aliases = ["purge", "truncate"])]
-    Empty(crate::commands::topic::delete::Empty),
+    Empty(crate::commands::topic::delete::EmptyArgs),
     /// Reject writes from producers that have been replaced
-    Fence(crate::commands::topic::settings::Fence),
+    Fence(crate::commands::topic::settings::FenceArgs),
     /// Delete a topic with all its records
-    Delete(crate::commands::topic::delete::Delete),
+    Delete(crate::commands::topic::delete::DeleteArgs),
     /// The same as `seedlog consume`
     #[command(hide = true)]
-    Consume(Box<crate::commands::consume::args::Consume>),
+    Consume(Box<crate::commands::consume::args::ConsumeArgs>),
     /// The same as `seedlog produce --topic TOPIC`
     #[command(hide = true)]
     Produce(Box<crate::habits::TopicProduce>),
@@ -152,12 +152,12 @@ pub enum GroupCommand {
     #[command(after_help = crate::commands::group::show::LIST_HELP)]
     List(Connection),
     /// Show a group's members, and its committed offset and lag for each partition
-    Describe(crate::commands::group::show::Describe),
+    Describe(crate::commands::group::show::DescribeArgs),
     /// Reset a group's offsets
     #[command(alias = "reset-offsets")]
-    Seek(crate::commands::group::seek::Seek),
+    Seek(crate::commands::group::seek::SeekArgs),
     /// Delete an empty group and its committed offsets
-    Delete(crate::commands::group::delete::Delete),
+    Delete(crate::commands::group::delete::DeleteArgs),
 }
 
 #[derive(Debug, Subcommand)]
@@ -166,30 +166,30 @@ pub enum TransactionCommand {
     #[command(after_help = crate::commands::transaction::LIST_HELP)]
     List(Connection),
     /// Abort an open transaction that holds back consumers
-    Abort(crate::commands::transaction::Abort),
+    Abort(crate::commands::transaction::AbortArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
     /// Add a user, or replace its password
-    Add(crate::commands::user::Add),
+    Add(crate::commands::user::AddArgs),
     /// List the users
     #[command(after_help = crate::commands::user::LIST_HELP)]
     List(Connection),
     /// Delete a user and its ACLs, and disconnect its clients
-    Delete(crate::commands::user::Delete),
+    Delete(crate::commands::user::DeleteArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
     /// Grant access to a user or a certificate
-    Allow(crate::commands::acl::change::Allow),
+    Allow(crate::commands::acl::change::AllowArgs),
     /// Remove ACLs
-    Remove(crate::commands::acl::change::Remove),
+    Remove(crate::commands::acl::change::RemoveArgs),
     /// List the ACLs that are stored in the cluster
-    List(crate::commands::acl::show::List),
+    List(crate::commands::acl::show::ListArgs),
     /// Show which rule allows a request, or that none does
-    Check(crate::commands::acl::show::Check),
+    Check(crate::commands::acl::show::CheckArgs),
 }
 
 #[derive(Debug, Subcommand)]
@@ -198,16 +198,16 @@ pub enum ClusterCommand {
     #[command(after_help = crate::commands::cluster::nodes::HELP)]
     Nodes(Connection),
     /// Remove a node from the cluster
-    Remove(crate::commands::cluster::change::Remove),
+    Remove(crate::commands::cluster::change::RemoveArgs),
     /// Replace a voter with another node
-    Replace(crate::commands::cluster::change::Replace),
+    Replace(crate::commands::cluster::change::ReplaceArgs),
     /// Transfer leadership to another node
-    TransferLeader(crate::commands::cluster::change::TransferLeader),
+    TransferLeader(crate::commands::cluster::change::TransferLeaderArgs),
     /// Raise the cluster's feature level after upgrading all nodes
     #[command(after_help = crate::commands::cluster::change::RAISE_LEVEL_HELP)]
     RaiseLevel(Connection),
     /// Create a new cluster from a surviving node after a permanent loss of quorum
-    Recover(crate::commands::cluster::recover::Recover),
+    Recover(crate::commands::cluster::recover::RecoverArgs),
     /// The same as `seedlog status`
     #[command(hide = true, after_help = crate::commands::status::HELP)]
     Health(Connection),
@@ -222,47 +222,47 @@ pub enum NodeCommand {
     #[command(after_help = crate::commands::node::scrub::HELP)]
     Scrub(Connection),
     /// Check the data directory of a stopped node (read-only)
-    Verify(crate::commands::node::verify::Verify),
+    Verify(crate::commands::node::verify::VerifyArgs),
     /// Show or change the log levels of running nodes
-    LogLevel(crate::commands::node::log_level::LogLevel),
+    LogLevel(crate::commands::node::log_level::LogLevelArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     /// Take an incremental backup to a directory or a bucket
-    Create(crate::commands::backup::Backup),
+    Create(crate::commands::backup::BackupArgs),
     /// Check the integrity of a backup
-    Verify(crate::commands::backup::verify::VerifyBackup),
+    Verify(crate::commands::backup::verify::VerifyBackupArgs),
     /// Restore a backup into a new cluster
-    Restore(crate::commands::backup::restore::Restore),
+    Restore(crate::commands::backup::restore::RestoreArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum DebugCommand {
     /// Collect diagnostics for a bug report into one file
-    Bundle(crate::commands::debug::bundle::DebugBundle),
+    Bundle(crate::commands::debug::bundle::DebugBundleArgs),
     /// Print the requests in a node's trace files as span trees with timings
-    Trace(crate::commands::debug::trace::Trace),
+    Trace(crate::commands::debug::trace::TraceArgs),
 }
 
 /// The command line with its help texts. clap wraps each line for the terminal, so a paragraph becomes one line.
 pub fn command() -> clap::Command {
-    with_paragraphs(Cli::command())
+    with_joined_paragraphs(Cli::command())
 }
 
-fn with_paragraphs(mut command: clap::Command) -> clap::Command {
+fn with_joined_paragraphs(mut command: clap::Command) -> clap::Command {
     if let Some(help) = command.get_after_help() {
-        let joined = paragraphs(&help.to_string());
+        let joined = join_paragraph_lines(&help.to_string());
         command = command.after_help(joined);
     }
-    command.mut_subcommands(with_paragraphs)
+    command.mut_subcommands(with_joined_paragraphs)
 }
 
 /// Joins the lines of a paragraph. Tables are indented, and stay as they are. The note behind an example becomes a line
 /// before it, so that the command itself is not wrapped.
-fn paragraphs(text: &str) -> String {
-    /// In the source, a line that is shorter ends its paragraph.
-    const FULL: usize = 80;
+fn join_paragraph_lines(text: &str) -> String {
+    /// A line of at least this length is assumed to continue on the next one.
+    const WRAPPED_LINE_LEN_MIN: usize = 80;
     let mut out = String::new();
     let mut before = "";
     for line in text.lines() {
@@ -274,7 +274,7 @@ fn paragraphs(text: &str) -> String {
             continue;
         }
         let is_text = |line: &str| !line.is_empty() && !line.starts_with(' ');
-        let joins = before.len() >= FULL && is_text(before) && is_text(line);
+        let joins = before.len() >= WRAPPED_LINE_LEN_MIN && is_text(before) && is_text(line);
         if !out.is_empty() {
             out += if joins { " " } else { "\n" };
         }
@@ -297,8 +297,8 @@ mod tests {
     fn only_the_lines_of_a_paragraph_are_joined() {
         let full = "word ".repeat(17);
         let text = format!("{}\nend.\nNext:\n  {full}\n  b", full.trim_end());
-        assert_eq!(paragraphs(&text), format!("{}end.\nNext:\n  {full}\n  b", full));
-        assert_eq!(paragraphs("Examples:\n  seedlog dev   a node"), "Examples:\n  # a node\n  seedlog dev");
+        assert_eq!(join_paragraph_lines(&text), format!("{}end.\nNext:\n  {full}\n  b", full));
+        assert_eq!(join_paragraph_lines("Examples:\n  seedlog dev   a node"), "Examples:\n  # a node\n  seedlog dev");
     }
 
     #[test]

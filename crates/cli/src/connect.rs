@@ -20,19 +20,19 @@ pub const ADDR: &str = "SEEDLOG_ADDR";
 pub const ADDR_ALIASES: [&str; 2] = ["bootstrap-server", "brokers"];
 
 /// How long `--timeout` is by default if the cluster has several nodes.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the only node may take to respond. There is no other node to try, and the disk may be slow.
-const SINGLE_NODE_RESPONSE_MAX: Duration = Duration::from_secs(60);
-/// How long the command waits at least until a node names the leader, if there is no `--timeout`.
-const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
+const SINGLE_NODE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The minimum time to wait for a leader if `--timeout` is not given.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the command waits for the leader before it says why it waits. An election takes less time.
-const SILENT_WAIT_MAX: Duration = Duration::from_secs(3);
+const WARNING_DELAY: Duration = Duration::from_secs(3);
 /// The pause before the command asks starting nodes again.
 const STARTING_PAUSE: Duration = Duration::from_millis(200);
 
 /// How long the command waits for the other nodes at `--addr` after the first response. It does not notice a slower
 /// node of another cluster.
-const OTHER_RESPONSES_MAX: Duration = Duration::from_secs(1);
+const OTHER_NODES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The flags of a command that asks one node.
 #[derive(Debug, Args)]
@@ -69,21 +69,21 @@ pub fn server_addr(given: &str) -> Result<String, String> {
 }
 
 impl Connection {
-    pub fn shown(&self) -> String {
+    pub fn format_addrs(&self) -> String {
         self.addr.join(",")
     }
 }
 
 /// A node that responds.
-pub struct Found {
+pub struct RespondingNode {
     pub addr: String,
     pub client: Client,
     pub members: GetServersResponse,
 }
 
-impl Found {
+impl RespondingNode {
     fn is_ready(&self) -> bool {
-        own_of(&self.members).is_some_and(|own| own.not_ready.is_empty())
+        own_entry(&self.members).is_some_and(|own| own.not_ready.is_empty())
     }
 }
 
@@ -92,13 +92,14 @@ pub fn client(addr: &str, dialer: &Dialer) -> Result<Client, BadAddress> {
     Client::connect_with(addr, Options { dialer: dialer.clone(), ..Options::default() })
 }
 
-/// Whether the node itself gave this description: only then are the numbers set.
+/// Whether this entry of a member list describes the node that sent the list. Only that entry has details such as the
+/// version and the term.
 pub fn is_own(server: &Server) -> bool {
     !server.version.is_empty()
 }
 
-/// The node that gave this response.
-pub fn own_of(response: &GetServersResponse) -> Option<&Server> {
+/// The entry in which the responding node describes itself.
+pub fn own_entry(response: &GetServersResponse) -> Option<&Server> {
     // A node that knows that it was removed describes itself among the non-members.
     response.servers.iter().chain(&response.non_members).find(|server| is_own(server))
 }
@@ -106,17 +107,17 @@ pub fn own_of(response: &GetServersResponse) -> Option<&Server> {
 /// Asks all nodes at `--addr`, and returns the first that is ready, or else the first that responds.
 ///
 /// # Errors
-/// As [`responding`] and [`check_one_cluster`].
-pub async fn node(connection: &Connection) -> Result<Found, Failure> {
-    let mut found = responding(connection).await?;
+/// As [`responding_nodes`] and [`check_one_cluster`].
+pub async fn node(connection: &Connection) -> Result<RespondingNode, Failure> {
+    let mut found = responding_nodes(connection).await?;
     check_one_cluster(&found)?;
     Ok(found.remove(0))
 }
 
 /// As [`node`], but if the nodes are still starting, waits up to `timeout` for one to become ready. `None` is the
 /// default of `--timeout`.
-pub async fn started_node(connection: &Connection, timeout: Option<Age>) -> Result<Found, Failure> {
-    let deadline = clock::now() + timeout.map_or(TIMEOUT, |Age(ms)| Duration::from_millis(ms));
+pub async fn started_node(connection: &Connection, timeout: Option<Age>) -> Result<RespondingNode, Failure> {
+    let deadline = clock::now() + timeout.map_or(DEFAULT_TIMEOUT, |Age(ms)| Duration::from_millis(ms));
     let starting = match node(connection).await {
         Err(failure) if failure.is_starting() => failure,
         result => return result,
@@ -139,24 +140,24 @@ pub async fn started_node(connection: &Connection, timeout: Option<Age>) -> Resu
 /// Prints `warning` after a few seconds, unless the returned task is dropped first.
 pub fn warn_if_slow(warning: String) -> Task<()> {
     Task::spawn(async move {
-        clock::sleep(SILENT_WAIT_MAX).await;
+        clock::sleep(WARNING_DELAY).await;
         tracing::warn!("{warning}");
     })
 }
 
 /// As [`node`], but returns the node that has applied the most of the log.
-pub async fn most_current_node(connection: &Connection) -> Result<Found, Failure> {
-    let mut found = responding(connection).await?;
+pub async fn most_current_node(connection: &Connection) -> Result<RespondingNode, Failure> {
+    let mut found = responding_nodes(connection).await?;
     check_one_cluster(&found)?;
-    found.sort_by_key(|one| Reverse(own_of(&one.members).map(|own| own.applied_index)));
+    found.sort_by_key(|one| Reverse(own_entry(&one.members).map(|own| own.applied_index)));
     Ok(found.remove(0))
 }
 
 /// # Errors
 /// If the nodes belong to several clusters.
-pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
+pub fn check_one_cluster(found: &[RespondingNode]) -> Result<(), Failure> {
     let clusters: Vec<_> =
-        found.iter().filter_map(|one| Some((&one.addr, &own_of(&one.members)?.cluster_id))).collect();
+        found.iter().filter_map(|one| Some((&one.addr, &own_entry(&one.members)?.cluster_id))).collect();
     if clusters.iter().all(|(_, id)| *id == clusters[0].1) {
         return Ok(());
     }
@@ -168,7 +169,7 @@ pub fn check_one_cluster(found: &[Found]) -> Result<(), Failure> {
 ///
 /// # Errors
 /// If no node responds: the failure of each.
-pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> {
+pub async fn responding_nodes(connection: &Connection) -> Result<Vec<RespondingNode>, Failure> {
     let dialer = connection.credentials.dialer()?;
     let mut asked = FuturesUnordered::new();
     for addr in &connection.addr {
@@ -179,7 +180,7 @@ pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> 
     while let Some(response) = asked.next().await {
         match response {
             Ok(first) => {
-                let others: Vec<_> = asked.take_until(clock::sleep(OTHER_RESPONSES_MAX)).collect().await;
+                let others: Vec<_> = asked.take_until(clock::sleep(OTHER_NODES_TIMEOUT)).collect().await;
                 let mut found = vec![first];
                 found.extend(others.into_iter().flatten());
                 found.sort_by_key(|one| !one.is_ready());
@@ -195,11 +196,11 @@ pub async fn responding(connection: &Connection) -> Result<Vec<Found>, Failure> 
     Err(Failure::of_all_nodes(&failures))
 }
 
-async fn ask_for_members(addr: String, client: Client) -> Result<Found, Failure> {
+async fn ask_for_members(addr: String, client: Client) -> Result<RespondingNode, Failure> {
     let members = client.members().await.map_err(|error| Failure::call(&addr, error))?;
-    let cluster_id = own_of(&members).map(|own| &*own.cluster_id);
+    let cluster_id = own_entry(&members).map(|own| &*own.cluster_id);
     let client = client.of_cluster(cluster_id);
-    Ok(Found { addr, client, members })
+    Ok(RespondingNode { addr, client, members })
 }
 
 /// Connects to the cluster and waits until its leader is known. Also returns how long a call may continue without
@@ -213,30 +214,30 @@ pub async fn cluster(connection: &ClusterConnection) -> Result<(Cluster, Duratio
 }
 
 /// As [`cluster`], when [`started_node`] has already found a node.
-pub async fn cluster_of(found: Found, connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
+pub async fn cluster_of(found: RespondingNode, connection: &ClusterConnection) -> Result<(Cluster, Duration), Failure> {
     let ClusterConnection { servers, timeout } = connection;
-    let Found { addr, members, .. } = found;
+    let RespondingNode { addr, members, .. } = found;
 
     let is_single = members.servers.len() == 1;
-    let default = if is_single { Duration::ZERO } else { TIMEOUT };
+    let default = if is_single { Duration::ZERO } else { DEFAULT_TIMEOUT };
     let call_timeout = timeout.map_or(default, |Age(ms)| Duration::from_millis(ms));
     let mut options =
         ClusterOptions { dialer: servers.credentials.dialer()?, call_timeout, ..ClusterOptions::default() };
     if is_single {
-        options.attempt_timeout = SINGLE_NODE_RESPONSE_MAX;
+        options.attempt_timeout = SINGLE_NODE_TIMEOUT;
     }
     let cluster = Cluster::connect_with(&servers.addr, options)?;
 
-    let ready_in_time = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_WAIT_MAX) };
-    let deadline = clock::now() + ready_in_time;
-    if ready_in_time > SILENT_WAIT_MAX && cluster.ready(SILENT_WAIT_MAX).await.is_err() {
-        let not_ready = own_of(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
+    let leader_timeout = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_TIMEOUT) };
+    let deadline = clock::now() + leader_timeout;
+    if leader_timeout > WARNING_DELAY && cluster.ready(WARNING_DELAY).await.is_err() {
+        let not_ready = own_entry(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
         let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
         tracing::warn!("waiting for a leader{why}");
     }
 
     let ready = cluster.ready(deadline - clock::now()).await;
-    ready.map_err(|error| Failure::call(&servers.shown(), error))?;
+    ready.map_err(|error| Failure::call(&servers.format_addrs(), error))?;
     Ok((cluster, call_timeout))
 }
 

@@ -1,4 +1,4 @@
-//! The escapes in `consume --format` and `produce --key-delimiter`, as kcat has them.
+//! Backslash escapes, such as `\n`, in `consume --format` and `produce --key-delimiter`. They follow those of kcat.
 
 /// The byte that a backslash before `letter` stands for.
 pub fn escaped(letter: u8) -> Option<u8> {

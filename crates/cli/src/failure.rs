@@ -16,7 +16,7 @@ pub const UNKNOWN_OUTCOME: u8 = 3;
 /// The exit code that shells report for a command that Ctrl-C has ended.
 pub const INTERRUPTED: u8 = 130;
 
-/// The next step after `OTHER_HISTORY`.
+/// Advice for the user after the error `OTHER_HISTORY`, which means that the cluster was rolled back.
 pub const AFTER_ROLLBACK: &str =
     "check with `seedlog consume` which records the topic has now, then run the command again for those you need";
 
@@ -52,7 +52,8 @@ impl Failure {
         let no_grpc = |message: &str| {
             format!("{addr} does not speak gRPC: {message}; is it a node's gRPC port? (`seedlog dev` uses 8400)")
         };
-        // The last two: TLS is missing, or the handshake has failed.
+        // `Cancelled` can mean that the node expects TLS. An `Unavailable` message that starts with "the server" comes
+        // from a failed TLS handshake.
         let is_refusal = match &error {
             Error::Server(ApiError::PermissionDenied { .. }) => true,
             Error::Server(_) => error.is_login_refused(),
@@ -90,12 +91,13 @@ impl Failure {
             }
             // The connection is there, but a node that is paused or overloaded does not respond.
             Error::Status { message, .. } if message.contains("Timeout expired") => format!("{addr} is not responding"),
-            // The other side closed the connection before the request was sent. A node with TLS may be as fast.
+            // The other side closed the connection before the request was sent. It may be another kind of server, or a
+            // node that expects TLS.
             Error::Status { code: Code::Cancelled, message } => {
                 format!("{}; if it needs TLS, see --tls-ca, --tls-cert and --tls-key", no_grpc(message))
             }
             error if error.is_other_history() => format!("{addr}: {error}; {AFTER_ROLLBACK}"),
-            error => format!("{}{error}", origin(addr, error)),
+            error => format!("{}{error}", address_prefix(addr, error)),
         });
         let is_starting = matches!(error, Error::Server(ApiError::Starting { .. }));
         Failure { is_refusal, is_starting, is_transient: error.is_transient(), ..failure }
@@ -149,12 +151,12 @@ impl Failure {
     }
 }
 
-/// The beginning of the message for a failed call through `addr`. A denied permission already names the node that has
-/// refused, which may be another one.
-pub fn origin(addr: &str, error: &Error) -> String {
+/// The prefix that names the node in an error message. It is empty for a denied permission, whose message already names
+/// the node that refused, which may differ from `addr`.
+pub fn address_prefix(addr: &str, error: &Error) -> String {
     match error {
         Error::Server(ApiError::PermissionDenied { .. }) => String::new(),
-        Error::Unsettled { last } => origin(addr, last),
+        Error::Unsettled { last } => address_prefix(addr, last),
         _ => format!("{addr}: "),
     }
 }

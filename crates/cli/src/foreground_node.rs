@@ -13,27 +13,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A longer shutdown means that the disk hangs. Kubernetes kills the process after 30 s.
-const STOP_MAX: Duration = Duration::from_secs(18);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Starts the node. Returns none if a signal comes first: a node may wait long for a cluster to join.
 pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent>, StartError> {
-    // The last quarter of the reserve stays free, so that the node itself never fills the file system.
-    // A large reserve is meant for other programs: the node needs only enough for the records in flight.
-    let held = (config.reserve_bytes / 4 * 3).min(config.in_flight_bytes_max as u64 + (16 << 20));
-    let disk = ReservingDisk::new(Arc::new(RealDisk::new()), &config.data_dir, held);
+    // The size of the file that holds disk space in reserve. It takes at most three quarters of the configured reserve,
+    // so that it never fills the file system, and no more than the records in flight need.
+    let reserve_file_bytes = (config.reserve_bytes / 4 * 3).min(config.in_flight_bytes_max as u64 + (16 << 20));
+    let disk = ReservingDisk::new(Arc::new(RealDisk::new()), &config.data_dir, reserve_file_bytes);
     Agent::start_unless(config, Arc::new(disk), signals.next()).await
 }
 
 /// The result when a signal interrupts startup. `leaves`: the node is configured to leave its cluster on a signal.
-pub fn not_started(leaves: bool) -> Exit {
+pub fn exit_during_startup(leaves: bool) -> Exit {
     if leaves {
-        return Err(not_left("the signal arrived during startup"));
+        return Err(leave_failure("the signal arrived during startup"));
     }
     print_message("INFO", "the node was stopped during startup");
     Ok(ExitCode::SUCCESS)
 }
 
-fn not_left(why: impl Display) -> Failure {
+fn leave_failure(why: impl Display) -> Failure {
     let what = "the node has stopped, and may still be a member of its cluster (see `seedlog cluster remove`)";
     Failure::new(format!("{what}: {why}"))
 }
@@ -43,7 +43,7 @@ fn not_left(why: impl Display) -> Failure {
 pub async fn run<T>(
     agent: &Agent,
     mut signals: Signals,
-    if_not_ready: IfNotReady,
+    if_not_ready: NotReadyPolicy,
     on_ready: impl FnOnce(&Agent) -> Result<T, Failure>,
 ) -> Exit {
     let ended = seedlog_runtime::select! {
@@ -69,7 +69,7 @@ pub async fn run<T>(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Shuts the node down gracefully. Gives up at the next signal, or after [`STOP_MAX`].
+/// Shuts the node down gracefully. Gives up at the next signal, or after [`SHUTDOWN_TIMEOUT`].
 async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Result<(), Failure> {
     if is_signalled {
         print_message("INFO", "stopping: finishing in-flight requests (a second signal stops immediately)");
@@ -86,27 +86,27 @@ async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Resul
     };
 
     seedlog_runtime::select! {
-        left = stopped => left.map_err(not_left)?,
+        left = stopped => left.map_err(leave_failure)?,
         () = signals.next() => {
             print_message("WARN", "stopped immediately: acknowledged records are safe, others may be lost");
             if is_signalled && agent.leaves_on_stop() {
-                return Err(not_left("a second signal came before the node had left"));
+                return Err(leave_failure("a second signal came before the node had left"));
             }
         }
-        () = clock::sleep(STOP_MAX) => {
+        () = clock::sleep(SHUTDOWN_TIMEOUT) => {
             let advice = "its disk may be stalled. Acknowledged records are safe";
-            return Err(Failure::new(format!("the node did not stop within {STOP_MAX:?}: {advice}")));
+            return Err(Failure::new(format!("the node did not stop within {SHUTDOWN_TIMEOUT:?}: {advice}")));
         }
     }
     Ok(())
 }
 
-/// An election takes about a second.
-const ELECTION: Duration = Duration::from_secs(5);
+/// Shorter outages are not logged, because a normal election already takes about a second.
+const OUTAGE_WARNING_DELAY: Duration = Duration::from_secs(5);
 
 /// What happens if the node knows no leader for a while.
 #[derive(Debug, Clone, Copy)]
-pub enum IfNotReady {
+pub enum NotReadyPolicy {
     FailAfter(Duration),
     /// The node keeps waiting for a leader.
     WarnEvery(Duration),
@@ -114,15 +114,15 @@ pub enum IfNotReady {
 
 async fn serve<T>(
     agent: &Agent,
-    if_not_ready: IfNotReady,
+    if_not_ready: NotReadyPolicy,
     on_ready: impl FnOnce(&Agent) -> Result<T, Failure>,
 ) -> Result<StopReason, Failure> {
-    let (IfNotReady::FailAfter(after) | IfNotReady::WarnEvery(after)) = if_not_ready;
+    let (NotReadyPolicy::FailAfter(after) | NotReadyPolicy::WarnEvery(after)) = if_not_ready;
     let ready = loop {
         if let Ok(ready) = clock::timeout(after, agent.node().monitor().ready()).await {
             break ready;
         }
-        if matches!(if_not_ready, IfNotReady::FailAfter(_)) {
+        if matches!(if_not_ready, NotReadyPolicy::FailAfter(_)) {
             return Err(Failure::new(format!("the node is not ready after {after:?}")));
         }
         if let Some(why) = agent.node().monitor().why_not_ready() {
@@ -144,7 +144,7 @@ async fn serve<T>(
 async fn report_readiness(node: &Node) -> Infallible {
     loop {
         node.monitor().unready().await;
-        let is_long_outage = clock::timeout(ELECTION, node.monitor().ready()).await.is_err();
+        let is_long_outage = clock::timeout(OUTAGE_WARNING_DELAY, node.monitor().ready()).await.is_err();
         if is_long_outage && let Some(why) = node.monitor().why_not_ready() {
             tracing::warn!("not ready: {why}");
             if node.monitor().ready().await.is_ok() {

@@ -1,6 +1,7 @@
-//! What users of rpk, kcat and Kafka's scripts type, where a plain alias of a flag or a command is not enough.
+//! Helps users who are used to rpk, kcat or Kafka's scripts, where a plain alias is not enough: accepts rpk's `topic
+//! produce`, and suggests the seedlog equivalents of those tools' flags.
 
-use crate::commands::produce::Produce;
+use crate::commands::produce::ProduceArgs;
 use clap::Args;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
@@ -8,18 +9,18 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 #[derive(Debug, Args)]
 pub struct TopicProduce {
     /// Topic name
-    #[arg(value_name = "TOPIC", value_parser = crate::commands::topic::name)]
+    #[arg(value_name = "TOPIC", value_parser = crate::commands::topic::parse_name)]
     #[arg(conflicts_with = "topic", required_unless_present = "topic")]
     name: Option<String>,
 
     #[command(flatten)]
-    produce: Produce,
+    produce: ProduceArgs,
 }
 
 impl TopicProduce {
     /// The equivalent arguments of `seedlog produce`.
-    pub fn into_produce(self) -> Produce {
-        Produce { topic: self.name.unwrap_or(self.produce.topic), ..self.produce }
+    pub fn into_produce(self) -> ProduceArgs {
+        ProduceArgs { topic: self.name.unwrap_or(self.produce.topic), ..self.produce }
     }
 }
 
@@ -36,7 +37,8 @@ pub fn with_hint(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// `command` is the first argument, which may be `flag` itself.
+/// The advice for an unknown `flag`, if it is known from another tool. `command` is the program's first argument, which
+/// may be the flag itself.
 fn hint(command: &str, flag: &str) -> Option<&'static str> {
     Some(match (command, flag) {
         ("group", "--group" | "--reset-offsets") => {

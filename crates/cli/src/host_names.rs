@@ -14,6 +14,6 @@ pub fn look_up_without_modules() {
     assert_eq!(code, 0, "the C library knows the database `hosts`");
 }
 
-/// Other programs use the C library of the machine, so its modules fit.
+/// Does nothing: only a statically linked glibc conflicts with the machine's modules.
 #[cfg(not(all(target_feature = "crt-static", target_env = "gnu")))]
 pub fn look_up_without_modules() {}

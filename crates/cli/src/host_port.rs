@@ -1,4 +1,4 @@
-//! Reads an address to listen on: `host:port`.
+//! Parses and resolves `host:port` addresses in flags and settings.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;

@@ -1,5 +1,5 @@
-//! The HTTP server of the commands that are not a node. Unlike axum's own loop, it limits the number of connections,
-//! their buffers and their time.
+//! A small HTTP server for `seedlog mirror` and `seedlog k8s-hook`. Unlike `axum::serve`, it limits the number of
+//! connections, their buffer size and their lifetime.
 
 use axum::Router;
 use hyper::server::conn::http1;
@@ -18,9 +18,9 @@ use tonic::codegen::Service as _;
 const CONNECTIONS_MAX: usize = 16;
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// A connection has this long for its only request and the response.
-const CONNECTED_MAX: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stopping server waits for its connections.
-const DRAIN_MAX: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 /// Serves until `stop` returns.
@@ -50,13 +50,13 @@ pub async fn serve(listener: TcpListener, router: Router, stop: impl Future<Outp
     }
 
     drop(listener);
-    let _ = clock::timeout(DRAIN_MAX, async { while tasks.join_next().await.is_some() {} }).await;
+    let _ = clock::timeout(DRAIN_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await;
 }
 
 async fn serve_one(socket: TcpStream, router: Router) {
     let handler = service_fn(move |request: hyper::Request<hyper::body::Incoming>| router.clone().call(request));
     let mut builder = http1::Builder::new();
     builder.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
-    let ended = clock::timeout(CONNECTED_MAX, builder.serve_connection(TokioIo::new(socket), handler)).await;
+    let ended = clock::timeout(CONNECTION_TIMEOUT, builder.serve_connection(TokioIo::new(socket), handler)).await;
     tracing::debug!(?ended, "a connection has ended");
 }

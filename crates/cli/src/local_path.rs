@@ -1,4 +1,5 @@
-//! Rejects a path that looks remote but would be created on this machine, and a path inside a node's log.
+//! Validates a path at which a command will create files. It rejects a path that looks remote, such as `host:dir`, but
+//! would be created on this machine, and a path inside a node's log directory.
 
 use crate::failure::Failure;
 use std::path::{Component, Path, PathBuf};

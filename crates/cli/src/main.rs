@@ -1,4 +1,5 @@
-//! The `seedlog` command. Results go to stdout, everything else to stderr.
+//! The entry point of the `seedlog` program: parses the command line (`args.rs`), sets up logging, and dispatches to a
+//! module in `commands/`. Results go to stdout, everything else to stderr.
 
 mod access_drift;
 mod args;
@@ -50,13 +51,13 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     host_names::look_up_without_modules();
-    let given = args::command().try_get_matches().unwrap_or_else(|error| habits::with_hint(error).exit());
-    let cli = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let matches = args::command().try_get_matches().unwrap_or_else(|error| habits::with_hint(error).exit());
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let is_service = matches!(cli.command, Command::Agent(_) | Command::Mirror(_) | Command::K8sHook(_));
     let logs = match Logs::start(cli.log.as_deref().unwrap_or_default(), cli.log_format, is_service) {
         Ok(logs) => logs,
         Err(error) => {
-            let from_environment = given.value_source("log") == Some(ValueSource::EnvVariable);
+            let from_environment = matches.value_source("log") == Some(ValueSource::EnvVariable);
             let place = if from_environment { "the environment variable SEEDLOG_LOG is" } else { "--log" };
             eprintln!(
                 "seedlog: {place} {:?}: {error}; for example: info,seedlog_raft=debug",
@@ -70,18 +71,18 @@ fn main() -> ExitCode {
         tracing::warn!(%error, "cannot raise the open file limit; the node accepts fewer connections");
     }
 
-    let ended = run(cli, &given, logs);
+    let result = run(cli, &matches, logs);
     logs::flush();
-    ended.unwrap_or_else(|failure| {
+    result.unwrap_or_else(|failure| {
         print_message("ERROR", format_args!("seedlog: {failure}"));
         ExitCode::from(failure.exit_code())
     })
 }
 
-fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
+fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
     let format = cli.output;
     match cli.command {
-        Command::Agent(args) => agent::run(args, given, logs, format),
+        Command::Agent(args) => agent::run(args, matches, logs, format),
         Command::Dev(args) => {
             let budget = Budget::new(memory::available()).unwrap_or(Budget::MIN);
             runtime::run_node(budget, dev::run(args, format, cli.log.as_deref(), logs))
@@ -93,7 +94,7 @@ fn run(cli: Cli, given: &ArgMatches, logs: Logs) -> Exit {
         }
         Command::Node(NodeCommand::Ping(args)) => runtime::run(node::ping::run(args, format)),
         Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(cluster::nodes::run(args, format)),
-        Command::Doctor(args) => runtime::run(doctor::run(args, given, format)),
+        Command::Doctor(args) => runtime::run(doctor::run(args, matches, format)),
         Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug::bundle::run(args, format)),
         Command::Node(NodeCommand::LogLevel(args)) => runtime::run(node::log_level::run(args, format)),
         Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(cluster::change::remove(args, format)),

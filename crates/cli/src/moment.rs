@@ -3,7 +3,7 @@
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use std::str::FromStr;
 
-pub use seedlog_runtime::clock::shown;
+pub use seedlog_runtime::clock::format_timestamp;
 
 /// A point in time, absolute or relative to now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,23 +19,23 @@ pub enum Moment {
     "expected a timestamp with a time zone such as 2026-11-24T10:00:00Z or 2026-11-24T10:00:00+01:00, @SECONDS since \
      1970, or a time before now such as -1h"
 )]
-pub struct NoMoment;
+pub struct BadMoment;
 
 impl FromStr for Moment {
-    type Err = NoMoment;
+    type Err = BadMoment;
 
-    fn from_str(given: &str) -> Result<Moment, NoMoment> {
+    fn from_str(given: &str) -> Result<Moment, BadMoment> {
         if let Some(seconds) = given.strip_prefix('@') {
-            let since: i64 = seconds.parse().map_err(|_| NoMoment)?;
-            // As seconds, such a number would be after the year 5000.
+            let since: i64 = seconds.parse().map_err(|_| BadMoment)?;
+            // Read a number this large as milliseconds, because in seconds it would be after the year 5000.
             let is_in_ms = since.unsigned_abs() >= 100_000_000_000;
-            return since.checked_mul(if is_in_ms { 1 } else { 1000 }).map(Moment::At).ok_or(NoMoment);
+            return since.checked_mul(if is_in_ms { 1 } else { 1000 }).map(Moment::At).ok_or(BadMoment);
         }
         if let Some(ago) = given.strip_prefix('-') {
-            let Age(ms) = ago.parse().map_err(|_| NoMoment)?;
-            return i64::try_from(ms).map(Moment::Ago).map_err(|_| NoMoment);
+            let Age(ms) = ago.parse().map_err(|_| BadMoment)?;
+            return i64::try_from(ms).map(Moment::Ago).map_err(|_| BadMoment);
         }
-        given.parse().map(|at: Timestamp| Moment::At(at.as_millisecond())).map_err(|_| NoMoment)
+        given.parse().map(|at: Timestamp| Moment::At(at.as_millisecond())).map_err(|_| BadMoment)
     }
 }
 
@@ -76,7 +76,7 @@ impl FromStr for Age {
     }
 }
 
-/// Prints a whole number in the largest unit that gives one.
+/// Uses the largest unit that divides the duration evenly.
 impl std::fmt::Display for Age {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const UNITS: [(&str, u64); 4] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)];
@@ -106,9 +106,9 @@ mod tests {
             assert_eq!(given.parse().map(|moment: Moment| moment.unix_ms(10_000_000)), Ok(wanted), "{given}");
         }
         for given in ["", "yesterday", "1h", "-1", "--1h", "@", "@1.5", "2026-11-24", "2026-11-24T10:00:00", "-1x"] {
-            assert_eq!(given.parse::<Moment>(), Err(NoMoment), "{given}");
+            assert_eq!(given.parse::<Moment>(), Err(BadMoment), "{given}");
         }
-        assert_eq!(shown(1500), "1970-01-01T00:00:01.5Z");
+        assert_eq!(format_timestamp(1500), "1970-01-01T00:00:01.5Z");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The directory that a restore or a recovery fills for the first node of a new cluster.
+//! Checks and error messages for the new data directory that `seedlog backup restore` and `seedlog cluster recover`
+//! create.
 
 use crate::failure::Failure;
 use seedlog_log::{DataDir, OpenError};

@@ -1,6 +1,6 @@
 //! Writes results to stdout. A closed pipe is not a failure: `seedlog consume | head -1` exits quietly.
 
-// This lint is for the log's files.
+// The lint keeps the log's files behind `runtime`, and does not concern stdout.
 #![allow(clippy::disallowed_types)]
 
 use crate::failure::{Exit, Failure};
@@ -21,7 +21,7 @@ pub enum Output {
 
 /// Whether the other end of stdout is still open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reader {
+pub enum StdoutState {
     Open,
     Closed,
 }
@@ -30,10 +30,10 @@ pub enum Reader {
 ///
 /// # Errors
 /// Any error except a closed pipe, such as a full disk behind a redirection.
-pub fn written(result: io::Result<()>) -> Result<Reader, Failure> {
+pub fn check_write(result: io::Result<()>) -> Result<StdoutState, Failure> {
     match result {
-        Ok(()) => Ok(Reader::Open),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Closed),
+        Ok(()) => Ok(StdoutState::Open),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(StdoutState::Closed),
         Err(error) => Err(Failure::new(format!("cannot write to stdout: {error}"))),
     }
 }
@@ -44,20 +44,20 @@ pub fn counted(number: u64, thing: &str) -> String {
 }
 
 /// Prints one JSON value and a newline.
-pub fn json(value: &impl Serialize) -> Result<Reader, Failure> {
+pub fn json(value: &impl Serialize) -> Result<StdoutState, Failure> {
     let mut line = serde_json::to_vec(value).expect("strings, numbers and lists always encode");
     line.push(b'\n');
     bytes(&line)
 }
 
-/// Unlike [`io::stdout`], this file reports the error if stdout is not open for writing.
+/// Returns stdout as a file. Unlike [`io::stdout`], it reports an error if stdout is not open for writing.
 pub fn stdout() -> Result<File, Failure> {
     let file = io::stdout().as_fd().try_clone_to_owned().map(File::from);
     file.map_err(|error| Failure::new(format!("cannot write to stdout: {error}")))
 }
 
-pub fn bytes(bytes: &[u8]) -> Result<Reader, Failure> {
-    written(stdout()?.write_all(bytes))
+pub fn bytes(bytes: &[u8]) -> Result<StdoutState, Failure> {
+    check_write(stdout()?.write_all(bytes))
 }
 
 /// Prints the result of a command that has succeeded.

@@ -1,13 +1,14 @@
-//! The trace of a command that uses a cluster: the command's own span, to which the nodes add theirs.
+//! OpenTelemetry tracing for `produce` and `consume`. The command exports one span for its whole run, and passes its
+//! context to the nodes, which add child spans.
 
 use crate::failure::Exit;
 use clap::Args;
 use seedlog_runtime::clock;
-use seedlog_trace::{Call, Context, Endpoint, Exporter, Kind, Ratio, Sampling, Targets, Tracer};
+use seedlog_trace::{Call, Context, Endpoint, ExportTargets, Exporter, Ratio, Sampling, SpanKind, Tracer};
 use std::time::Duration;
 
 /// The variable that all programs with OpenTelemetry read.
-const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+const ENDPOINT_VARIABLE: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
 #[derive(Debug, Args)]
 pub struct OwnTrace {
@@ -19,13 +20,13 @@ pub struct OwnTrace {
 
 impl OwnTrace {
     /// Runs the command within its span.
-    pub async fn around(&self, name: &'static str, command: impl AsyncFnOnce(Option<Context>) -> Exit) -> Exit {
+    pub async fn run_in_span(&self, name: &'static str, command: impl AsyncFnOnce(Option<Context>) -> Exit) -> Exit {
         let Some((tracer, exporter, call)) = self.begin() else { return command(None).await };
         let done = command(Some(call.context.clone())).await;
         if let Some(kept) = tracer.end(&call, clock::now()) {
             // An error's text may quote a record, so the trace does not get it.
             let error = done.as_ref().err().map(|failure| format!("exit code {}", failure.exit_code()));
-            tracer.export(vec![kept.span(name, Kind::Client, vec![], error)]);
+            tracer.export(vec![kept.span(name, SpanKind::Client, vec![], error)]);
         }
         exporter.finish().await;
         done
@@ -35,12 +36,12 @@ impl OwnTrace {
     /// which the command belongs.
     fn begin(&self) -> Option<(Tracer, Exporter, Call)> {
         let variable = |name| std::env::var(name).unwrap_or_default();
-        let endpoint = match (&self.otlp_endpoint, variable(ENDPOINT)) {
+        let endpoint = match (&self.otlp_endpoint, variable(ENDPOINT_VARIABLE)) {
             (Some(endpoint), _) => endpoint.clone(),
             (None, unset) if unset.is_empty() => return None,
             // The variable may be meant for programs with other protocols.
             (None, given) => {
-                let warn = |error: &_| tracing::warn!("this command has no trace: {ENDPOINT}: {error}");
+                let warn = |error: &_| tracing::warn!("this command has no trace: {ENDPOINT_VARIABLE}: {error}");
                 given.parse::<Endpoint>().inspect_err(warn).ok()?
             }
         };
@@ -48,7 +49,7 @@ impl OwnTrace {
         let (tracer, spans) = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::MAX });
         let parent = Context::parse(&variable("TRACEPARENT"), &variable("TRACESTATE"));
         let call = tracer.begin(parent, clock::now())?;
-        let targets = Targets { collector: Some(endpoint), file: None, instance: "client".to_owned() };
+        let targets = ExportTargets { collector: Some(endpoint), file: None, instance: "client".to_owned() };
         let exporter = Exporter::start(tracer.clone(), spans, targets);
         Some((tracer, exporter, call))
     }

@@ -1,4 +1,5 @@
-//! Reads a password from a file, the environment, stdin or a prompt. Other users could see an argument.
+//! Reads a password from a file, the environment, stdin or a prompt. It is never a command-line argument, because other
+//! users of the machine could see that.
 
 use crate::failure::Failure;
 use console::Term;
@@ -10,7 +11,7 @@ use std::io::{self, IsTerminal as _, Read};
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::Path;
 
-/// More than any password has. It ends the read of a file such as /dev/zero.
+/// Limits the input, so that reading a file such as /dev/zero ends. No password is this long.
 const INPUT_BYTES_MAX: usize = 64 << 10;
 
 /// The names of the flags and of the environment variable that make one login.
@@ -39,7 +40,7 @@ impl LoginFlags {
         let password = if let Some(file) = file {
             from_file(file).map_err(|why| format!("{} {}: {why}", self.password_file, file.display()))
         } else if let Some(value) = std::env::var_os(self.password_variable) {
-            checked(value.into_vec()).map_err(|why| format!("{}: {why}", self.password_variable))
+            validate_password(value.into_vec()).map_err(|why| format!("{}: {why}", self.password_variable))
         } else if io::stderr().is_terminal() {
             prompt(&format!("Password for {} {user}: ", self.user))
         } else {
@@ -52,7 +53,7 @@ impl LoginFlags {
 /// Reads a new password from stdin. On a terminal, asks twice and does not echo it.
 pub fn from_stdin() -> Result<String, String> {
     if !io::stdin().is_terminal() {
-        return only_line(io::stdin());
+        return read_single_line(io::stdin());
     }
     let password = prompt("New password: ")?;
     if prompt("Enter it again: ")? != password {
@@ -63,18 +64,18 @@ pub fn from_stdin() -> Result<String, String> {
 
 #[allow(clippy::disallowed_types, reason = "not a file of the log")]
 fn from_file(path: &Path) -> Result<String, String> {
-    only_line(std::fs::File::open(path).map_err(|error| error.to_string())?)
+    read_single_line(std::fs::File::open(path).map_err(|error| error.to_string())?)
 }
 
 /// Reads from the terminal, even if stdin is a pipe with records.
 fn prompt(question: &str) -> Result<String, String> {
     eprint!("{question}");
     let typed = Term::stderr().read_secure_line().map_err(|error| format!("cannot read the password: {error}"))?;
-    checked(typed.into_bytes())
+    validate_password(typed.into_bytes())
 }
 
 /// The line ending is not part of the password, but spaces are.
-fn only_line(input: impl Read) -> Result<String, String> {
+fn read_single_line(input: impl Read) -> Result<String, String> {
     let mut bytes = Vec::new();
     input.take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if bytes.len() > INPUT_BYTES_MAX {
@@ -86,10 +87,10 @@ fn only_line(input: impl Read) -> Result<String, String> {
     if line.contains(&b'\n') {
         return Err("the input has several lines, expected one line with the password".to_owned());
     }
-    checked(line.to_vec())
+    validate_password(line.to_vec())
 }
 
-fn checked(password: Vec<u8>) -> Result<String, String> {
+fn validate_password(password: Vec<u8>) -> Result<String, String> {
     Password::new(String::new(), password.clone())?;
     String::from_utf8(password).map_err(|_| "the password is not valid UTF-8".to_owned())
 }
@@ -101,11 +102,11 @@ mod tests {
     #[test]
     fn a_password_is_one_line_with_its_spaces() {
         for input in [" a b ", " a b \n", "\u{feff} a b \r\n"] {
-            assert_eq!(only_line(input.as_bytes()).as_deref(), Ok(" a b "));
+            assert_eq!(read_single_line(input.as_bytes()).as_deref(), Ok(" a b "));
         }
         for (input, why) in [(&b"\n"[..], "has 0 bytes"), (b"a\nb", "several lines"), (b"\xff", "UTF-8")] {
-            assert!(only_line(input).unwrap_err().contains(why), "{why}");
+            assert!(read_single_line(input).unwrap_err().contains(why), "{why}");
         }
-        assert!(only_line(io::repeat(b'a')).unwrap_err().contains("more than 65536 bytes"));
+        assert!(read_single_line(io::repeat(b'a')).unwrap_err().contains("more than 65536 bytes"));
     }
 }

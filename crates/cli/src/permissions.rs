@@ -1,4 +1,5 @@
-//! Finds data that every account on the machine can read, as version 0.1.0 created it.
+//! Detects a data directory or a backup that every account on the machine can read. Version 0.1.0 created its files
+//! with such permissions.
 
 #![allow(clippy::disallowed_methods, reason = "the simulated disk has no permissions")]
 
@@ -13,11 +14,11 @@ const OTHERS_SEARCH: u32 = 0o001;
 const DEPTH_MAX: u32 = 3;
 const PRIVATE_EXTENSIONS: [&str; 3] = ["store", "state", "chunk"];
 
-/// `Some` if other accounts can read the data directory or the backup in `dir`. Blocks.
+/// Returns a finding if other accounts can read the data in `dir`. This function does blocking I/O.
 pub fn open_to_others(dir: &Path) -> Option<Finding> {
-    let shown = dir.display();
-    let what = format!("every account on this machine may read the records and password keys in {shown}");
-    let advice = format!("run `chmod -R o-rwx {shown}`");
+    let path = dir.display();
+    let what = format!("every account on this machine may read the records and password keys in {path}");
+    let advice = format!("run `chmod -R o-rwx {path}`");
     has_readable_data(dir, DEPTH_MAX).then(|| finding("DATA_READABLE", Certainty::Certain, what, advice))
 }
 

@@ -2,7 +2,7 @@
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// indicatif draws only on a terminal.
+/// Creates a progress bar from an indicatif `template`. It is drawn only if stderr is a terminal.
 pub fn bar(length: Option<u64>, template: &'static str) -> ProgressBar {
     let style = ProgressStyle::with_template(template).expect("the template is constant");
     ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr_with_hz(10)).with_style(style)

@@ -8,7 +8,7 @@ use seedlog_reference::{Markdown, code, sentence};
 #[test]
 fn node_settings() {
     let mut page = Markdown::default();
-    for settings in agent::ALL.chunk_by(|one, next| one.heading == next.heading) {
+    for settings in agent::ALL_SETTINGS.chunk_by(|one, next| one.heading == next.heading) {
         page.block(&format!("### {}", settings[0].heading));
         page.table(&["Setting", "Default", "Description"]);
         for setting in settings {
@@ -42,7 +42,8 @@ fn commands() {
     page.assert_is_in("commands.md");
 }
 
-/// The top level hides commands only to fit on one screen. Below it, hidden commands are aliases.
+/// The subcommands to document. Hidden top-level commands are included, because they are hidden only to keep the help
+/// short. Hidden commands at lower levels are aliases, and are left out.
 fn subcommands(parent: &Command) -> impl Iterator<Item = &Command> {
     parent.get_subcommands().filter(move |command| parent.get_name() == "seedlog" || !command.is_hide_set())
 }
@@ -72,7 +73,7 @@ fn add_command(page: &mut Markdown, command: &Command, connection: &[OptionRow])
         page.block("Accepts the [connection options](#connection-options).");
     }
     if command.get_name() == "agent" {
-        options.retain(|option| agent::ALL.iter().all(|setting| setting.name != option.id));
+        options.retain(|option| agent::ALL_SETTINGS.iter().all(|setting| setting.name != option.id));
         page.block("Accepts every [node setting](configuration.md) as an option.");
     }
     add_options(page, &options);

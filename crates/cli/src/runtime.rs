@@ -1,4 +1,5 @@
-//! Starts the threads that run a command.
+//! Builds the Tokio runtime on which a command runs. For a node, it also fits the thread count and the allocator to the
+//! memory budget.
 
 use crate::failure::{Exit, Failure};
 use futures_util::future::LocalBoxFuture;
@@ -22,13 +23,13 @@ pub fn run_on_one_thread(service: impl Future<Output = Exit>) -> Exit {
 pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     budget.install();
     explain_bus_errors();
-    let mut threads = Builder::new_multi_thread();
-    if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > budget.threads()) {
-        threads.worker_threads(budget.threads());
+    let mut builder = Builder::new_multi_thread();
+    if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > budget.threads_max()) {
+        builder.worker_threads(budget.threads_max());
     }
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     limit_allocator(budget);
-    run_on(threads, Box::pin(node))
+    run_on(builder, Box::pin(node))
 }
 
 /// The kernel reports a failed access to a mapped index with SIGBUS. The node cannot continue, but it says why it
@@ -55,15 +56,16 @@ fn limit_allocator(budget: Budget) {
     // SAFETY: each call only sets a number.
     unsafe {
         // By default, there are eight arenas for each core, and each keeps the most memory that it ever needed.
-        libc::mallopt(libc::M_ARENA_MAX, (budget.threads() / 2).min(16) as libc::c_int);
-        // A small node returns each large buffer to the system at once, and takes no pages of 2 MiB. Both cost time.
+        libc::mallopt(libc::M_ARENA_MAX, (budget.threads_max() / 2).min(16) as libc::c_int);
+        // With a small budget, trade speed for memory: return large buffers to the system immediately, and disable
+        // transparent huge pages.
         if budget.bytes() < 512 << 20 {
             libc::mallopt(libc::M_MMAP_THRESHOLD, 512 << 10);
             libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
             libc::prctl(libc::PR_SET_THP_DISABLE, 1_usize, 0_usize, 0_usize, 0_usize);
         }
-        // A large node reuses the buffers of batches, instead of having the kernel clear new pages for each. The free
-        // ends of all arenas together take at most an eighth of its memory.
+        // With a large budget, reuse the buffers of batches instead of having the kernel zero new pages for each. The
+        // free space retained at the top of all arenas is at most an eighth of the budget.
         if budget.bytes() >= 2 << 30 {
             libc::mallopt(libc::M_MMAP_THRESHOLD, 16 << 20);
             libc::mallopt(libc::M_TRIM_THRESHOLD, (budget.bytes() / 128).min(64 << 20) as libc::c_int);
@@ -72,10 +74,10 @@ fn limit_allocator(budget: Budget) {
 }
 
 /// Takes a box, so that the runtime is compiled once, and not for each command.
-fn run_on(mut threads: Builder, command: LocalBoxFuture<'_, Exit>) -> Exit {
+fn run_on(mut builder: Builder, command: LocalBoxFuture<'_, Exit>) -> Exit {
     // A thread that waits for work takes little memory. If idle threads ended, a limit on the number of threads could
     // keep a node from starting new ones, and its reads and votes would wait forever.
-    let runtime = threads.thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();
+    let runtime = builder.thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(format!("cannot start: {error}")))?;
     let ended = runtime.block_on(command);
     // A plain drop would wait for a thread that still reads from stdin.

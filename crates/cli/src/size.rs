@@ -20,13 +20,13 @@ impl FromStr for Size {
     type Err = BadSize;
 
     fn from_str(given: &str) -> Result<Size, BadSize> {
-        // The library would round to whole bytes.
+        // Reject a fraction without a unit, which `parse_size` would silently round to whole bytes.
         let is_fraction = given.contains('.') && given.parse::<f64>().is_ok();
         parse_size::parse_size(given).ok().filter(|_| !is_fraction).map(Size).ok_or(BadSize)
     }
 }
 
-/// Prints the smallest whole number that a unit gives.
+/// Uses the largest unit that divides the size evenly.
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut units = UNITS.iter().map(|unit| (unit, parse_size::parse_size(format!("1{unit}")).unwrap_or(1)));

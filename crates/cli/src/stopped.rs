@@ -1,4 +1,5 @@
-//! The data directory of a stopped node.
+//! Locks the data directory of a stopped node for the commands that read it directly: `node verify` and `cluster
+//! recover`.
 
 use seedlog_log::DataDir;
 use seedlog_runtime::disk::{Disk, Lock, RealDisk};

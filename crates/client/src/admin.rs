@@ -29,8 +29,8 @@ impl Client {
         Err(Error::StreamEnded)
     }
 
-    /// Returns the committed entries of the node's log from this index on, in the form of the protobuf files. The crate
-    /// `seedlog-backup` reads them.
+    /// Streams the committed entries of the node's log, starting at `from_index`, as raw protobuf messages. The crate
+    /// `seedlog-backup` interprets them.
     ///
     /// # Errors
     /// If the node cannot be reached or refuses the call. An error in the stream ends it.
@@ -102,8 +102,8 @@ impl Client {
         Ok(self.unary(SetLogLevelsRequest { levels: levels.to_vec() }, call).await?.filter)
     }
 
-    /// Returns what the node finds wrong with its settings, its files and its machine; with `details` also its newest
-    /// log lines and its metrics.
+    /// Returns the problems that the node finds in its settings, its files and its machine. With `with_details`, the
+    /// response also has its newest log lines and its metrics.
     ///
     /// # Errors
     /// Any [`Error`]. The call changes nothing.

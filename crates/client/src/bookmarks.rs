@@ -1,4 +1,8 @@
-//! What a client has seen of the cluster's history. `Bookmark` in `log.proto` has the contract with the nodes.
+//! Bookmarks, with which a client detects that the cluster was rolled back to an earlier copy of its data.
+//!
+//! A response carries a bookmark that identifies a point in the cluster's history. The client sends its bookmarks with
+//! later requests, and a node refuses a request if its history lacks one of them. `Bookmark` in `log.proto` specifies
+//! the protocol.
 
 use seedlog_api::v1::Bookmark;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,13 +21,15 @@ impl From<Bookmark> for Bookmarks {
 }
 
 impl Bookmarks {
-    /// Adds `received`, and removes the earlier bookmarks that are `checked` to be in the same history.
+    /// Adds the bookmark of a response. The node has confirmed that the `checked` bookmarks are in the same history, so
+    /// those that are not later than `received` are redundant and are removed.
     fn replace(&self, checked: &[Bookmark], received: Bookmark) {
         let mut set = self.lock();
         set.retain(|known| known.index > received.index || !checked.contains(known));
 
-        let same_span = set.iter_mut().find(|known| known.run_id == received.run_id && known.term == received.term);
-        match same_span {
+        let same_run_and_term =
+            set.iter_mut().find(|known| known.run_id == received.run_id && known.term == received.term);
+        match same_run_and_term {
             Some(known) => known.index = known.index.max(received.index),
             None => set.push(received),
         }
@@ -34,7 +40,8 @@ impl Bookmarks {
     }
 }
 
-/// The bookmarks of one call. A stream is one call, too: it ends with the node's process, so it has one history.
+/// Supplies the bookmarks for one call, and records those of its responses. A stream counts as one call: it cannot
+/// outlive the node's process, so all its responses come from the same history.
 #[derive(Debug)]
 pub(crate) struct CallBookmarks {
     /// `None` if the client keeps no bookmarks.

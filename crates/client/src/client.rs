@@ -1,12 +1,15 @@
-//! A client of one node. It never retries a call.
+//! [`Client`]: a gRPC client of one node, which never retries a call.
+//!
+//! This file has the connection, the request headers, and the calls that produce and read records. The other calls are
+//! in `topics.rs`, `groups.rs`, `access.rs`, `transactions.rs` and `admin.rs`.
 
 use crate::bookmarks::{Bookmarks, CallBookmarks};
 use crate::conditions::Conditions;
 use crate::error::Error;
 use crate::options::Options;
 use crate::produce_stream::{self, ProduceResults, ProduceSender};
-use crate::produced::{Produced, deliverable, produced};
-use crate::tail::{Fetched, Tail, WRONG_NEXT_OFFSET};
+use crate::produced::{Produced, checked_request, result_of_response};
+use crate::tail::{FetchedBatches, Tail, WRONG_NEXT_OFFSET};
 use crate::target::Target;
 use prost::Message;
 use seedlog_api::v1::admin_client::AdminClient;
@@ -40,7 +43,7 @@ pub struct Client {
     pub(crate) options: Options,
     pub(crate) target: Target,
     /// Notified when a response mentions that another node is the leader.
-    hints: Option<Arc<Notify>>,
+    leader_hints: Option<Arc<Notify>>,
     /// The span to which the calls belong.
     trace: Option<Context>,
     /// The id of the cluster that the node must belong to.
@@ -145,15 +148,15 @@ impl Client {
             groups,
             options,
             target: Target::default(),
-            hints: None,
+            leader_hints: None,
             trace: None,
             cluster: None,
             bookmarks: None,
         })
     }
 
-    /// The same client, whose calls belong to a span of the application. In a produce stream, the first 100 requests
-    /// belong to it: more would only hide the others.
+    /// Returns a client whose calls are traced as children of `span`. Only the first 100 requests of a produce stream
+    /// are traced, so that they do not flood the trace.
     pub fn in_span(self, span: Option<Context>) -> Client {
         Client { trace: span, ..self }
     }
@@ -204,7 +207,7 @@ impl Client {
         }
         if let Some(span) = &self.trace {
             for (name, value) in [(TRACEPARENT, &*span.traceparent()), (TRACESTATE, span.tracestate())] {
-                // The context has only printable characters, unless the application filled it with others.
+                // Parsing fails only if the application has put unprintable characters into the context.
                 if !value.is_empty()
                     && let Ok(value) = value.parse()
                 {
@@ -215,28 +218,33 @@ impl Client {
         Ok(request)
     }
 
-    /// Sends the deadline to the node, which can then drop a request that no client waits for.
-    fn timed<Q>(&self, request: Q, deadline: Duration) -> Result<Request<Q>, Error> {
+    /// Like [`Client::request`], but also tells the node the timeout, so that it can drop a request for which the
+    /// client no longer waits.
+    fn request_with_timeout<Q>(&self, request: Q, timeout: Duration) -> Result<Request<Q>, Error> {
         let mut request = self.request(request)?;
-        request.set_timeout(deadline);
+        request.set_timeout(timeout);
         Ok(request)
     }
 
-    /// Notifies `hints` whenever a produce reached a node that does not lead.
-    pub(crate) fn with_hints(self, hints: Arc<Notify>) -> Client {
-        Client { hints: Some(hints), ..self }
+    /// Notifies `leader_hints` whenever a produce reached a node that does not lead.
+    pub(crate) fn with_leader_hints(self, leader_hints: Arc<Notify>) -> Client {
+        Client { leader_hints: Some(leader_hints), ..self }
     }
 
-    async fn hinted<A>(&self, call: impl Future<Output = Result<Response<A>, Status>>) -> Result<Response<A>, Status> {
+    /// Awaits `call`, and notifies `leader_hints` if the response or the error names another node as the leader.
+    async fn watch_for_leader_hint<A>(
+        &self,
+        call: impl Future<Output = Result<Response<A>, Status>>,
+    ) -> Result<Response<A>, Status> {
         let response = call.await;
         let metadata = match &response {
             Ok(response) => response.metadata(),
             Err(status) => status.metadata(),
         };
-        if let Some(hints) = &self.hints
+        if let Some(leader_hints) = &self.leader_hints
             && metadata.contains_key(LEADER)
         {
-            hints.notify_one();
+            leader_hints.notify_one();
         }
         response
     }
@@ -252,20 +260,20 @@ impl Client {
     /// Like [`Client::produce`], but appends only if the conditions hold.
     ///
     /// # Errors
-    /// Those of [`Client::produce`], and one for each condition: [`ApiError::ExpectedOffset`], [`ApiError::Fenced`],
-    /// [`ApiError::SequenceTooOld`], [`ApiError::SequenceGap`].
+    /// Those of [`Client::produce`], and one for each condition: [`ApiError::ExpectedOffset`],
+    /// [`ApiError::Fenced`], [`ApiError::SequenceTooOld`], [`ApiError::SequenceGap`].
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
         let mut bookmarks = self.call_bookmarks();
         let mut request = conditions.request(&records, self.options.compression)?;
         request.bookmarks = bookmarks.for_request();
-        let request = deliverable(self.target.produce(request))?;
+        let request = checked_request(self.target.apply_to_produce(request))?;
 
         let mut log = self.log.clone();
-        let deadline = self.options.response_timeout;
-        let request = self.timed(request, deadline)?;
-        let response = self.with_timeout(deadline, self.hinted(log.produce(request))).await?;
+        let timeout = self.options.response_timeout;
+        let request = self.request_with_timeout(request, timeout)?;
+        let response = self.with_timeout(timeout, self.watch_for_leader_hint(log.produce(request))).await?;
         bookmarks.note_response(response.bookmark);
-        produced(wire(response)?)
+        result_of_response(wire(response)?)
     }
 
     /// Returns a new id for [`Conditions::producer`] or [`Resume`](crate::Resume).
@@ -312,19 +320,20 @@ impl Client {
     }
 
     /// Like [`Client::fetch_page`], but returns whole batches as the log stores them.
-    pub(crate) async fn fetch_batches(&self, fetch: Fetch) -> Result<Fetched, Error> {
+    pub(crate) async fn fetch_batches(&self, fetch: Fetch) -> Result<FetchedBatches, Error> {
         let response = self.read(ConsumeRequest { batches: true, ..fetch.request() }).await?;
-        Fetched::new(response, fetch.start.offset())
+        FetchedBatches::new(response, fetch.start.offset())
     }
 
     /// Calls `Consume` with the target and the bookmarks of this client.
     async fn read(&self, request: ConsumeRequest) -> Result<ConsumeResponse, Error> {
         let mut bookmarks = self.call_bookmarks();
-        let request = wire(ConsumeRequest { bookmarks: bookmarks.for_request(), ..self.target.consume(request) })?;
+        let request =
+            wire(ConsumeRequest { bookmarks: bookmarks.for_request(), ..self.target.apply_to_consume(request) })?;
 
         let mut log = self.log.clone();
-        let deadline = self.options.response_timeout + Duration::from_millis(request.wait_ms.into());
-        let result = self.with_timeout(deadline, log.consume(self.timed(request, deadline)?)).await;
+        let timeout = self.options.response_timeout + Duration::from_millis(request.wait_ms.into());
+        let result = self.with_timeout(timeout, log.consume(self.request_with_timeout(request, timeout)?)).await;
 
         match &result {
             Ok(response) => bookmarks.note_response(response.bookmark),
@@ -356,7 +365,7 @@ impl Client {
             max_records: self.options.tail_records_max.max(1),
             batches: true,
             bookmarks: bookmarks.for_request(),
-            ..self.target.consume(start.request())
+            ..self.target.apply_to_consume(start.request())
         })?;
 
         let mut log = self.log.clone();
@@ -378,7 +387,8 @@ impl Client {
         let mut log = self.log.clone();
         let call = |requests| async move {
             let request = self.request(requests)?;
-            self.with_timeout(self.options.response_timeout, self.hinted(log.produce_stream(request))).await
+            self.with_timeout(self.options.response_timeout, self.watch_for_leader_hint(log.produce_stream(request)))
+                .await
         };
         let bookmarks = self.call_bookmarks();
         produce_stream::open(
@@ -400,8 +410,8 @@ impl Client {
     /// The nodes of the cluster, and the non-members that this node knows by gossip.
     pub async fn members(&self) -> Result<GetServersResponse, Error> {
         let mut log = self.log.clone();
-        let deadline = self.options.response_timeout;
-        let request = self.timed(wire(GetServersRequest {})?, deadline)?;
+        let timeout = self.options.response_timeout;
+        let request = self.request_with_timeout(wire(GetServersRequest {})?, timeout)?;
 
         let call = async {
             let response = log.get_servers(request).await?;
@@ -409,7 +419,7 @@ impl Client {
             let what = String::from_utf8_lossy(&refusal.to_bytes().unwrap_or_default()).into_owned();
             Err(ApiError::PermissionDenied { what }.into())
         };
-        let response = self.with_timeout(deadline, call).await?;
+        let response = self.with_timeout(timeout, call).await?;
         Ok(wire(response)?)
     }
 
@@ -422,19 +432,19 @@ impl Client {
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        let deadline = self.options.response_timeout;
-        let request = self.timed(wire(request)?, deadline)?;
-        let response = self.with_timeout(deadline, call(request)).await?;
+        let timeout = self.options.response_timeout;
+        let request = self.request_with_timeout(wire(request)?, timeout)?;
+        let response = self.with_timeout(timeout, call(request)).await?;
         Ok(wire(response)?)
     }
 
     async fn with_timeout<A>(
         &self,
-        deadline: Duration,
+        timeout: Duration,
         call: impl Future<Output = Result<Response<A>, Status>>,
     ) -> Result<A, Error> {
         let response =
-            clock::timeout(deadline, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
+            clock::timeout(timeout, call).await.map_err(|elapsed| Error::Deadline { after: elapsed.after })?;
         response.map(Response::into_inner).map_err(|status| self.error(status))
     }
 

@@ -36,9 +36,10 @@ use seedlog_runtime::clock;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Conditions {
-    /// Exactly once: if the same records arrive again with the same sequence, the log does not append them, and the
-    /// response is the first one. In each partition, a producer counts its records from 0. The log knows its last
-    /// [`IN_FLIGHT_MAX`](crate::IN_FLIGHT_MAX) requests there, so no more may be outstanding.
+    /// Makes the request idempotent: if the same records arrive again with the same sequence, the log returns the
+    /// original response instead of appending them. A producer numbers its records from 0 in each partition. The log
+    /// remembers its last [`IN_FLIGHT_MAX`](crate::IN_FLIGHT_MAX) requests per partition, so no more may be
+    /// outstanding.
     pub producer: Option<ProducerSequence>,
     /// Compare-and-append: append only if the first record gets this offset.
     pub expected_offset: Option<u64>,
@@ -63,7 +64,8 @@ impl Conditions {
     }
 }
 
-/// The node would take an id of 64 bits as "no producer", and could append the records twice.
+/// Checks that the id, the epoch and the sequence fit into a record batch. The node would read an id with the highest
+/// bit set as "no producer", and could then append the records twice.
 pub(crate) fn check_producer(ProducerSequence { id, epoch, sequence }: ProducerSequence) -> Result<(), Error> {
     ProducerSequence::new(id, epoch.into(), sequence.into()).map(|_| ()).map_err(|bad| Error::Server(bad.into()))
 }

@@ -129,7 +129,8 @@ impl Error {
         }
     }
 
-    /// Names the node in a denied permission. Each node has its own policy file, so another one may decide otherwise.
+    /// Adds the address of the node to a "permission denied" error. Each node has its own policy file, so another node
+    /// might allow the call.
     pub(crate) fn at_node(self, address: &str) -> Error {
         match self {
             Error::Server(ApiError::PermissionDenied { what }) => {
@@ -149,13 +150,13 @@ impl Error {
 }
 
 /// The status that tonic makes when a connection breaks during a call.
-const BROKEN: (Code, &str) = (Code::Unknown, "transport error");
+const CONNECTION_BROKEN_STATUS: (Code, &str) = (Code::Unknown, "transport error");
 
 impl From<Status> for Error {
     fn from(status: Status) -> Error {
         match ApiError::from_status(&status) {
             Some(error) => Error::Server(error),
-            None if (status.code(), status.message()) == BROKEN => Error::ConnectionBroken,
+            None if (status.code(), status.message()) == CONNECTION_BROKEN_STATUS => Error::ConnectionBroken,
             None => Error::Status { code: status.code(), message: status.message().to_owned() },
         }
     }

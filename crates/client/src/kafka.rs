@@ -8,14 +8,14 @@ use seedlog_kafka::{decode_response, request_frame};
 use seedlog_runtime::rpc::{ByteReader, ByteWriter, Dialer, Login, MESSAGE_BYTES_MAX};
 use std::io;
 
-/// Uses the newest version of each API that both sides have. No method has a timeout. After an error or a cancelled
-/// call, the connection is unusable.
+/// A connection to one node, which uses the newest version of each API that both sides support. No method has a
+/// timeout. After an error or a cancelled call, the connection is unusable.
 pub struct Connection {
     reader: ByteReader,
     writer: ByteWriter,
     /// The correlation ids of the last request and of the last response.
-    sent: i32,
-    received: i32,
+    last_request_id: i32,
+    last_response_id: i32,
     /// The versions that the node has.
     offered: Vec<ApiVersions>,
 }
@@ -31,7 +31,7 @@ impl Connection {
         let (reader, writer) = dialer.connect(address).await?;
         // Every node has version 0 of ApiVersions.
         let offered = vec![ApiVersions { key: Api::ApiVersions as i16, min: 0, max: 0 }];
-        let mut connection = Connection { reader, writer, sent: 0, received: 0, offered };
+        let mut connection = Connection { reader, writer, last_request_id: 0, last_response_id: 0, offered };
         connection.offered = connection.call(&ApiVersionsRequest::default()).await?.apis;
         if let Some(login) = login {
             connection.log_in(login).await?;
@@ -81,7 +81,7 @@ impl Connection {
     /// [`Connection::send`], then [`Connection::receive`].
     ///
     /// # Errors
-    /// Those of the two.
+    /// If sending or receiving fails.
     pub async fn call<R: Request>(&mut self, request: &R) -> io::Result<R::Response> {
         self.send(request).await?;
         self.receive::<R>().await
@@ -93,8 +93,8 @@ impl Connection {
     /// If the connection has ended, or if the node lacks the API.
     pub async fn send<R: Request>(&mut self, request: &R) -> io::Result<()> {
         let version = self.version(R::API)?;
-        self.sent = self.sent.wrapping_add(1);
-        self.writer.write(&request_frame(request, version, self.sent, "seedlog")).await?;
+        self.last_request_id = self.last_request_id.wrapping_add(1);
+        self.writer.write(&request_frame(request, version, self.last_request_id, "seedlog")).await?;
         self.writer.flush().await
     }
 
@@ -110,9 +110,9 @@ impl Connection {
         }
 
         let mut bytes = self.reader.read(length).await?;
-        self.received = self.received.wrapping_add(1);
-        if bytes.try_get_i32() != Ok(self.received) {
-            return Err(invalid(format!("the response does not belong to request {}", self.received)));
+        self.last_response_id = self.last_response_id.wrapping_add(1);
+        if bytes.try_get_i32() != Ok(self.last_response_id) {
+            return Err(invalid(format!("the response does not belong to request {}", self.last_response_id)));
         }
         decode_response::<R>(&bytes, self.version(R::API)?).map_err(|bad| invalid(bad.to_string()))
     }

@@ -9,16 +9,18 @@ use std::time::Duration;
 pub struct Options {
     /// How to connect: without TLS and without a login by default.
     pub dialer: Dialer,
-    /// How long the node may take to respond to a call. In a produce stream: how long after the previous response.
+    /// How long the node may take to respond to a call. In a produce stream, the time for each response starts after
+    /// the previous one.
     pub response_timeout: Duration,
     /// Maximum number of outstanding requests in a produce stream. They are kept in memory until they are sent.
     pub in_flight_max: usize,
-    /// A produce stream continues after a request that failed. Otherwise the stream ends there, and the node appends no
-    /// later request: the log then has a prefix of the requests.
+    /// Whether a produce stream continues after a failed request. If not, the stream ends and the node appends no later
+    /// request, so the log contains a prefix of the requests.
     pub continue_on_error: bool,
     /// The codec for produced records. The log stores and serves them compressed.
     pub compression: Compression,
-    /// A message of a [`Tail`](crate::Tail) ends with the batch in which it reaches this number of records.
+    /// The approximate number of records in one response of a [`Tail`](crate::Tail). The node sends whole batches, so
+    /// the last one may exceed the limit.
     pub tail_records_max: u32,
 }
 

@@ -1,10 +1,14 @@
-//! A stream of produce requests to one node: many requests can be in flight at the same time.
+//! A stream of produce requests to one node, with many requests in flight at the same time.
+//!
+//! [`ProduceSender`] takes a permit from a semaphore for each request, and passes it to [`ProduceResults`], which
+//! releases it with the response. The permits thus limit the requests in flight, and tell the receiving half how many
+//! responses to expect.
 
 use crate::bookmarks::CallBookmarks;
 use crate::conditions::Conditions;
 use crate::error::Error;
 use crate::options::Options;
-use crate::produced::{Produced, deliverable, produced};
+use crate::produced::{Produced, checked_request, result_of_response};
 use crate::target::Target;
 use seedlog_api::v1::{Bookmark, ProduceRequest, ProduceResponse, Record};
 use seedlog_records::Compression;
@@ -31,12 +35,12 @@ pub struct ProduceSender {
     target: Target,
     /// The bookmarks from before the stream. Each request has them, because the stream may continue after a refusal.
     bookmarks: Vec<Bookmark>,
-    /// The span to which the next requests belong, and how many they are.
+    /// The parent span, and the number of further requests to trace in it.
     trace: Option<(Context, u32)>,
 }
 
 /// How many requests of a stream belong to the client's span.
-const TRACED_MAX: u32 = 100;
+const TRACED_REQUESTS_MAX: u32 = 100;
 
 /// The results of a produce stream: one for each request, in the same order.
 #[derive(Debug)]
@@ -49,16 +53,16 @@ pub struct ProduceResults {
     window: Arc<Semaphore>,
     response_timeout: Duration,
     /// The request whose response is next, and the deadline of the response.
-    awaited: Option<(OwnedSemaphorePermit, clock::Instant)>,
+    awaited_request: Option<(OwnedSemaphorePermit, clock::Instant)>,
     /// A message that arrived before the request that it belongs to was read from `sent`.
-    early: Option<Received>,
+    early_message: Option<StreamMessage>,
     /// Why no further response can come.
-    failed: Option<Error>,
+    stream_error: Option<Error>,
     /// Why the stream ended while no request was outstanding.
     ended_idle: Option<Error>,
 }
 
-type Received = Result<Option<ProduceResponse>, Status>;
+type StreamMessage = Result<Option<ProduceResponse>, Status>;
 
 /// Opens a stream. `call` gives the requests to the transport, and returns the responses.
 pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, Error>>>(
@@ -71,25 +75,25 @@ pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, E
 ) -> Result<(ProduceSender, ProduceResults), Error> {
     let in_flight_max = u32::try_from(options.in_flight_max.max(1)).unwrap_or(u32::MAX);
     // The channel has space for all requests in flight, so that the transport can write several to the socket at once.
-    let (requests, requested) = mpsc::channel(in_flight_max as usize);
+    let (requests, request_receiver) = mpsc::channel(in_flight_max as usize);
     let (sent, sent_in_order) = mpsc::unbounded_channel();
     let window = Arc::new(Semaphore::new(in_flight_max as usize));
     let Options { response_timeout, continue_on_error, compression, .. } = *options;
 
     let results = ProduceResults {
         address,
-        responses: call(ReceiverStream::new(requested)).await?,
+        responses: call(ReceiverStream::new(request_receiver)).await?,
         bookmarks,
         sent: sent_in_order,
         window: window.clone(),
         response_timeout,
-        awaited: None,
-        early: None,
-        failed: None,
+        awaited_request: None,
+        early_message: None,
+        stream_error: None,
         ended_idle: None,
     };
 
-    let trace = trace.map(|span| (span, TRACED_MAX));
+    let trace = trace.map(|span| (span, TRACED_REQUESTS_MAX));
     let bookmarks = results.bookmarks.for_request();
     Ok((ProduceSender { requests, sent, window, continue_on_error, compression, target, bookmarks, trace }, results))
 }
@@ -118,7 +122,8 @@ impl ProduceSender {
     }
 
     pub(crate) async fn send_request(&mut self, request: ProduceRequest) -> Result<(), Error> {
-        let mut request = ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.produce(request) };
+        let mut request =
+            ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.apply_to_produce(request) };
         request.bookmarks.clone_from(&self.bookmarks);
         if let Some((span, left)) = &mut self.trace
             && *left > 0
@@ -127,7 +132,7 @@ impl ProduceSender {
             request.tracestate = span.tracestate().to_owned();
             *left -= 1;
         }
-        let request = deliverable(request)?;
+        let request = checked_request(request)?;
 
         let permit = self.window.clone().acquire_owned().await.map_err(|_| Error::StreamEnded)?;
         let slot = self.requests.reserve().await.map_err(|_| Error::StreamEnded)?;
@@ -152,18 +157,18 @@ impl ProduceResults {
     /// while no request is outstanding: see [`ProduceResults::take_ended_idle`]. After the stream has failed, the
     /// outcome of the remaining requests is unknown ([`Error::outcome`]).
     pub async fn next(&mut self) -> Option<Result<Produced, Error>> {
-        let deadline = match &self.awaited {
+        let deadline = match &self.awaited_request {
             Some((_, deadline)) => *deadline,
             None => {
                 let permit = self.next_request().await?;
                 let deadline = clock::now() + self.response_timeout;
-                self.awaited = Some((permit, deadline));
+                self.awaited_request = Some((permit, deadline));
                 deadline
             }
         };
 
         let result = self.receive(deadline).await;
-        self.awaited = None;
+        self.awaited_request = None;
         Some(result.map_err(|error| error.at_node(&self.address)))
     }
 
@@ -176,43 +181,43 @@ impl ProduceResults {
     /// Waits for the next request. Also listens to the stream, because an idle sender would not notice that the node
     /// is gone.
     async fn next_request(&mut self) -> Option<OwnedSemaphorePermit> {
-        if self.failed.is_some() || self.early.is_some() {
+        if self.stream_error.is_some() || self.early_message.is_some() {
             return self.sent.recv().await;
         }
 
         seedlog_runtime::select! {
             permit = self.sent.recv() => return permit,
-            received = self.responses.message() => self.early = Some(received),
+            received = self.responses.message() => self.early_message = Some(received),
         }
         // A request was sent at the same moment: the message is its response.
         if let Ok(permit) = self.sent.try_recv() {
             return Some(permit);
         }
 
-        let why = match self.early.take() {
+        let why = match self.early_message.take() {
             Some(Ok(Some(_))) => Error::BadResponse { what: "a response without a request" },
             Some(Err(status)) => Error::from(status).at_node(&self.address),
             Some(Ok(None)) | None => Error::StreamBroken { why: "the node closed the stream".to_owned() },
         };
         self.window.close();
-        self.failed = Some(Error::StreamBroken { why: why.to_string() });
+        self.stream_error = Some(Error::StreamBroken { why: why.to_string() });
         self.ended_idle = Some(why);
         None
     }
 
     async fn receive(&mut self, deadline: clock::Instant) -> Result<Produced, Error> {
-        if let Some(failed) = &self.failed {
-            return Err(failed.clone());
+        if let Some(stream_error) = &self.stream_error {
+            return Err(stream_error.clone());
         }
 
-        let received = match self.early.take() {
-            Some(early) => Ok(early),
+        let received = match self.early_message.take() {
+            Some(early_message) => Ok(early_message),
             None => clock::timeout(deadline - clock::now(), self.responses.message()).await,
         };
         let error = match received {
             Ok(Ok(Some(response))) => {
                 self.bookmarks.note_response(response.bookmark);
-                return produced(wire(response)?);
+                return result_of_response(wire(response)?);
             }
             Ok(Ok(None)) => Error::StreamBroken { why: "the node closed the stream".to_owned() },
             // The node sends the error after the responses to earlier requests, so it belongs to this request.
@@ -225,7 +230,7 @@ impl ProduceResults {
 
         self.window.close();
         // The error says nothing about later requests, which may already have reached the node.
-        self.failed = Some(match &error {
+        self.stream_error = Some(match &error {
             Error::Server(refused) => Error::StreamBroken { why: format!("an earlier request failed: {refused}") },
             error => error.clone(),
         });

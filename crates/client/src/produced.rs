@@ -1,4 +1,4 @@
-//! The request and the response of a produce call, alone or in a stream.
+//! The result of a produce, and the request and response handling that single calls and streams share.
 
 use crate::error::Error;
 use prost::Message as _;
@@ -16,8 +16,8 @@ pub struct Produced {
     pub topic_id: u32,
 }
 
-/// Encodes the request, unless it is too large to be sent.
-pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Error> {
+/// Prepares the request for sending. Fails if it exceeds the size limit of a message.
+pub(crate) fn checked_request(request: ProduceRequest) -> Result<ProduceRequest, Error> {
     let bytes = request.encoded_len();
     if bytes > MESSAGE_BYTES_MAX {
         return Err(Error::RequestTooLarge { bytes, max: MESSAGE_BYTES_MAX });
@@ -25,7 +25,8 @@ pub(crate) fn deliverable(request: ProduceRequest) -> Result<ProduceRequest, Err
     Ok(wire(request)?)
 }
 
-pub(crate) fn produced(response: ProduceResponse) -> Result<Produced, Error> {
+/// Converts a response to a result. In a stream, a response can carry an error instead of offsets.
+pub(crate) fn result_of_response(response: ProduceResponse) -> Result<Produced, Error> {
     match response.error {
         Some(error) => Err(error.into()),
         None => Ok(Produced {

@@ -1,4 +1,5 @@
-//! Reads the records of one node as a stream.
+//! [`Tail`]: reads one partition from one node as a stream. This file also validates and decodes the batches of a read
+//! response, for all kinds of tail.
 
 use crate::bookmarks::CallBookmarks;
 use crate::error::Error;
@@ -19,7 +20,7 @@ pub struct Tail {
     /// The address of the node.
     address: Arc<str>,
     responses: Streaming<ConsumeResponse>,
-    received: Received,
+    received: RecordBuffer,
     /// The offset after the received records and gaps.
     received_end: u64,
     topic_id: Option<u32>,
@@ -28,7 +29,7 @@ pub struct Tail {
 
 impl Tail {
     pub(crate) fn new(address: Arc<str>, responses: Streaming<ConsumeResponse>, bookmarks: CallBookmarks) -> Tail {
-        Tail { address, responses, received: Received::default(), received_end: 0, topic_id: None, bookmarks }
+        Tail { address, responses, received: RecordBuffer::default(), received_end: 0, topic_id: None, bookmarks }
     }
 
     /// The topic id, from the first record on. A later stream should name it, so that it reads the same topic.
@@ -45,8 +46,8 @@ impl Tail {
         self.next_before(u64::MAX).await
     }
 
-    /// Like [`Tail::next`], but also returns `None` if no record is left before the offset `end`, which must be after the
-    /// start of the stream.
+    /// Like [`Tail::next`], but also returns `None` if no record is left before the offset `end`, which must be after
+    /// the start of the stream.
     ///
     /// # Errors
     /// As [`Tail::next`].
@@ -63,7 +64,7 @@ impl Tail {
 
             match self.receive(None).await.transpose()? {
                 Ok(fetched) => {
-                    self.received = Received::new(fetched.batches);
+                    self.received = RecordBuffer::new(fetched.batches);
                     self.received_end = fetched.next_offset;
                 }
                 Err(error) => return Some(Err(error)),
@@ -72,51 +73,52 @@ impl Tail {
     }
 
     /// Waits for the next response, which continues at the offset `from` if this is known. `None` is the stream's end.
-    pub(crate) async fn receive(&mut self, from: Option<u64>) -> Result<Option<Fetched>, Error> {
+    pub(crate) async fn receive(&mut self, from: Option<u64>) -> Result<Option<FetchedBatches>, Error> {
         let received = self.responses.message().await.map_err(|status| Error::from(status).at_node(&self.address));
         let Some(response) = received? else { return Ok(None) };
         let response = wire(response)?;
 
         self.bookmarks.note_response(response.bookmark);
         self.topic_id = Some(response.topic_id);
-        Fetched::new(response, from).map(Some)
+        FetchedBatches::new(response, from).map(Some)
     }
 }
 
 /// The batches of one response. There is none if compaction has removed all records that the read covered.
 #[derive(Debug)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchedBatches {
     pub batches: Vec<StoredBatch>,
     /// Where the next read starts.
     pub next_offset: u64,
-    /// These three describe the partition as it was read: see [`Partition`](crate::Partition).
+    /// This field and the next two describe the partition at the time of the read: see [`Partition`](crate::Partition).
     pub end_offset: u64,
     pub clean_end: u64,
     pub tombstones_end: u64,
 }
 
-impl Fetched {
-    /// Checks the response to a read from the offset `from`, if this is known.
-    pub fn new(response: ConsumeResponse, from: Option<u64>) -> Result<Fetched, Error> {
+impl FetchedBatches {
+    /// Validates the offsets in `response`. `from` is the offset at which the read started, if it is known.
+    pub fn new(response: ConsumeResponse, from: Option<u64>) -> Result<FetchedBatches, Error> {
         let ConsumeResponse { batches, next_offset, end_offset, clean_end, tombstones_end, .. } = response;
         let from = from.unwrap_or(0);
-        if next_offset <= from || next_offset < end_of(&batches, from)? {
+        if next_offset <= from || next_offset < checked_end_offset(&batches, from)? {
             return Err(WRONG_NEXT_OFFSET);
         }
-        Ok(Fetched { batches, next_offset, end_offset, clean_end, tombstones_end })
+        Ok(FetchedBatches { batches, next_offset, end_offset, clean_end, tombstones_end })
     }
 }
 
-/// The records of one response. Each batch is decompressed only when its turn comes.
+/// The records of one response that the caller has not taken yet. A batch is decompressed only when its first record is
+/// needed.
 #[derive(Debug, Default)]
-pub(crate) struct Received {
+pub(crate) struct RecordBuffer {
     batches: VecDeque<StoredBatch>,
     pub decoded: std::vec::IntoIter<Record>,
 }
 
-impl Received {
-    pub fn new(batches: Vec<StoredBatch>) -> Received {
-        Received { batches: batches.into(), ..Received::default() }
+impl RecordBuffer {
+    pub fn new(batches: Vec<StoredBatch>) -> RecordBuffer {
+        RecordBuffer { batches: batches.into(), ..RecordBuffer::default() }
     }
 
     /// About the number of records that are left.
@@ -146,7 +148,7 @@ impl Received {
 ///
 /// # Errors
 /// If the batches begin before the offset `next`, or overlap.
-fn end_of(batches: &[StoredBatch], mut next: u64) -> Result<u64, Error> {
+fn checked_end_offset(batches: &[StoredBatch], mut next: u64) -> Result<u64, Error> {
     for stored in batches {
         let span = Batch::span_of(&stored.batch).map_err(|_| UNDECODABLE)?;
         let end = stored.first_offset.checked_add(span.into()).ok_or(WRONG_OFFSET)?;

@@ -3,7 +3,7 @@
 use seedlog_api::v1::{ConsumeRequest, ProduceRequest};
 use seedlog_records::DEFAULT_TOPIC;
 
-/// The fields have the form that requests need. The default value addresses the topic `default`.
+/// A topic and optionally a partition, as requests encode them: an empty name stands for the topic `default`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Target {
     pub topic: String,
@@ -21,12 +21,12 @@ impl Target {
         self.topic.is_empty()
     }
 
-    pub fn produce(&self, request: ProduceRequest) -> ProduceRequest {
+    pub fn apply_to_produce(&self, request: ProduceRequest) -> ProduceRequest {
         let Target { topic, topic_id, partition } = self.clone();
         ProduceRequest { topic, topic_id, partition, ..request }
     }
 
-    pub fn consume(&self, request: ConsumeRequest) -> ConsumeRequest {
+    pub fn apply_to_consume(&self, request: ConsumeRequest) -> ConsumeRequest {
         let Target { topic, topic_id, partition } = self.clone();
         ConsumeRequest { topic, topic_id, partition, ..request }
     }

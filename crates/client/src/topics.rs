@@ -16,7 +16,7 @@ impl Client {
     pub async fn create_topic(&self, settings: TopicChange) -> Result<Topic, Error> {
         let request = CreateTopicRequest { topic: self.target.topic.clone(), settings: Some(settings) };
         let call = |request| async { self.admin.clone().create_topic(request).await };
-        present(self.unary(request, call).await?.topic)
+        require_topic(self.unary(request, call).await?.topic)
     }
 
     /// Changes all settings that `change` names, or none. Returns the topic after the change.
@@ -28,7 +28,7 @@ impl Client {
     pub async fn set_topic(&self, change: TopicChange) -> Result<Topic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
         let call = |request| async { self.admin.clone().set_topic(request).await };
-        present(self.unary(SetTopicRequest { topic, topic_id, change: Some(change) }, call).await?.topic)
+        require_topic(self.unary(SetTopicRequest { topic, topic_id, change: Some(change) }, call).await?.topic)
     }
 
     /// Deletes the topic with all its records. Returns the topic as it was.
@@ -39,7 +39,7 @@ impl Client {
     pub async fn delete_topic(&self) -> Result<Topic, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
         let call = |request| async { self.admin.clone().delete_topic(request).await };
-        present(self.unary(DeleteTopicRequest { topic, topic_id }, call).await?.topic)
+        require_topic(self.unary(DeleteTopicRequest { topic, topic_id }, call).await?.topic)
     }
 
     /// Deletes the records of the partition before `first_offset`. Returns the new first offset.
@@ -53,8 +53,8 @@ impl Client {
         Ok(self.unary(TrimRequest { topic, topic_id, partition, first_offset }, call).await?.first_offset)
     }
 
-    /// Moves the end of a mirrored partition forward to `offset`, and deletes all its records. If it has no records
-    /// afterwards, it stores `source_clean_end`.
+    /// Moves the end of a mirrored partition forward to `offset`, which deletes all its records. If the partition is
+    /// empty afterwards, it stores `source_clean_end`: the offset up to which the mirror's source was compacted.
     ///
     /// # Errors
     /// [`ApiError::ExpectedOffset`](crate::ApiError::ExpectedOffset) if the partition ends later, and those of
@@ -105,19 +105,19 @@ impl Client {
     /// # Errors
     /// Any [`Error`]. The call changes nothing.
     pub async fn info(&self) -> Result<Topic, Error> {
-        present(self.describe().await?.topic)
+        require_topic(self.describe().await?.topic)
     }
 
     /// Like [`Client::info`], but the node does not ask the leader, so the result may be stale. With
     /// [`Client::topic_id`], the returned offsets can be read from this node without a leader.
     pub async fn local_info(&self) -> Result<Topic, Error> {
         let request = DescribeTopicRequest { local: true, ..DescribeTopicRequest::default() };
-        present(self.described(request).await?.topic)
+        require_topic(self.call_describe_topic(request).await?.topic)
     }
 
     /// Like [`Client::info`], with the limits of the node.
     pub async fn describe(&self) -> Result<DescribeTopicResponse, Error> {
-        self.described(DescribeTopicRequest::default()).await
+        self.call_describe_topic(DescribeTopicRequest::default()).await
     }
 
     /// Like [`Client::describe`], but creates the topic if a produce would create it. With a `producer_id`, the
@@ -127,11 +127,16 @@ impl Client {
     /// [`ApiError::ProducerForgotten`](crate::ApiError::ProducerForgotten) if the log does not know the producer.
     pub async fn describe_for_produce(&self, producer_id: Option<u64>) -> Result<DescribeTopicResponse, Error> {
         let producer_id = producer_id.unwrap_or(0);
-        self.described(DescribeTopicRequest { producer_id, for_produce: true, ..DescribeTopicRequest::default() }).await
+        self.call_describe_topic(DescribeTopicRequest {
+            producer_id,
+            for_produce: true,
+            ..DescribeTopicRequest::default()
+        })
+        .await
     }
 
     /// Calls `DescribeTopic` with the topic and the bookmarks of this client.
-    async fn described(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, Error> {
+    async fn call_describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, Error> {
         let Target { topic, topic_id, .. } = self.target.clone();
         let mut bookmarks = self.call_bookmarks();
         let request = DescribeTopicRequest { topic, topic_id, bookmarks: bookmarks.for_request(), ..request };
@@ -143,6 +148,7 @@ impl Client {
     }
 }
 
-pub(crate) fn present(topic: Option<Topic>) -> Result<Topic, Error> {
+/// Returns the topic of a response. Fails if it is missing or has no partitions.
+pub(crate) fn require_topic(topic: Option<Topic>) -> Result<Topic, Error> {
     topic.filter(|topic| !topic.partitions.is_empty()).ok_or(Error::BadResponse { what: "no topic with a partition" })
 }

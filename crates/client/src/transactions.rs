@@ -23,7 +23,8 @@ impl Client {
         }
     }
 
-    /// Aborts a transaction from [`Client::list_transactions`] as its timeout would, and no later one of the same id.
+    /// Aborts a transaction that [`Client::list_transactions`] has returned, as if it had timed out. A later
+    /// transaction with the same transactional id is not affected.
     ///
     /// # Errors
     /// [`ApiError::UnknownTransaction`](crate::ApiError::UnknownTransaction) if it has ended. If [`Error::outcome`] is

@@ -29,7 +29,7 @@ impl Config {
     pub(crate) fn check(&self) -> Result<(), StartError> {
         self.me.check()?;
         for address in &self.join {
-            check_join(address)?;
+            check_join_address(address)?;
         }
 
         let min = tuning::PROBE_INTERVAL_MIN;
@@ -61,7 +61,7 @@ pub struct BadJoinAddress {
     pub why: &'static str,
 }
 
-fn check_join(address: &str) -> Result<(), BadJoinAddress> {
+fn check_join_address(address: &str) -> Result<(), BadJoinAddress> {
     let bad = |why| BadJoinAddress { address: address.to_owned(), why };
     if let Ok(addr) = address.parse::<SocketAddr>() {
         if addr.port() == 0 {
@@ -80,12 +80,12 @@ fn check_join(address: &str) -> Result<(), BadJoinAddress> {
         Err(_) => return Err(bad("its port must be a number up to 65535")),
     }
 
-    let in_names = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
+    let is_name_character = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
     match host {
         "" => Err(bad("it must be HOST:PORT")),
         _ if host.len() > 253 => Err(bad("no name is longer than 253 characters")),
         _ if host.contains(':') => Err(bad("an IPv6 address goes in brackets")),
-        _ if !host.chars().all(in_names) => Err(bad("its host is neither an IP nor a name")),
+        _ if !host.chars().all(is_name_character) => Err(bad("its host is neither an IP nor a name")),
         _ => Ok(()),
     }
 }

@@ -1,5 +1,8 @@
-//! The join addresses and the nodes that were asked to identify themselves. This file decides when to ask and keeps
-//! the responses; `task.rs` sends the requests.
+//! Schedules the attempts to contact the join addresses, and tracks the `Hello` packets that await a response.
+//!
+//! A join address is only a `host:port`, but foca needs the identity of a node to talk to it. The task (`task.rs`)
+//! therefore resolves the address and sends a `Hello`, to which the node there replies with its identity. The same
+//! exchange checks on dead nodes and on copies of this node. This file does no I/O.
 
 use crate::tuning;
 use rand::RngExt;
@@ -9,14 +12,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How many open requests are kept. A response to an older one is ignored.
-const ASKED_MAX: usize = 1024;
+/// The maximum number of unanswered `Hello` packets to track. A response to a discarded one is ignored.
+const PENDING_HELLOS_MAX: usize = 1024;
 
 /// What is known of a join address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contact {
     /// The addresses to which the name resolves, and the node that responded last at each of them.
-    pub found: BTreeMap<SocketAddr, Option<u64>>,
+    pub responders: BTreeMap<SocketAddr, Option<u64>>,
     /// Why the last attempt to resolve the name failed.
     pub error: Option<String>,
 }
@@ -24,43 +27,44 @@ pub struct Contact {
 impl Contact {
     /// Whether a node has responded at every address to which the name resolves.
     pub fn has_responded(&self) -> bool {
-        self.error.is_none() && !self.found.is_empty() && self.found.values().all(Option::is_some)
+        self.error.is_none() && !self.responders.is_empty() && self.responders.values().all(Option::is_some)
     }
 
-    /// Notes the addresses of the name. If the node's socket `own` has IPv4, it cannot reach the IPv6 addresses of a
-    /// name with both kinds, so the node must not wait for their responses.
-    pub(crate) fn resolved(&mut self, mut found: Vec<SocketAddr>, own: SocketAddr) {
-        if own.is_ipv4() && found.iter().any(SocketAddr::is_ipv4) {
+    /// Records the addresses to which the name resolves. If it has both IPv4 and IPv6 addresses and the local socket is
+    /// IPv4, the IPv6 ones are left out, because they could never respond.
+    pub(crate) fn set_resolved_addrs(&mut self, mut found: Vec<SocketAddr>, local_addr: SocketAddr) {
+        if local_addr.is_ipv4() && found.iter().any(SocketAddr::is_ipv4) {
             found.retain(SocketAddr::is_ipv4);
         }
         self.error = None;
-        self.found = found.into_iter().map(|addr| (addr, self.found.get(&addr).copied().flatten())).collect();
+        self.responders = found.into_iter().map(|addr| (addr, self.responders.get(&addr).copied().flatten())).collect();
     }
 }
 
-pub struct Contacts {
-    targets: BTreeMap<String, Target>,
-    asked: BTreeMap<u64, Request>,
+/// The retry schedule of each join address, and the unanswered `Hello` packets by nonce.
+pub struct ContactSchedule {
+    schedules: BTreeMap<String, RetrySchedule>,
+    pending_hellos: BTreeMap<u64, PendingHello>,
     probe_interval: Duration,
     rng: ChaCha12Rng,
 }
 
 /// A `Hello` that awaits its response.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Request {
+pub struct PendingHello {
     /// The join address that resolved to `addr`, if any.
     pub join: Option<String>,
     pub addr: SocketAddr,
 }
 
-struct Target {
+struct RetrySchedule {
     due: Instant,
     backoff: Duration,
 }
 
 /// How urgent it is to ask an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Urgency {
+pub enum ContactUrgency {
     /// The address has not responded yet, or no other node is alive.
     High,
     /// The address has responded, but some nodes are dead: this one may know them.
@@ -68,59 +72,60 @@ pub enum Urgency {
     None,
 }
 
-impl Contacts {
-    pub fn new(addresses: &[String], probe_interval: Duration, rng: ChaCha12Rng, now: Instant) -> Contacts {
-        let backoff = tuning::contact_min(probe_interval);
-        let targets = addresses.iter().map(|address| (address.clone(), Target { due: now, backoff })).collect();
-        Contacts { targets, asked: BTreeMap::new(), probe_interval, rng }
+impl ContactSchedule {
+    pub fn new(addresses: &[String], probe_interval: Duration, rng: ChaCha12Rng, now: Instant) -> ContactSchedule {
+        let backoff = tuning::contact_backoff_min(probe_interval);
+        let schedules =
+            addresses.iter().map(|address| (address.clone(), RetrySchedule { due: now, backoff })).collect();
+        ContactSchedule { schedules, pending_hellos: BTreeMap::new(), probe_interval, rng }
     }
 
     pub fn next_due(&self) -> Option<Instant> {
-        self.targets.values().map(|target| target.due).min()
+        self.schedules.values().map(|schedule| schedule.due).min()
     }
 
-    /// The addresses to resolve and ask now.
-    pub fn due(&mut self, urgency: impl Fn(&str) -> Urgency, now: Instant) -> Vec<String> {
+    /// Returns the join addresses to resolve and contact now, and schedules their next attempt.
+    pub fn take_due_addresses(&mut self, urgency: impl Fn(&str) -> ContactUrgency, now: Instant) -> Vec<String> {
         let mut due = Vec::new();
-        for (address, target) in self.targets.iter_mut().filter(|(_, target)| target.due <= now) {
+        for (address, schedule) in self.schedules.iter_mut().filter(|(_, schedule)| schedule.due <= now) {
             let urgency = urgency(address);
-            if urgency != Urgency::None {
+            if urgency != ContactUrgency::None {
                 due.push(address.clone());
             }
 
             let wait = match urgency {
-                Urgency::High => target.backoff,
-                Urgency::Low | Urgency::None => tuning::contact_again(self.probe_interval),
+                ContactUrgency::High => schedule.backoff,
+                ContactUrgency::Low | ContactUrgency::None => tuning::recontact_interval(self.probe_interval),
             };
-            target.backoff = (target.backoff * 2).min(tuning::contact_max(self.probe_interval));
-            target.due = now + wait.mul_f64(self.rng.random_range(0.8..1.2));
+            schedule.backoff = (schedule.backoff * 2).min(tuning::contact_backoff_max(self.probe_interval));
+            schedule.due = now + wait.mul_f64(self.rng.random_range(0.8..1.2));
         }
         due
     }
 
-    /// No other node is alive: ask all addresses soon.
-    pub fn isolated(&mut self, now: Instant) {
-        for target in self.targets.values_mut() {
-            let backoff = tuning::contact_min(self.probe_interval);
-            *target = Target { due: now + backoff.mul_f64(self.rng.random_range(0.0..1.0)), backoff };
+    /// Schedules an early attempt for all addresses. Called when no other node is alive any more.
+    pub fn reset_backoffs(&mut self, now: Instant) {
+        for schedule in self.schedules.values_mut() {
+            let backoff = tuning::contact_backoff_min(self.probe_interval);
+            *schedule = RetrySchedule { due: now + backoff.mul_f64(self.rng.random_range(0.0..1.0)), backoff };
         }
     }
 
-    /// Registers a request to `addr` and returns the number that its response will carry. `join` is the join address
+    /// Registers a `Hello` to `addr`, and returns the nonce that its response will carry. `join` is the join address
     /// that resolved to `addr`.
-    pub fn ask(&mut self, join: Option<String>, addr: SocketAddr) -> u64 {
+    pub fn register_hello(&mut self, join: Option<String>, addr: SocketAddr) -> u64 {
         let nonce = self.rng.random();
-        self.asked.insert(nonce, Request { join, addr });
-        if self.asked.len() > ASKED_MAX {
-            // Drops a random request, since the numbers are random.
-            self.asked.pop_first();
+        self.pending_hellos.insert(nonce, PendingHello { join, addr });
+        if self.pending_hellos.len() > PENDING_HELLOS_MAX {
+            // The nonces are random, so this discards a random request.
+            self.pending_hellos.pop_first();
         }
         nonce
     }
 
-    /// Returns and removes the request with this number.
-    pub fn take_request(&mut self, nonce: u64) -> Option<Request> {
-        self.asked.remove(&nonce)
+    /// Returns and removes the request with this nonce.
+    pub fn take_pending_hello(&mut self, nonce: u64) -> Option<PendingHello> {
+        self.pending_hellos.remove(&nonce)
     }
 }
 
@@ -131,17 +136,17 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn contacts(addresses: &[&str], now: Instant) -> Contacts {
+    fn contacts(addresses: &[&str], now: Instant) -> ContactSchedule {
         let addresses: Vec<String> = addresses.iter().map(|address| address.to_string()).collect();
-        Contacts::new(&addresses, SECOND, seedlog_runtime::rng::keyed(7, &[]), now)
+        ContactSchedule::new(&addresses, SECOND, seedlog_runtime::rng::keyed(7, &[]), now)
     }
 
     /// The rounded seconds at which "a:1" is asked within a minute.
-    fn asked(contacts: &mut Contacts, urgency: Urgency, mut now: Instant) -> Vec<u64> {
+    fn asked(contacts: &mut ContactSchedule, urgency: ContactUrgency, mut now: Instant) -> Vec<u64> {
         let start = now;
         let mut asked = Vec::new();
         while now - start < 60 * SECOND {
-            if !contacts.due(|_| urgency, now).is_empty() {
+            if !contacts.take_due_addresses(|_| urgency, now).is_empty() {
                 asked.push((now - start).as_secs());
             }
             now = contacts.next_due().unwrap();
@@ -153,7 +158,7 @@ mod tests {
     async fn an_address_is_asked_at_once_then_ever_more_rarely_and_never_given_up() {
         let now = clock::now();
         let mut contacts = contacts(&["a:1"], now);
-        let asked = asked(&mut contacts, Urgency::High, now);
+        let asked = asked(&mut contacts, ContactUrgency::High, now);
         assert_eq!(asked[0], 0);
         assert!((12..=20).contains(&asked.len()), "{asked:?}");
     }
@@ -162,11 +167,11 @@ mod tests {
     async fn an_address_that_responded_is_asked_again_only_while_a_node_is_missing_and_soon_if_all_are() {
         let now = clock::now();
         let mut contacts = contacts(&["a:1"], now);
-        assert_eq!(asked(&mut contacts, Urgency::None, now), [0; 0]);
+        assert_eq!(asked(&mut contacts, ContactUrgency::None, now), [0; 0]);
         let later = contacts.next_due().unwrap();
-        assert!((3..=6).contains(&asked(&mut contacts, Urgency::Low, later).len()));
+        assert!((3..=6).contains(&asked(&mut contacts, ContactUrgency::Low, later).len()));
         let alone = contacts.next_due().unwrap();
-        contacts.isolated(alone);
+        contacts.reset_backoffs(alone);
         assert!(contacts.next_due().unwrap() <= alone + SECOND / 2);
     }
 
@@ -174,25 +179,25 @@ mod tests {
     async fn a_response_counts_once_and_only_if_it_was_asked_for() {
         let mut contacts = contacts(&[], clock::now());
         let addr = "10.0.0.1:8401".parse().unwrap();
-        let nonce = contacts.ask(Some("a:1".into()), addr);
-        assert_eq!(contacts.take_request(nonce.wrapping_add(1)), None);
-        assert_eq!(contacts.take_request(nonce), Some(Request { join: Some("a:1".into()), addr }));
-        assert_eq!(contacts.take_request(nonce), None);
-        for _ in 0..2 * ASKED_MAX {
-            contacts.ask(None, addr);
+        let nonce = contacts.register_hello(Some("a:1".into()), addr);
+        assert_eq!(contacts.take_pending_hello(nonce.wrapping_add(1)), None);
+        assert_eq!(contacts.take_pending_hello(nonce), Some(PendingHello { join: Some("a:1".into()), addr }));
+        assert_eq!(contacts.take_pending_hello(nonce), None);
+        for _ in 0..2 * PENDING_HELLOS_MAX {
+            contacts.register_hello(None, addr);
         }
-        assert_eq!(contacts.asked.len(), ASKED_MAX);
+        assert_eq!(contacts.pending_hellos.len(), PENDING_HELLOS_MAX);
     }
 
     #[test]
     fn a_socket_with_ipv4_waits_only_for_the_ipv4_addresses_of_a_name() {
         let [four, six]: [SocketAddr; 2] = ["127.0.0.1:1", "[::1]:1"].map(|addr| addr.parse().unwrap());
-        for (own, found, asked) in
+        for (local_addr, found, asked) in
             [(four, &[four, six][..], &[four][..]), (four, &[six], &[six]), (six, &[four, six], &[four, six])]
         {
             let mut contact = Contact::default();
-            contact.resolved(found.to_vec(), own);
-            assert!(contact.found.keys().eq(asked), "{own}: {contact:?}");
+            contact.set_resolved_addrs(found.to_vec(), local_addr);
+            assert!(contact.responders.keys().eq(asked), "{local_addr}: {contact:?}");
         }
     }
 
@@ -202,9 +207,9 @@ mod tests {
         let two = "10.0.0.2:1".parse().unwrap();
         let mut contact = Contact::default();
         assert!(!contact.has_responded());
-        contact.found = [(one, Some(1)), (two, None)].into();
+        contact.responders = [(one, Some(1)), (two, None)].into();
         assert!(!contact.has_responded());
-        contact.found.insert(two, Some(2));
+        contact.responders.insert(two, Some(2));
         assert!(contact.has_responded());
         contact.error = Some("no such name".into());
         assert!(!contact.has_responded());

@@ -1,4 +1,4 @@
-//! Counters for diagnosis.
+//! Counts the datagrams and failure-detection events of gossip, for the metrics and for diagnosis.
 
 use seedlog_runtime::Mutex;
 use std::sync::MutexGuard;

@@ -2,7 +2,7 @@
 
 use crate::identity::Identity;
 use crate::keys::{KEY_BYTES, Keys};
-use crate::seal::{Opened, Seal, Unsealable};
+use crate::seal::{DatagramCipher, DatagramRejection, OpenedDatagram};
 use crate::wire::{Packet, foca_header};
 use seedlog_runtime::rng::keyed;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -12,45 +12,48 @@ const ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 840
 /// Decodes a datagram as a node with a key does, and as a node without one.
 ///
 /// # Panics
-/// If a node with a key accepts it, if a packet changes on its way, or if it names an invalid member.
+/// If a node with a key accepts it, if re-encoding changes the packet, or if it names an invalid member.
 pub fn datagram(bytes: &[u8]) {
-    assert_eq!(seal(0).open(ADDRESS, bytes), Err(Unsealable::Foreign));
+    assert_eq!(new_cipher(0).open(ADDRESS, bytes), Err(DatagramRejection::Foreign));
 
     let Ok(packet) = Packet::decode(bytes) else { return };
     assert_eq!(Packet::decode(&packet.encode()).as_ref(), Ok(&packet));
     for identity in identities(&packet) {
         assert_eq!(identity.member.check(), Ok(()));
     }
-    // The seal handles this packet itself.
-    if !matches!(packet, Packet::Again { .. }) {
+    // The cipher consumes resend requests, so they are never delivered.
+    if !matches!(packet, Packet::ResendRequest { .. }) {
         check_arrives_once(bytes);
     }
 }
 
-fn seal(node_id: u64) -> Seal {
-    Seal::new(&Keys::new(vec![[7; KEY_BYTES]]), keyed(node_id, &[]))
+fn new_cipher(node_id: u64) -> DatagramCipher {
+    DatagramCipher::new(&Keys::new(vec![[7; KEY_BYTES]]), keyed(node_id, &[]))
 }
 
 fn identities(packet: &Packet<'_>) -> Vec<Identity> {
     match packet {
         Packet::Foca(payload) => foca_header(payload).map_or(Vec::new(), |(header, _)| vec![header.src, header.dst]),
-        Packet::Here { identity, .. } => vec![identity.clone()],
-        Packet::Hello { .. } | Packet::Known { .. } | Packet::Again { .. } => Vec::new(),
+        Packet::HelloReply { identity, .. } => vec![identity.clone()],
+        Packet::Hello { .. } | Packet::NewerIncarnation { .. } | Packet::ResendRequest { .. } => Vec::new(),
     }
 }
 
+/// Checks that an encrypted packet is delivered after the session handshake, and that its replay is refused.
 fn check_arrives_once(packet: &[u8]) {
-    let mut sender = seal(1);
-    let mut receiver = seal(2);
+    let mut sender = new_cipher(1);
+    let mut receiver = new_cipher(2);
     let first = sender.seal(ADDRESS, packet.to_vec());
-    let request = response(&mut receiver, &first);
-    let repeated = response(&mut sender, &request);
-    assert_eq!(receiver.open(ADDRESS, &repeated), Ok(Opened::Packet(packet.to_vec())));
-    assert_eq!(receiver.open(ADDRESS, &repeated), Err(Unsealable::Replayed));
+    let request = expect_response(&mut receiver, &first);
+    let repeated = expect_response(&mut sender, &request);
+    assert_eq!(receiver.open(ADDRESS, &repeated), Ok(OpenedDatagram::Packet(packet.to_vec())));
+    assert_eq!(receiver.open(ADDRESS, &repeated), Err(DatagramRejection::Replayed));
 }
 
-fn response(seal: &mut Seal, datagram: &[u8]) -> Vec<u8> {
-    let Ok(Opened::Respond(mut responses)) = seal.open(ADDRESS, datagram) else { panic!("expected a response") };
+fn expect_response(cipher: &mut DatagramCipher, datagram: &[u8]) -> Vec<u8> {
+    let Ok(OpenedDatagram::Respond(mut responses)) = cipher.open(ADDRESS, datagram) else {
+        panic!("expected a response")
+    };
     let (_, response) = responses.remove(0);
     response
 }
@@ -69,9 +72,9 @@ mod tests {
         let packets = [
             Packet::Foca(&header),
             Packet::Hello { nonce: 9 },
-            Packet::Here { nonce: 9, identity: identity(1, 5) },
-            Packet::Known { node_id: 1, incarnation: 5 },
-            Packet::Again { number: 3 },
+            Packet::HelloReply { nonce: 9, identity: identity(1, 5) },
+            Packet::NewerIncarnation { node_id: 1, incarnation: 5 },
+            Packet::ResendRequest { number: 3 },
         ];
         for sample in packets.iter().map(Packet::encode) {
             // ci/fuzz starts from these lines.

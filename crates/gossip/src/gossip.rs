@@ -5,7 +5,7 @@ use crate::counters::{Counters, SharedCounters};
 use crate::identity::Identity;
 use crate::member::Member;
 use crate::members::Members;
-use crate::task::{Command, Task};
+use crate::task::{Command, GossipTask};
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, watch};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl Gossip {
         let counters = Arc::new(SharedCounters::default());
         let (commands, command_receiver) = mpsc::unbounded_channel();
 
-        let (task, members) = Task::new(Arc::new(socket), identity, config, counters.clone());
+        let (task, members) = GossipTask::new(Arc::new(socket), identity, config, counters.clone());
         seedlog_runtime::spawn(task.run(command_receiver));
         Ok(Gossip { commands, members, counters })
     }
@@ -39,25 +39,26 @@ impl Gossip {
 
     /// Sets the id of this node's cluster, which is 0 until then. Other nodes see an update, not a failure.
     pub fn set_cluster_id(&self, cluster_id: u128) {
-        self.change(move |me| me.cluster_id = cluster_id);
+        self.update_own_member(move |me| me.cluster_id = cluster_id);
     }
 
     /// Sets whether this node wants to join a cluster. Other nodes see an update, not a failure.
     pub fn set_joining(&self, joining: bool) {
-        self.change(move |me| me.joining = joining);
+        self.update_own_member(move |me| me.joining = joining);
     }
 
     /// Sets the feature level of this node's cluster. Other nodes see an update, not a failure.
     pub fn set_cluster_level(&self, level: u32) {
-        self.change(move |me| me.cluster_level = level);
+        self.update_own_member(move |me| me.cluster_level = level);
     }
 
     pub fn counters(&self) -> Counters {
         *self.counters.lock()
     }
 
-    /// Reads the counters, also after gossip has ended.
-    pub fn counter(&self) -> impl Fn() -> Counters + Send + Sync + 'static {
+    /// Returns a function that reads the counters. It does not keep gossip running, and still works after gossip has
+    /// ended.
+    pub fn counters_reader(&self) -> impl Fn() -> Counters + Send + Sync + 'static {
         let counters = self.counters.clone();
         move || *counters.lock()
     }
@@ -65,26 +66,26 @@ impl Gossip {
     /// Tells the other nodes that this node is leaving, and ends. Takes less than a probe interval. On return the port
     /// is free.
     pub async fn leave(&self) {
-        self.command(Command::Leave);
-        self.ended().await;
+        self.send_command(Command::Leave);
+        self.wait_until_ended().await;
     }
 
     /// Ends without telling the other nodes, as for a restart. They notice it if it lasts. On return the port is free.
     pub async fn stop(&self) {
-        self.command(Command::Stop);
-        self.ended().await;
+        self.send_command(Command::Stop);
+        self.wait_until_ended().await;
     }
 
-    fn change(&self, change: impl FnOnce(&mut Member) + Send + 'static) {
-        self.command(Command::Change(Box::new(change)));
+    fn update_own_member(&self, change: impl FnOnce(&mut Member) + Send + 'static) {
+        self.send_command(Command::Change(Box::new(change)));
     }
 
-    /// The task ignores commands after it has ended.
-    fn command(&self, command: Command) {
+    /// Does nothing if the task has ended.
+    fn send_command(&self, command: Command) {
         let _ = self.commands.send(command);
     }
 
-    async fn ended(&self) {
+    async fn wait_until_ended(&self) {
         let mut members = self.members.clone();
         while members.changed().await.is_ok() {}
     }

@@ -1,13 +1,15 @@
-//! [`Identity`]: a member together with its incarnation, as foca knows it.
+//! [`Identity`]: a member together with its incarnation. This is how foca, the SWIM library, identifies a node.
+//!
+//! A node publishes a change of its data by taking an identity with a higher incarnation, which supersedes the old one.
 
 use crate::member::{BadMember, Member};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
-/// A member in one of its incarnations. The order says which identity is newer: first by incarnation, then by all other
-/// fields, so that all nodes choose the same of two.
+/// A member in one of its incarnations. A greater identity is newer. Ties in the incarnation are broken by the other
+/// fields, so that all nodes agree on the order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "Unchecked")]
+#[serde(try_from = "UncheckedIdentity")]
 pub struct Identity {
     /// Starts at the wall clock (ms) and grows with each restart and each change of the member's data. If a clock was
     /// set back, a node that knows a newer incarnation says so, and this node takes a higher one.
@@ -19,16 +21,16 @@ pub struct Identity {
 
 /// The fields as they arrive from the network.
 #[derive(Deserialize)]
-struct Unchecked {
+struct UncheckedIdentity {
     incarnation: u64,
     leaving: bool,
     member: Member,
 }
 
-impl TryFrom<Unchecked> for Identity {
+impl TryFrom<UncheckedIdentity> for Identity {
     type Error = BadMember;
 
-    fn try_from(Unchecked { incarnation, leaving, member }: Unchecked) -> Result<Identity, BadMember> {
+    fn try_from(UncheckedIdentity { incarnation, leaving, member }: UncheckedIdentity) -> Result<Identity, BadMember> {
         member.check()?;
         Ok(Identity { incarnation, leaving, member })
     }
@@ -40,7 +42,7 @@ impl Identity {
     }
 
     /// A new identity whose incarnation is higher than this one's and than `incarnation`.
-    pub fn above(&self, incarnation: u64) -> Identity {
+    pub fn with_incarnation_above(&self, incarnation: u64) -> Identity {
         Identity { incarnation: self.incarnation.max(incarnation).saturating_add(1), ..self.clone() }
     }
 }
@@ -50,7 +52,7 @@ impl foca::Identity for Identity {
 
     /// Called when other nodes declare this node dead: it returns with a newer identity, unless it is leaving.
     fn renew(&self) -> Option<Identity> {
-        (!self.leaving).then(|| self.above(0))
+        (!self.leaving).then(|| self.with_incarnation_above(0))
     }
 
     fn addr(&self) -> SocketAddr {
@@ -83,8 +85,11 @@ pub mod tests {
             for other in &all[at + 1..] {
                 assert_ne!(one.win_addr_conflict(other), other.win_addr_conflict(one), "{one:?} {other:?}");
             }
-            assert!(one.above(100).win_addr_conflict(one) && one.above(0).win_addr_conflict(one));
-            assert!(one.above(100).incarnation > 100);
+            assert!(
+                one.with_incarnation_above(100).win_addr_conflict(one)
+                    && one.with_incarnation_above(0).win_addr_conflict(one)
+            );
+            assert!(one.with_incarnation_above(100).incarnation > 100);
         }
         assert!(identity(1, 5).renew().is_some());
         assert_eq!(all[4].renew(), None);
@@ -103,6 +108,6 @@ pub mod tests {
 
     #[test]
     fn the_last_incarnation_does_not_overflow() {
-        assert_eq!(identity(1, u64::MAX).above(3).incarnation, u64::MAX);
+        assert_eq!(identity(1, u64::MAX).with_incarnation_above(3).incarnation, u64::MAX);
     }
 }

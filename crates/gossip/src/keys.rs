@@ -5,7 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use std::fmt;
 
 pub const KEY_BYTES: usize = 32;
-/// Each datagram that this node cannot read costs one try per key.
+/// The number of keys is limited because a node tries all of them on each datagram that it cannot decrypt.
 const KEYS_MAX: usize = 8;
 
 /// The gossip keys: a node encrypts with the first and decrypts with all of them. Without keys, gossip is not
@@ -59,7 +59,7 @@ impl Keys {
         }
     }
 
-    /// The line of a key in a key file.
+    /// Formats a key as a line of a key file.
     pub fn line(key: [u8; KEY_BYTES]) -> String {
         BASE64_STANDARD.encode(key)
     }

@@ -46,6 +46,6 @@ pub use counters::Counters;
 pub use gossip::Gossip;
 pub use keys::{BadKeys, KEY_BYTES, Keys};
 pub use member::{BadMember, Member, NAME_BYTES_MAX, RPC_ADDR_BYTES_MAX, VERSION_BYTES_MAX};
-pub use members::{Known, Members, State};
+pub use members::{KnownNode, Members, State};
 pub use seal::nonce_of;
 pub use wire::DATAGRAM_BYTES_MAX;

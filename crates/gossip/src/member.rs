@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
-/// A datagram may carry four members (sender, receiver, a third that they probe, and one with news), and all of them
-/// must fit: see the test in `wire.rs`.
+/// The text fields are limited so that four members fit into one datagram: the sender, the receiver, the target of an
+/// indirect probe, and the subject of an update. A test in `wire.rs` checks this.
 pub const NAME_BYTES_MAX: usize = 64;
 pub const RPC_ADDR_BYTES_MAX: usize = 160;
 pub const VERSION_BYTES_MAX: usize = 32;

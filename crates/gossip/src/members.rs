@@ -1,4 +1,7 @@
-//! [`Members`]: what this node knows of all others, by node id. foca knows them by address; [`Members::see`] converts.
+//! [`Members`]: this node's view of all other nodes, which gossip publishes after each change.
+//!
+//! foca tracks nodes by address, but a node can move and an address can be reused. [`Members::update_from_foca`]
+//! converts foca's list into one entry for each node id.
 
 use crate::contacts::Contact;
 use crate::identity::Identity;
@@ -18,9 +21,9 @@ pub enum State {
     Dead { since: Instant },
 }
 
-/// Another node.
+/// What gossip knows about another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Known {
+pub struct KnownNode {
     /// The node's latest data.
     pub member: Member,
     pub state: State,
@@ -34,7 +37,7 @@ pub struct Members {
     /// When this node started to gossip. Nodes that died earlier are never reported: a node that is not listed has been
     /// gone for at least that long.
     pub started: Instant,
-    pub others: BTreeMap<u64, Known>,
+    pub others: BTreeMap<u64, KnownNode>,
     /// The addresses that this node was told to join, and which nodes responded there.
     pub join: BTreeMap<String, Contact>,
     /// The gossip address of another process that has this node's id, because it uses a copy of its data directory.
@@ -42,13 +45,13 @@ pub struct Members {
     pub copy: Option<SocketAddr>,
 }
 
-impl Known {
+impl KnownNode {
     pub fn is_alive(&self) -> bool {
         self.state == State::Alive
     }
 
     /// When the node left or fell silent.
-    pub fn gone(&self) -> Option<Instant> {
+    pub fn gone_since(&self) -> Option<Instant> {
         match self.state {
             State::Alive => None,
             State::Left { at } => Some(at),
@@ -67,7 +70,7 @@ impl Members {
         Members { me, started, others: BTreeMap::new(), join: BTreeMap::new(), copy: None }
     }
 
-    pub fn get(&self, node_id: u64) -> Option<&Known> {
+    pub fn get(&self, node_id: u64) -> Option<&KnownNode> {
         self.others.get(&node_id)
     }
 
@@ -81,19 +84,24 @@ impl Members {
 
     /// Whether no other node is alive, as far as this node knows.
     pub fn is_alone(&self) -> bool {
-        !self.others.values().any(Known::is_alive)
+        !self.others.values().any(KnownNode::is_alive)
     }
 
-    pub(crate) fn dead(&self) -> impl Iterator<Item = &Known> {
+    pub(crate) fn dead(&self) -> impl Iterator<Item = &KnownNode> {
         self.others.values().filter(|known| matches!(known.state, State::Dead { .. }))
     }
 
-    /// Takes over foca's list of identities, each with whether it is active. Returns the ids of the nodes that changed.
+    /// Updates the view from foca's identities, each paired with whether it is active (not declared dead). Returns the
+    /// ids of the nodes that changed.
     ///
     /// Only the newest identity of a node counts. A node that this one never saw alive is not listed.
-    pub(crate) fn see<'a>(&mut self, seen: impl Iterator<Item = (&'a Identity, bool)>, now: Instant) -> Vec<u64> {
+    pub(crate) fn update_from_foca<'a>(
+        &mut self,
+        identities: impl Iterator<Item = (&'a Identity, bool)>,
+        now: Instant,
+    ) -> Vec<u64> {
         let mut newest: BTreeMap<u64, (&Identity, bool)> = BTreeMap::new();
-        for (identity, active) in seen.filter(|(identity, _)| identity.node_id() != self.me.node_id) {
+        for (identity, active) in identities.filter(|(identity, _)| identity.node_id() != self.me.node_id) {
             let entry = newest.entry(identity.node_id()).or_insert((identity, active));
             if *identity > *entry.0 {
                 *entry = (identity, active);
@@ -107,8 +115,8 @@ impl Members {
                 // foca no longer has the known identity, because another node has its address.
                 _ => (known.identity(), false),
             };
-            let state = state(&identity, active, known.state, now);
-            let updated = Known { member: identity.member, state, incarnation: identity.incarnation };
+            let state = next_state(&identity, active, known.state, now);
+            let updated = KnownNode { member: identity.member, state, incarnation: identity.incarnation };
             if updated != *known {
                 *known = updated;
                 changed.push(*node_id);
@@ -118,22 +126,23 @@ impl Members {
         for (node_id, (identity, active)) in newest {
             if active && !identity.leaving {
                 let member = identity.member.clone();
-                self.others.insert(node_id, Known { member, state: State::Alive, incarnation: identity.incarnation });
+                self.others
+                    .insert(node_id, KnownNode { member, state: State::Alive, incarnation: identity.incarnation });
                 changed.push(node_id);
             }
         }
         changed
     }
 
-    /// Removes the nodes that have been gone for longer than `remember`, and then the oldest ones until at most
-    /// `remembered_max` are left.
-    pub(crate) fn forget(&mut self, remember: Duration, remembered_max: usize, now: Instant) -> bool {
+    /// Removes the nodes that have been gone for longer than `retention`, and then the oldest ones until at most
+    /// `gone_nodes_max` are left. Returns whether any node was removed.
+    pub(crate) fn forget_gone_nodes(&mut self, retention: Duration, gone_nodes_max: usize, now: Instant) -> bool {
         let before = self.others.len();
-        self.others.retain(|_, known| known.gone().is_none_or(|gone| now - gone <= remember));
+        self.others.retain(|_, known| known.gone_since().is_none_or(|gone| now - gone <= retention));
 
-        let mut gone: Vec<_> = self.others.iter().filter_map(|(id, known)| Some((known.gone()?, *id))).collect();
+        let mut gone: Vec<_> = self.others.iter().filter_map(|(id, known)| Some((known.gone_since()?, *id))).collect();
         gone.sort();
-        let excess = gone.len().saturating_sub(remembered_max);
+        let excess = gone.len().saturating_sub(gone_nodes_max);
         for (_, node_id) in &gone[..excess] {
             self.others.remove(node_id);
         }
@@ -142,7 +151,7 @@ impl Members {
 }
 
 /// The new state of a node whose state was `before`. A node that is still gone keeps its timestamp.
-fn state(identity: &Identity, active: bool, before: State, now: Instant) -> State {
+fn next_state(identity: &Identity, active: bool, before: State, now: Instant) -> State {
     match (identity.leaving, before) {
         (true, State::Left { .. }) => before,
         (true, _) => State::Left { at: now },
@@ -184,11 +193,11 @@ mod tests {
             View { members: Members::new(member(9), start), start, seconds: 0 }
         }
 
-        /// Takes over `seen`, one second later.
-        fn see(&mut self, seen: &[(Identity, bool)]) -> String {
+        /// Takes over `identities`, one second later.
+        fn see(&mut self, identities: &[(Identity, bool)]) -> String {
             self.seconds += 1;
-            let seen = seen.iter().map(|(identity, active)| (identity, *active));
-            self.members.see(seen, self.start + self.seconds * SECOND);
+            let identities = identities.iter().map(|(identity, active)| (identity, *active));
+            self.members.update_from_foca(identities, self.start + self.seconds * SECOND);
             let after = |at: Instant| (at - self.start).as_secs();
             let states = self.members.others.iter().map(|(id, known)| match known.state {
                 State::Alive => format!("{id} alive"),
@@ -270,17 +279,17 @@ mod tests {
     async fn the_gone_are_forgotten_after_a_time_and_the_first_of_too_many() {
         let mut view = View::new();
         for last in 1..=4 {
-            let seen: Vec<_> = (1..=5).map(|id| (identity(id, 5), id > last - 1)).collect();
-            view.see(&seen); // 1 is dead since 2, 2 since 3, 3 since 4
+            let identities: Vec<_> = (1..=5).map(|id| (identity(id, 5), id > last - 1)).collect();
+            view.see(&identities); // 1 is dead since 2, 2 since 3, 3 since 4
         }
         let now = view.start + 4 * SECOND;
-        assert!(!view.members.forget(2 * SECOND, 3, now));
-        assert!(view.members.forget(SECOND, 3, now));
+        assert!(!view.members.forget_gone_nodes(2 * SECOND, 3, now));
+        assert!(view.members.forget_gone_nodes(SECOND, 3, now));
         assert_eq!(view.members.others.keys().copied().collect::<Vec<_>>(), [2, 3, 4, 5]);
-        assert!(view.members.forget(SECOND, 1, now));
+        assert!(view.members.forget_gone_nodes(SECOND, 1, now));
         assert_eq!(view.members.others.keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
         // foca remembers the nodes for longer, which does not bring them back here.
-        let seen: Vec<_> = (1..=5).map(|id| (identity(id, 5), id > 3)).collect();
-        assert_eq!(view.see(&seen), "3 dead since 4, 4 alive, 5 alive");
+        let identities: Vec<_> = (1..=5).map(|id| (identity(id, 5), id > 3)).collect();
+        assert_eq!(view.see(&identities), "3 dead since 4, 4 alive, 5 alive");
     }
 }

@@ -1,16 +1,16 @@
 //! Logs when another node becomes reachable or unreachable, one line for each change.
 
-use crate::members::{Known, Members, State};
+use crate::members::{KnownNode, Members, State};
 
 /// Logs the change from `before` to the current state of a node.
-pub fn log(members: &Members, before: Option<&Known>, now: &Known) {
-    let member = &now.member;
+pub fn log_state_change(members: &Members, before: Option<&KnownNode>, current: &KnownNode) {
+    let member = &current.member;
     let node = format_args!("{} ({:016x})", member.name, member.node_id);
     let addr = member.gossip_addr;
-    match (before.map(|before| (before.state, before.member.gossip_addr)), now.state) {
+    match (before.map(|before| (before.state, before.member.gossip_addr)), current.state) {
         (None, State::Alive) => tracing::info!("{node} is reachable at {addr}"),
-        (Some((State::Alive, was)), State::Alive) if was != addr => {
-            tracing::info!("{node} has moved from {was} to {addr}")
+        (Some((State::Alive, old_addr)), State::Alive) if old_addr != addr => {
+            tracing::info!("{node} has moved from {old_addr} to {addr}")
         }
         // Other data of the node has changed.
         (Some((State::Alive, _)), State::Alive) => {}

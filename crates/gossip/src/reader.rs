@@ -9,26 +9,27 @@ use std::time::Duration;
 use tokio::sync::mpsc::Sender;
 
 /// How many datagrams wait for the gossip task. Further ones wait in the operating system, or are lost there.
-pub const WAITING_MAX: usize = 256;
+pub const QUEUED_DATAGRAMS_MAX: usize = 256;
 
 pub struct Datagram {
     pub bytes: Vec<u8>,
     pub from: SocketAddr,
 }
 
-/// Receives until the gossip task ends. A task of its own, because a receive must not be cancelled halfway.
-pub async fn read(socket: Arc<Socket>, to: Sender<Datagram>) {
+/// Passes received datagrams to `queue` until the gossip task ends. This runs as a separate task, because a cancelled
+/// receive can lose a datagram in the simulation.
+pub async fn read_datagrams(socket: Arc<Socket>, queue: Sender<Datagram>) {
     // One byte more than a valid datagram, to notice those that are too long.
     let mut buffer = [0; DATAGRAM_BYTES_MAX + 1];
     loop {
         let received = seedlog_runtime::select! {
-            () = to.closed() => return,
+            () = queue.closed() => return,
             received = socket.recv_from(&mut buffer) => received,
         };
         match received {
             Ok((len, from)) => {
                 let datagram = Datagram { bytes: buffer[..len].to_vec(), from };
-                if to.send(datagram).await.is_err() {
+                if queue.send(datagram).await.is_err() {
                     return;
                 }
             }

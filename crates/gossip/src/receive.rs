@@ -1,10 +1,12 @@
-//! Handles a received datagram.
+//! The part of the gossip task that handles received datagrams. It decrypts and decodes each one, passes SWIM messages
+//! to foca, and handles the other packets of `wire.rs` itself. It also resolves disagreements about which identity of a
+//! node is the newest.
 
-use crate::contacts::Request;
+use crate::contacts::PendingHello;
 use crate::identity::Identity;
-use crate::seal::{Opened, Unsealable};
-use crate::task::Task;
-use crate::wire::{Packet, Undecodable, foca_header};
+use crate::seal::{DatagramRejection, OpenedDatagram};
+use crate::task::GossipTask;
+use crate::wire::{Packet, PacketDecodeError, foca_header};
 use foca::{Error, Message};
 use seedlog_runtime::clock;
 use std::fmt::Display;
@@ -13,19 +15,19 @@ use std::time::Duration;
 
 /// How often the log says that gossip drops datagrams.
 const WARN_EVERY: Duration = Duration::from_secs(60);
-/// How many addresses foca may know, with those of the last hour's dead members.
+/// The maximum number of addresses in foca, including those of members that died within the last hour.
 const ADDRESSES_MAX: usize = 1024;
-/// foca has a timer with an identity for each suspicion and each death, also if they are all at one address.
+/// Timers need their own limit, because foca sets one for each suspicion and death, even if all concern one address.
 const TIMERS_MAX: usize = 8 * ADDRESSES_MAX;
 
-impl Task {
+impl GossipTask {
     /// Handles a datagram, which is encrypted if this node has a key.
     pub(crate) fn receive_sealed(&mut self, datagram: &[u8], from: SocketAddr) {
-        match self.seal.open(from, datagram) {
-            Ok(Opened::Packet(packet)) => return self.receive(&packet, from),
-            Ok(Opened::Respond(responses)) => self.outbox.sealed.extend(responses),
-            Err(Unsealable::Replayed) => self.counters.lock().replayed += 1,
-            Err(error @ Unsealable::Foreign) => {
+        match self.cipher.open(from, datagram) {
+            Ok(OpenedDatagram::Packet(packet)) => return self.receive(&packet, from),
+            Ok(OpenedDatagram::Respond(responses)) => self.outbox.sealed.extend(responses),
+            Err(DatagramRejection::Replayed) => self.counters.lock().replayed += 1,
+            Err(error @ DatagramRejection::Foreign) => {
                 self.counters.lock().foreign += 1;
                 self.warn_of_foreign(from, error);
             }
@@ -33,24 +35,25 @@ impl Task {
         self.counters.lock().received += 1;
     }
 
-    /// Nodes without a common key do not find each other, and the reason must be in the log.
+    /// Logs a key mismatch, which would otherwise keep two nodes apart without any explanation.
     fn warn_of_foreign(&mut self, from: SocketAddr, why: impl Display) {
-        if self.may_warn() {
+        if self.take_warning_slot() {
             tracing::warn!(%from, %why, "dropping gossip datagrams from a node; do both have the same keys?");
         }
     }
 
-    fn may_warn(&mut self) -> bool {
+    /// Returns true at most once per [`WARN_EVERY`].
+    fn take_warning_slot(&mut self) -> bool {
         let now = clock::now();
-        let is_due = self.warned.is_none_or(|warned| now - warned >= WARN_EVERY);
+        let is_due = self.last_warned_at.is_none_or(|last_warned_at| now - last_warned_at >= WARN_EVERY);
         if is_due {
-            self.warned = Some(now);
+            self.last_warned_at = Some(now);
         }
         is_due
     }
 
     /// Whether foca has reached its member limit. Without a key, anyone can forge members.
-    fn is_full(&self) -> bool {
+    fn is_at_member_limit(&self) -> bool {
         self.foca.iter_membership_state().count() >= ADDRESSES_MAX || self.timers.len() >= TIMERS_MAX
     }
 
@@ -60,14 +63,14 @@ impl Task {
             Ok(Packet::Foca(payload)) => self.receive_foca(payload, from),
             Ok(Packet::Hello { nonce }) => {
                 let identity = self.foca.identity().clone();
-                self.send(from, &Packet::Here { nonce, identity });
+                self.send(from, &Packet::HelloReply { nonce, identity });
                 Ok(())
             }
-            Ok(Packet::Here { nonce, identity }) => {
-                self.receive_here(nonce, identity);
+            Ok(Packet::HelloReply { nonce, identity }) => {
+                self.receive_hello_reply(nonce, identity);
                 Ok(())
             }
-            Ok(Packet::Known { node_id, incarnation }) => {
+            Ok(Packet::NewerIncarnation { node_id, incarnation }) => {
                 let me = self.foca.identity();
                 if node_id == me.node_id() && incarnation >= me.incarnation {
                     self.renew_above(incarnation);
@@ -75,38 +78,39 @@ impl Task {
                 Ok(())
             }
             // Only encrypted gossip has sessions.
-            Ok(Packet::Again { .. }) => Err(Undecodable::Garbage),
+            Ok(Packet::ResendRequest { .. }) => Err(PacketDecodeError::Garbage),
             Err(undecodable) => Err(undecodable),
         };
 
         if let Err(undecodable) = received {
             tracing::debug!(%from, bytes = bytes.len(), %undecodable, "gossip dropped a datagram");
             match undecodable {
-                Undecodable::Foreign { .. } => self.counters.lock().foreign += 1,
-                Undecodable::Sealed => {
+                PacketDecodeError::Foreign { .. } => self.counters.lock().foreign += 1,
+                PacketDecodeError::Sealed => {
                     self.counters.lock().foreign += 1;
                     self.warn_of_foreign(from, &undecodable);
                 }
-                Undecodable::Garbage => self.counters.lock().garbage += 1,
+                PacketDecodeError::Garbage => self.counters.lock().garbage += 1,
             }
         }
     }
 
-    fn receive_foca(&mut self, mut payload: &[u8], from: SocketAddr) -> Result<(), Undecodable> {
-        let (header, news) = foca_header(payload)?;
-        if self.is_full() {
-            if self.may_warn() {
+    fn receive_foca(&mut self, mut payload: &[u8], from: SocketAddr) -> Result<(), PacketDecodeError> {
+        let (header, updates) = foca_header(payload)?;
+        if self.is_at_member_limit() {
+            if self.take_warning_slot() {
                 tracing::warn!(%from, "gossip has too many members, and ignores new ones; do all nodes have a gossip key?");
             }
             let addr = header.src.member.gossip_addr;
             if !self.foca.iter_membership_state().any(|seen| seen.id().member.gossip_addr == addr) {
                 return Ok(());
             }
-            payload = &payload[..payload.len() - news.len()];
+            // Keep responding to known senders, but drop their membership updates, which could add members.
+            payload = &payload[..payload.len() - updates.len()];
         }
 
         let me = self.foca.identity().clone();
-        let newer = self.newer_than(&header.src);
+        let newer = self.superseding_incarnation(&header.src);
         match self.foca.handle_data(payload, &mut self.outbox) {
             Ok(()) => {}
             // An echo of this node's own data: its old address was listed as dead, and it has this address again.
@@ -117,14 +121,14 @@ impl Task {
                 | Error::DataTooBig
                 | Error::CustomBroadcast(_)
                 | Error::IndirectForOurselves,
-            ) => return Err(Undecodable::Garbage),
+            ) => return Err(PacketDecodeError::Garbage),
             Err(error) => tracing::warn!(%from, %error, "gossip could not handle a datagram"),
         }
 
         if let Some(incarnation) = newer {
             // The sender's clock was set back before its restart. It takes a higher incarnation when told, and is
             // ignored until then.
-            self.send(from, &Packet::Known { node_id: header.src.node_id(), incarnation });
+            self.send(from, &Packet::NewerIncarnation { node_id: header.src.node_id(), incarnation });
         } else if header.dst.member.gossip_addr == me.member.gossip_addr && header.dst != me {
             self.receive_for_other_identity(header, &me);
         }
@@ -143,10 +147,11 @@ impl Task {
         }
     }
 
-    fn receive_here(&mut self, nonce: u64, identity: Identity) {
-        let Some(Request { join, addr }) = self.contacts.take_request(nonce) else { return };
+    /// Handles the reply to a `Hello`: records which node responded, and announces this node to it.
+    fn receive_hello_reply(&mut self, nonce: u64, identity: Identity) {
+        let Some(PendingHello { join, addr }) = self.contacts.take_pending_hello(nonce) else { return };
         if let Some(contact) = join.and_then(|address| self.members.join.get_mut(&address))
-            && let Some(responder) = contact.found.get_mut(&addr)
+            && let Some(responder) = contact.responders.get_mut(&addr)
             && *responder != Some(identity.node_id())
         {
             *responder = Some(identity.node_id());
@@ -158,7 +163,7 @@ impl Task {
             return; // It is us, under a name or another address of ours.
         }
         if identity.node_id() == me.node_id {
-            return self.copy_responded(identity.member.gossip_addr, clock::now());
+            return self.handle_copy_response(identity.member.gossip_addr, clock::now());
         }
         if let Err(error) = self.foca.announce(identity, &mut self.outbox) {
             tracing::warn!(%error, "gossip could not announce this node");
@@ -169,13 +174,13 @@ impl Task {
     ///
     /// This includes identities that only foca knows: those of nodes that were down before this node ever saw them
     /// alive.
-    fn newer_than(&self, identity: &Identity) -> Option<u64> {
-        let of_node = self.members.get(identity.node_id()).map(|known| known.identity());
+    fn superseding_incarnation(&self, identity: &Identity) -> Option<u64> {
+        let in_members = self.members.get(identity.node_id()).map(|known| known.identity());
         let node_id = identity.node_id();
         let addr = identity.member.gossip_addr;
-        let held = self.foca.iter_membership_state().map(|seen| seen.id());
-        let held = held.filter(|id| id.node_id() == node_id || id.member.gossip_addr == addr);
-        let newest = held.chain(of_node.as_ref()).filter(|other| *other > identity);
+        let in_foca = self.foca.iter_membership_state().map(|seen| seen.id());
+        let in_foca = in_foca.filter(|id| id.node_id() == node_id || id.member.gossip_addr == addr);
+        let newest = in_foca.chain(in_members.as_ref()).filter(|other| *other > identity);
         newest.map(|newer| newer.incarnation).max()
     }
 }
@@ -195,11 +200,11 @@ pub mod tests {
 
     const ME: u64 = 1;
 
-    pub async fn task() -> Task {
+    pub async fn task() -> GossipTask {
         let socket = Socket::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let me = identity(ME, 50);
         let config = Config::new(me.member.clone());
-        Task::new(Arc::new(socket), me, config, Arc::new(SharedCounters::default())).0
+        GossipTask::new(Arc::new(socket), me, config, Arc::new(SharedCounters::default())).0
     }
 
     /// One of a few nodes in one of a few incarnations, at its own address or at another node's.
@@ -234,22 +239,22 @@ pub mod tests {
     fn any_datagram(rng: &mut ChaCha12Rng, me: &Identity) -> Vec<u8> {
         match rng.random_range(0..10) {
             0 => return Packet::Hello { nonce: rng.random() }.encode(),
-            1 => return Packet::Here { nonce: rng.random_range(0..3), identity: any_identity(rng) }.encode(),
-            2 => return Packet::Known { node_id: ME, incarnation: rng.random_range(0..100) }.encode(),
+            1 => return Packet::HelloReply { nonce: rng.random_range(0..3), identity: any_identity(rng) }.encode(),
+            2 => return Packet::NewerIncarnation { node_id: ME, incarnation: rng.random_range(0..100) }.encode(),
             _ => {}
         }
         let dst = if rng.random_bool(0.8) { me.clone() } else { any_identity(rng) };
         let src = any_identity(rng);
         let message = any_message(rng);
-        let news = if message == Message::Announce { 0 } else { rng.random_range(0..4u16) };
+        let updates = if message == Message::Announce { 0 } else { rng.random_range(0..4u16) };
         let mut bytes = Vec::new();
         PostcardCodec
             .encode_header(&Header { src, src_incarnation: rng.random_range(0..3), dst, message }, &mut bytes)
             .unwrap();
-        if news > 0 {
-            bytes.extend_from_slice(&news.to_be_bytes());
+        if updates > 0 {
+            bytes.extend_from_slice(&updates.to_be_bytes());
         }
-        for _ in 0..news {
+        for _ in 0..updates {
             let state = [State::Alive, State::Suspect, State::Down][rng.random_range(0..3)];
             let member = Member::new(any_identity(rng), rng.random_range(0..3), state);
             PostcardCodec.encode_member(&member, &mut bytes).unwrap();
@@ -268,7 +273,7 @@ pub mod tests {
         }
     }
 
-    fn gossip_from(task: &mut Task, src: &Identity, state: Option<Member<Identity>>) {
+    fn gossip_from(task: &mut GossipTask, src: &Identity, state: Option<Member<Identity>>) {
         let dst = task.foca.identity().clone();
         let header = Header { src: src.clone(), src_incarnation: 0, dst, message: Message::Gossip };
         let mut bytes = Vec::new();
@@ -292,10 +297,10 @@ pub mod tests {
         now.member.gossip_addr = "10.0.0.99:8401".parse().unwrap();
         task.outbox.packets.clear();
         gossip_from(&mut task, &now, None);
-        let known = Packet::Known { node_id: 3, incarnation: 900 }.encode();
+        let known = Packet::NewerIncarnation { node_id: 3, incarnation: 900 }.encode();
         let is_sent = task.outbox.packets.iter().any(|(to, bytes)| *to == now.member.gossip_addr && *bytes == known);
         assert!(is_sent, "it cannot know how to be taken in");
-        gossip_from(&mut task, &now.above(900), None);
+        gossip_from(&mut task, &now.with_incarnation_above(900), None);
         assert!(task.members.get(3).is_some_and(|known| known.is_alive() && known.member == now.member));
     }
 
@@ -316,7 +321,7 @@ pub mod tests {
             }
         }
         assert_eq!((crowded.foca.num_members(), mourning.timers.len()), (ADDRESSES_MAX, TIMERS_MAX));
-        gossip_from(&mut mourning, &sender.above(70), None);
+        gossip_from(&mut mourning, &sender.with_incarnation_above(70), None);
         assert_eq!(mourning.members.get(2).unwrap().incarnation, 71, "a known address is still heard");
     }
 

@@ -1,4 +1,4 @@
-//! [`Seal`]: encrypts the datagrams of gossip, and drops those that are forged, replayed or of another cluster.
+//! [`DatagramCipher`]: encrypts gossip datagrams, and drops those that are forged, replayed or from another cluster.
 //!
 //! ```text
 //!  0        1        13         21       25                                        ..
@@ -8,19 +8,21 @@
 //!           \_ the nonce of XChaCha20-Poly1305 _/
 //! ```
 //!
-//! Each start of a node is a *session* with a random name of 12 bytes, and a session numbers its datagrams from 1. So
-//! no nonce repeats, also after a restart, and nothing needs to be on a disk. `receiver` is the beginning of the
-//! receiver's session, or 0 if the sender does not know it.
+//! Each start of a node begins a *session* with a random id of 12 bytes, and a session numbers its datagrams from 1.
+//! Nonces therefore never repeat, even across restarts, without any state on disk. `sender` is the session id of the
+//! sender. `receiver` is a prefix of that of the receiver, or 0 if the sender does not know it yet.
 //!
-//! A node accepts only datagrams that were sealed for its own session, each number of a sender once. So a recorded
-//! datagram is worthless: also after a restart of the receiver, which has forgotten what arrived before, and also for
-//! another node. A node that gets a sealed datagram for another session responds with its number ([`Packet::Again`]).
-//! The response shows the receiver's session, and the sender repeats its last datagram. No clock is involved. All this
-//! also holds for a node that asks itself, because its own address is among those to join.
+//! A node accepts only datagrams that were sealed (encrypted) for its current session, and accepts each number from a
+//! sender only once. A recorded datagram thus cannot be replayed to the same node, to a restarted one, or to another
+//! node. No clock is involved.
+//!
+//! A node responds to a datagram for another session with a [`Packet::ResendRequest`]. The sender learns the right
+//! session from that response, and repeats its last datagram. This also works when a node sends to itself, as it does
+//! if its own address is among the join addresses.
 
 use crate::keys::Keys;
-use crate::window::Window;
-use crate::wire::{Packet, SEAL_BYTES, SEALED_VERSION, VERSION};
+use crate::window::ReplayWindow;
+use crate::wire::{Packet, SEAL_OVERHEAD_BYTES, SEALED_VERSION, VERSION};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305, XNonce};
 use rand::RngExt;
@@ -35,30 +37,31 @@ const NUMBER: Range<usize> = 21..25;
 const NONCE: Range<usize> = 1..25;
 const HEAD_BYTES: usize = 25;
 const TAG_BYTES: usize = 16;
-const _: () = assert!(SEAL_BYTES == HEAD_BYTES + TAG_BYTES - 1);
+const _: () = assert!(SEAL_OVERHEAD_BYTES == HEAD_BYTES + TAG_BYTES - 1);
 
-/// More addresses or senders than a cluster has. Beyond this, the node forgets them, and learns them again.
-const REMEMBERED_MAX: usize = if cfg!(test) { 64 } else { 4096 };
+/// The maximum number of destinations, and of senders, to track. No real cluster has this many. At the limit, the node
+/// forgets them all and learns them again.
+const TRACKED_PEERS_MAX: usize = if cfg!(test) { 64 } else { 4096 };
 
-type Session = [u8; 12];
+type SessionId = [u8; 12];
 
 /// The first bytes of a session.
-type Receiver = [u8; 8];
+type SessionPrefix = [u8; 8];
 
-pub struct Seal {
+pub struct DatagramCipher {
     ciphers: Vec<XChaCha20Poly1305>,
     rng: ChaCha12Rng,
-    session: Session,
-    sent: u32,
+    session: SessionId,
+    sent_count: u32,
     /// By the address to which this node sends.
-    receivers: BTreeMap<SocketAddr, Known>,
-    arrived: BTreeMap<Session, Window>,
+    receivers: BTreeMap<SocketAddr, ReceiverState>,
+    replay_windows: BTreeMap<SessionId, ReplayWindow>,
 }
 
 /// What is known of a receiver.
 #[derive(Default)]
-struct Known {
-    session: Receiver,
+struct ReceiverState {
+    session: SessionPrefix,
     /// The last packet that was sent there. Empty once it has been resent.
     last_packet: Vec<u8>,
     last_number: u32,
@@ -66,62 +69,68 @@ struct Known {
 
 /// What to do with a received datagram.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Opened {
+pub enum OpenedDatagram {
     Packet(Vec<u8>),
     /// Send these datagrams, and ignore the received one.
     Respond(Vec<(SocketAddr, Vec<u8>)>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Unsealable {
+pub enum DatagramRejection {
     #[error("the datagram is not encrypted, or with a key that this node does not have")]
     Foreign,
     #[error("the datagram has arrived before")]
     Replayed,
 }
 
-impl Seal {
-    pub fn new(keys: &Keys, mut rng: ChaCha12Rng) -> Seal {
+impl DatagramCipher {
+    pub fn new(keys: &Keys, mut rng: ChaCha12Rng) -> DatagramCipher {
         let session = rng.random();
-        let mut seal =
-            Seal { ciphers: Vec::new(), rng, session, sent: 0, receivers: BTreeMap::new(), arrived: BTreeMap::new() };
+        let mut seal = DatagramCipher {
+            ciphers: Vec::new(),
+            rng,
+            session,
+            sent_count: 0,
+            receivers: BTreeMap::new(),
+            replay_windows: BTreeMap::new(),
+        };
         seal.set_keys(keys);
         seal
     }
 
-    /// The sessions stay: a nonce may not repeat if a key comes back.
+    /// Replaces the keys. The session and its numbering continue, so that no nonce repeats if an old key is restored.
     pub fn set_keys(&mut self, keys: &Keys) {
         self.ciphers = keys.iter().map(|key| XChaCha20Poly1305::new(key.into())).collect();
     }
 
-    /// The bytes to send for this packet.
+    /// Encrypts a packet for the node at `to`. Without keys, returns the packet unchanged.
     pub fn seal(&mut self, to: SocketAddr, packet: Vec<u8>) -> Vec<u8> {
         if self.ciphers.is_empty() {
             return packet;
         }
-        if self.receivers.len() >= REMEMBERED_MAX && !self.receivers.contains_key(&to) {
+        if self.receivers.len() >= TRACKED_PEERS_MAX && !self.receivers.contains_key(&to) {
             self.receivers.clear();
         }
 
-        let receiver = self.receivers.get(&to).map_or([0; 8], |known| known.session);
+        let receiver = self.receivers.get(&to).map_or([0; 8], |state| state.session);
         let sealed = self.seal_for(receiver, &packet);
 
-        let known = self.receivers.entry(to).or_default();
-        known.last_number = self.sent;
-        known.last_packet = packet;
+        let state = self.receivers.entry(to).or_default();
+        state.last_number = self.sent_count;
+        state.last_packet = packet;
         sealed
     }
 
-    fn seal_for(&mut self, receiver: Receiver, packet: &[u8]) -> Vec<u8> {
-        if self.sent == u32::MAX {
+    fn seal_for(&mut self, receiver: SessionPrefix, packet: &[u8]) -> Vec<u8> {
+        if self.sent_count == u32::MAX {
             self.begin_session();
         }
-        self.sent += 1;
+        self.sent_count += 1;
 
         let mut sealed = vec![SEALED_VERSION];
         sealed.extend_from_slice(&self.session);
         sealed.extend_from_slice(&receiver);
-        sealed.extend_from_slice(&self.sent.to_le_bytes());
+        sealed.extend_from_slice(&self.sent_count.to_le_bytes());
 
         let payload = Payload { msg: &packet[1..], aad: &sealed };
         let encrypted = self.ciphers[0].encrypt(&nonce(&sealed), payload).expect("a datagram is not too long");
@@ -129,59 +138,65 @@ impl Seal {
         sealed
     }
 
-    /// A datagram for the old session is no longer accepted, so what arrived in it may be forgotten.
+    /// Begins a new session. Datagrams for the old one are no longer accepted, so its replay windows can be dropped.
     fn begin_session(&mut self) {
         self.session = self.rng.random();
-        self.sent = 0;
-        self.arrived.clear();
+        self.sent_count = 0;
+        self.replay_windows.clear();
     }
 
+    /// Decrypts a datagram, and checks that it is not a replay. Without keys, passes it through unchanged.
+    ///
     /// # Errors
     /// If the datagram must be dropped.
-    pub fn open(&mut self, from: SocketAddr, datagram: &[u8]) -> Result<Opened, Unsealable> {
+    pub fn open(&mut self, from: SocketAddr, datagram: &[u8]) -> Result<OpenedDatagram, DatagramRejection> {
         if self.ciphers.is_empty() {
-            return Ok(Opened::Packet(datagram.to_vec()));
+            return Ok(OpenedDatagram::Packet(datagram.to_vec()));
         }
         if datagram.first() != Some(&SEALED_VERSION) || datagram.len() < HEAD_BYTES + TAG_BYTES {
-            return Err(Unsealable::Foreign);
+            return Err(DatagramRejection::Foreign);
         }
 
         let (head, encrypted) = datagram.split_at(HEAD_BYTES);
         let payload = || Payload { msg: encrypted, aad: head };
         let opened = self.ciphers.iter().find_map(|cipher| cipher.decrypt(&nonce(head), payload()).ok());
-        let mut packet = opened.ok_or(Unsealable::Foreign)?;
+        let mut packet = opened.ok_or(DatagramRejection::Foreign)?;
         packet.insert(0, VERSION);
 
-        let sender: Session = head[SENDER].try_into().expect("the length fits");
+        let sender: SessionId = head[SENDER].try_into().expect("the length fits");
         let number = u32::from_le_bytes(head[NUMBER].try_into().expect("the length fits"));
-        let is_for_me = |session: &Session| head[RECEIVER] == receiver(session);
-        if is_for_me(&self.session) && self.arrived.len() >= REMEMBERED_MAX && !self.arrived.contains_key(&sender) {
+        let is_for_me = |session: &SessionId| head[RECEIVER] == session_prefix(session);
+        if is_for_me(&self.session)
+            && self.replay_windows.len() >= TRACKED_PEERS_MAX
+            && !self.replay_windows.contains_key(&sender)
+        {
             self.begin_session();
         }
         if !is_for_me(&self.session) {
-            let response = self.seal_for(receiver(&sender), &Packet::Again { number }.encode());
-            return Ok(Opened::Respond(vec![(from, response)]));
+            let response = self.seal_for(session_prefix(&sender), &Packet::ResendRequest { number }.encode());
+            return Ok(OpenedDatagram::Respond(vec![(from, response)]));
         }
 
-        if !self.arrived.entry(sender).or_default().is_new(number) {
-            return Err(Unsealable::Replayed);
+        if !self.replay_windows.entry(sender).or_default().accept(number) {
+            return Err(DatagramRejection::Replayed);
         }
-        if let Ok(Packet::Again { number }) = Packet::decode(&packet) {
-            let resent = self.resend(number, receiver(&sender));
-            return Ok(Opened::Respond(resent.into_iter().collect()));
+        if let Ok(Packet::ResendRequest { number }) = Packet::decode(&packet) {
+            let resent = self.resend(number, session_prefix(&sender));
+            return Ok(OpenedDatagram::Respond(resent.into_iter().collect()));
         }
 
-        self.receivers.entry(from).or_default().session = receiver(&sender);
-        Ok(Opened::Packet(packet))
+        self.receivers.entry(from).or_default().session = session_prefix(&sender);
+        Ok(OpenedDatagram::Packet(packet))
     }
 
-    /// Repeats the datagram with this number for the receiver's new session, if it is the last one to its address. Once
-    /// only: several nodes may respond at one address in turn.
-    fn resend(&mut self, number: u32, session: Receiver) -> Option<(SocketAddr, Vec<u8>)> {
-        let (&to, known) = self.receivers.iter_mut().find(|(_, known)| known.last_number == number)?;
-        known.session = session;
+    /// Seals the packet with this number again for the receiver's new session, if it was the last one sent to its
+    /// address. A packet is resent only once, because several nodes behind one address could otherwise ask for it
+    /// forever.
+    fn resend(&mut self, number: u32, session: SessionPrefix) -> Option<(SocketAddr, Vec<u8>)> {
+        let (&to, state) = self.receivers.iter_mut().find(|(_, state)| state.last_number == number)?;
+        state.session = session;
 
-        let packet = std::mem::take(&mut known.last_packet);
+        let packet = std::mem::take(&mut state.last_packet);
         if packet.is_empty() {
             return None;
         }
@@ -189,7 +204,7 @@ impl Seal {
     }
 }
 
-fn receiver(session: &Session) -> Receiver {
+fn session_prefix(session: &SessionId) -> SessionPrefix {
     *session.first_chunk().expect("the length fits")
 }
 
@@ -216,8 +231,8 @@ mod tests {
         format!("10.0.0.{node}:8401").parse().unwrap()
     }
 
-    fn seal(node: u64, life: u64, with: &[u8]) -> Seal {
-        Seal::new(&keys(with), keyed(node, &[life.into()]))
+    fn seal(node: u64, life: u64, with: &[u8]) -> DatagramCipher {
+        DatagramCipher::new(&keys(with), keyed(node, &[life.into()]))
     }
 
     fn packet(text: &str) -> Vec<u8> {
@@ -225,7 +240,7 @@ mod tests {
     }
 
     /// Node 1 sends a packet to node 2, and both follow the protocol. Returns what node 2 gets, and all datagrams.
-    fn deliver(one: &mut Seal, two: &mut Seal, text: &str) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
+    fn deliver(one: &mut DatagramCipher, two: &mut DatagramCipher, text: &str) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
         let mut got = Vec::new();
         let mut all = Vec::new();
         let mut waiting = vec![(address(2), one.seal(address(2), packet(text)))];
@@ -233,8 +248,8 @@ mod tests {
             let opened =
                 if to == address(2) { two.open(address(1), &datagram) } else { one.open(address(2), &datagram) };
             match opened {
-                Ok(Opened::Packet(packet)) => got.push(packet),
-                Ok(Opened::Respond(responses)) => waiting.extend(responses),
+                Ok(OpenedDatagram::Packet(packet)) => got.push(packet),
+                Ok(OpenedDatagram::Respond(responses)) => waiting.extend(responses),
                 Err(_) => {}
             }
             all.push(datagram);
@@ -264,8 +279,10 @@ mod tests {
         let mut got = Vec::new();
         while let Some(datagram) = datagrams.pop() {
             match node.open(address(1), &datagram).unwrap() {
-                Opened::Packet(packet) => got.push(packet),
-                Opened::Respond(responses) => datagrams.extend(responses.into_iter().map(|(_, datagram)| datagram)),
+                OpenedDatagram::Packet(packet) => got.push(packet),
+                OpenedDatagram::Respond(responses) => {
+                    datagrams.extend(responses.into_iter().map(|(_, datagram)| datagram))
+                }
             }
         }
         assert_eq!(got, [packet("hello")]);
@@ -286,10 +303,10 @@ mod tests {
         for datagram in &recorded {
             for node in [&mut one, &mut two, &mut again, &mut third] {
                 let opened = node.open(address(9), datagram);
-                assert!(!matches!(opened, Ok(Opened::Packet(_))), "{opened:?}");
+                assert!(!matches!(opened, Ok(OpenedDatagram::Packet(_))), "{opened:?}");
             }
         }
-        assert_eq!(two.open(address(1), recorded.last().unwrap()), Err(Unsealable::Replayed));
+        assert_eq!(two.open(address(1), recorded.last().unwrap()), Err(DatagramRejection::Replayed));
         // The node is not misled by the wrong address of the replays.
         assert_eq!(deliver(&mut one, &mut two, "d").0, [packet("d")]);
     }
@@ -299,8 +316,8 @@ mod tests {
         let mut one = seal(1, 1, &[7]);
         let mut two = seal(2, 1, &[8]);
         assert!(deliver(&mut one, &mut two, "hello").0.is_empty());
-        assert_eq!(two.open(address(1), &packet("hello")), Err(Unsealable::Foreign));
-        assert_eq!(two.open(address(1), b""), Err(Unsealable::Foreign));
+        assert_eq!(two.open(address(1), &packet("hello")), Err(DatagramRejection::Foreign));
+        assert_eq!(two.open(address(1), b""), Err(DatagramRejection::Foreign));
         let mut one = seal(1, 1, &[7]);
         let mut two = seal(2, 1, &[7]);
         deliver(&mut one, &mut two, "hello");
@@ -308,10 +325,10 @@ mod tests {
         for at in 0..datagram.len() {
             let mut changed = datagram.clone();
             changed[at] ^= 1;
-            assert_eq!(two.open(address(1), &changed), Err(Unsealable::Foreign), "byte {at}");
-            assert_eq!(two.open(address(1), &datagram[..at]), Err(Unsealable::Foreign), "{at} bytes");
+            assert_eq!(two.open(address(1), &changed), Err(DatagramRejection::Foreign), "byte {at}");
+            assert_eq!(two.open(address(1), &datagram[..at]), Err(DatagramRejection::Foreign), "{at} bytes");
         }
-        assert_eq!(two.open(address(1), &datagram), Ok(Opened::Packet(packet("hello"))));
+        assert_eq!(two.open(address(1), &datagram), Ok(OpenedDatagram::Packet(packet("hello"))));
     }
 
     #[test]
@@ -333,13 +350,13 @@ mod tests {
         let mut node = seal(1, 1, &[7]);
         let mut first = seal(2, 1, &[7]);
         let (_, recorded) = deliver(&mut first, &mut node, "first");
-        for life in 0..2 * REMEMBERED_MAX as u64 + 7 {
+        for life in 0..2 * TRACKED_PEERS_MAX as u64 + 7 {
             let mut other = seal(3, life, &[7]);
             deliver(&mut other, &mut node, "hello");
         }
-        assert!(node.arrived.len() <= REMEMBERED_MAX && node.receivers.len() <= REMEMBERED_MAX);
+        assert!(node.replay_windows.len() <= TRACKED_PEERS_MAX && node.receivers.len() <= TRACKED_PEERS_MAX);
         for datagram in recorded {
-            assert!(!matches!(node.open(address(2), &datagram), Ok(Opened::Packet(_))));
+            assert!(!matches!(node.open(address(2), &datagram), Ok(OpenedDatagram::Packet(_))));
         }
         assert_eq!(deliver(&mut first, &mut node, "again").0, [packet("again")]);
     }

@@ -1,14 +1,18 @@
-//! The task that owns foca. It handles commands, datagrams, resolved names and timers, one at a time.
+//! The event loop of gossip. One task owns foca, the SWIM state machine, and handles commands, datagrams, resolved
+//! names and timers one at a time. After each event it publishes changes of the members and sends the queued packets.
+//!
+//! The task also does what foca does not: it contacts the join addresses, checks whether dead nodes are back, and
+//! postpones failure detection after this process was paused. Further methods are in `receive.rs` and `copies.rs`.
 
 use crate::config::Config;
-use crate::contacts::{Contact, Contacts, Urgency};
+use crate::contacts::{Contact, ContactSchedule, ContactUrgency};
 use crate::counters::SharedCounters;
 use crate::identity::Identity;
 use crate::keys::Keys;
 use crate::member::Member;
 use crate::members::Members;
 use crate::outbox::Outbox;
-use crate::seal::Seal;
+use crate::seal::DatagramCipher;
 use crate::timers::Timers;
 use crate::wire::Packet;
 use crate::{news, reader, tuning};
@@ -25,15 +29,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// After this many datagrams in a row, the timers get their turn.
-const DATAGRAMS_IN_A_ROW_MAX: u32 = 64;
-const RESOLVE_MAX: Duration = Duration::from_secs(5);
+const CONSECUTIVE_DATAGRAMS_MAX: u32 = 64;
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many dead nodes are asked at a time.
 const DEAD_NODES_PROBED: usize = 3;
 /// How often a leaving node repeats its message, each time to a few members.
 const LEAVE_REPEATS: u32 = 3;
 /// How long a node that is gone stays listed, and how many of them are listed at most.
-const REMEMBER: Duration = Duration::from_secs(7 * 24 * 3600);
-const REMEMBERED_MAX: usize = 1024;
+const GONE_NODE_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+const GONE_NODES_MAX: usize = 1024;
 
 pub enum Command {
     /// Changes what this node advertises about itself.
@@ -48,125 +52,125 @@ pub(crate) enum Timer {
 }
 
 /// A join address and the addresses to which it resolves.
-struct Resolved {
+struct JoinLookup {
     address: String,
     found: Result<Vec<SocketAddr>, String>,
 }
 
-enum Event {
+enum TaskEvent {
     /// None: the last handle was dropped.
     Command(Option<Command>),
-    Resolved(Resolved),
+    JoinLookup(JoinLookup),
     NewKeys,
     Datagram(reader::Datagram),
-    Time,
+    TimerDue,
 }
 
-pub struct Task {
+pub struct GossipTask {
     socket: Arc<Socket>,
     pub(crate) foca: Foca<Identity, PostcardCodec, ChaCha12Rng, NoCustomBroadcast>,
     pub(crate) outbox: Outbox,
-    pub(crate) seal: Seal,
+    pub(crate) cipher: DatagramCipher,
     keys: watch::Receiver<Keys>,
     pub(crate) members: Members,
-    pub(crate) contacts: Contacts,
+    pub(crate) contacts: ContactSchedule,
     pub(crate) counters: Arc<SharedCounters>,
     /// The node ids of the members that are suspected.
     suspects: BTreeSet<u64>,
     pub(crate) timers: Timers<Timer>,
-    publish: watch::Sender<Arc<Members>>,
-    resolved: mpsc::UnboundedSender<Resolved>,
-    resolving: Option<mpsc::UnboundedReceiver<Resolved>>,
+    members_sender: watch::Sender<Arc<Members>>,
+    lookup_sender: mpsc::UnboundedSender<JoinLookup>,
+    lookup_receiver: Option<mpsc::UnboundedReceiver<JoinLookup>>,
     rng: ChaCha12Rng,
     pub(crate) probe_interval: Duration,
-    renewed: Option<Instant>,
-    pub(crate) copy: Option<CopyResponses>,
-    pub(crate) warned: Option<Instant>,
+    last_renewed_at: Option<Instant>,
+    pub(crate) copy_responses: Option<CopyResponses>,
+    pub(crate) last_warned_at: Option<Instant>,
 }
 
-/// The responses of a copy of this node.
+/// When a copy of this node responded first and last. See `copies.rs`.
 #[derive(Debug, Clone, Copy)]
 pub struct CopyResponses {
     pub since: Instant,
     pub last: Instant,
 }
 
-impl Task {
+impl GossipTask {
     pub fn new(
         socket: Arc<Socket>,
         identity: Identity,
         config: Config,
         counters: Arc<SharedCounters>,
-    ) -> (Task, watch::Receiver<Arc<Members>>) {
+    ) -> (GossipTask, watch::Receiver<Arc<Members>>) {
         let Config { me, join, mut keys, probe_interval } = config;
         let now = clock::now();
         let mut members = Members::new(me, now);
         members.join = join.iter().map(|address| (address.clone(), Contact::default())).collect();
 
-        let (publish, watched) = watch::channel(Arc::new(members.clone()));
-        let (resolved, resolving) = mpsc::unbounded_channel();
+        let (members_sender, members_receiver) = watch::channel(Arc::new(members.clone()));
+        let (lookup_sender, lookup_receiver) = mpsc::unbounded_channel();
         let mut timers = Timers::new();
-        timers.add(now + tuning::probe_dead_nodes(probe_interval), Timer::ProbeDeadNodes);
-        let seal = Seal::new(&keys.borrow_and_update(), rng("gossip session"));
+        timers.add(now + tuning::dead_node_probe_interval(probe_interval), Timer::ProbeDeadNodes);
+        let cipher = DatagramCipher::new(&keys.borrow_and_update(), rng("gossip session"));
 
-        let task = Task {
+        let task = GossipTask {
             socket,
-            foca: Foca::new(identity, tuning::foca(probe_interval), rng("gossip"), PostcardCodec),
+            foca: Foca::new(identity, tuning::foca_config(probe_interval), rng("gossip"), PostcardCodec),
             outbox: Outbox::default(),
-            seal,
+            cipher,
             keys,
             members,
-            contacts: Contacts::new(&join, probe_interval, rng("gossip contacts"), now),
+            contacts: ContactSchedule::new(&join, probe_interval, rng("gossip contacts"), now),
             counters,
             suspects: BTreeSet::new(),
             timers,
-            publish,
-            resolved,
-            resolving: Some(resolving),
+            members_sender,
+            lookup_sender,
+            lookup_receiver: Some(lookup_receiver),
             rng: rng("gossip dead"),
             probe_interval,
-            renewed: None,
-            copy: None,
-            warned: None,
+            last_renewed_at: None,
+            copy_responses: None,
+            last_warned_at: None,
         };
-        (task, watched)
+        (task, members_receiver)
     }
 
     pub async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
-        let (to_task, mut datagrams) = mpsc::channel(reader::WAITING_MAX);
-        let reader = seedlog_runtime::spawn(reader::read(self.socket.clone(), to_task));
-        let mut resolving = self.resolving.take().expect("it runs once");
+        let (to_task, mut datagrams) = mpsc::channel(reader::QUEUED_DATAGRAMS_MAX);
+        let reader = seedlog_runtime::spawn(reader::read_datagrams(self.socket.clone(), to_task));
+        let mut lookup_receiver = self.lookup_receiver.take().expect("it runs once");
 
-        let mut in_a_row = 0;
+        let mut consecutive_datagrams = 0;
         loop {
             let due = self.next_due();
             // The order matters: received datagrams are handled before the timers that suspect a silent node.
             let event = seedlog_runtime::select! {
-                command = commands.recv() => Event::Command(command),
-                Some(resolved) = resolving.recv() => Event::Resolved(resolved),
-                Ok(()) = self.keys.changed() => Event::NewKeys,
-                Some(datagram) = datagrams.recv() => Event::Datagram(datagram),
-                () = clock::sleep_until(due) => Event::Time,
+                command = commands.recv() => TaskEvent::Command(command),
+                Some(lookup) = lookup_receiver.recv() => TaskEvent::JoinLookup(lookup),
+                Ok(()) = self.keys.changed() => TaskEvent::NewKeys,
+                Some(datagram) = datagrams.recv() => TaskEvent::Datagram(datagram),
+                () = clock::sleep_until(due) => TaskEvent::TimerDue,
             };
 
-            in_a_row = if matches!(event, Event::Datagram(_)) { in_a_row + 1 } else { 0 };
+            consecutive_datagrams = if matches!(event, TaskEvent::Datagram(_)) { consecutive_datagrams + 1 } else { 0 };
             match event {
-                Event::Command(Some(Command::Change(change))) => self.change(change),
-                Event::Command(Some(Command::Leave)) => {
+                TaskEvent::Command(Some(Command::Change(change))) => self.update_own_member(change),
+                TaskEvent::Command(Some(Command::Leave)) => {
                     self.announce_leave().await;
                     break;
                 }
-                Event::Command(Some(Command::Stop) | None) => break,
-                Event::Resolved(Resolved { address, found }) => self.ask_to_join(address, found),
-                Event::NewKeys => {
-                    self.seal.set_keys(&self.keys.borrow());
+                TaskEvent::Command(Some(Command::Stop) | None) => break,
+                TaskEvent::JoinLookup(JoinLookup { address, found }) => self.contact_join_address(address, found),
+                TaskEvent::NewKeys => {
+                    self.cipher.set_keys(&self.keys.borrow());
                     tracing::info!("reloaded the gossip keys");
                 }
-                Event::Datagram(datagram) => self.receive_sealed(&datagram.bytes, datagram.from),
-                Event::Time => self.run_due_timers(),
+                TaskEvent::Datagram(datagram) => self.receive_sealed(&datagram.bytes, datagram.from),
+                TaskEvent::TimerDue => self.run_due_timers(),
             }
-            if in_a_row >= DATAGRAMS_IN_A_ROW_MAX {
-                in_a_row = 0;
+            if consecutive_datagrams >= CONSECUTIVE_DATAGRAMS_MAX {
+                consecutive_datagrams = 0;
                 self.run_due_timers();
             }
 
@@ -178,9 +182,9 @@ impl Task {
         // Free the port before those who wait for the end of this task see it.
         drop(datagrams);
         let _ = reader.await;
-        let Task { socket, publish, .. } = self;
+        let GossipTask { socket, members_sender, .. } = self;
         drop(socket);
-        drop(publish);
+        drop(members_sender);
     }
 
     fn next_due(&self) -> Instant {
@@ -191,7 +195,7 @@ impl Task {
     fn run_due_timers(&mut self) {
         let now = clock::now();
         let late = self.timers.next_due().map_or(Duration::ZERO, |due| now - due);
-        if late > tuning::stall(self.probe_interval) {
+        if late > tuning::stall_threshold(self.probe_interval) {
             // This node was stopped, so it cannot know whether the others were silent. Their datagrams wait in the
             // socket: handle them before any deadline.
             tracing::warn!(?late, "gossip was stalled; postponing failure detection for all other nodes");
@@ -213,24 +217,24 @@ impl Task {
         self.resolve_join_addresses(now);
     }
 
-    /// Starts a lookup for each join address that is due. The results arrive as [`Event::Resolved`].
+    /// Starts a lookup for each join address that is due. The results arrive as [`TaskEvent::JoinLookup`].
     fn resolve_join_addresses(&mut self, now: Instant) {
         let alone = self.members.is_alone();
         let dead = self.members.dead().next().is_some();
         let urgency = |address: &str| match &self.members.join[address] {
-            contact if alone || !contact.has_responded() => Urgency::High,
-            _ if dead => Urgency::Low,
-            _ => Urgency::None,
+            contact if alone || !contact.has_responded() => ContactUrgency::High,
+            _ if dead => ContactUrgency::Low,
+            _ => ContactUrgency::None,
         };
 
-        for address in self.contacts.due(urgency, now) {
-            let resolved = self.resolved.clone();
+        for address in self.contacts.take_due_addresses(urgency, now) {
+            let lookup_sender = self.lookup_sender.clone();
             seedlog_runtime::spawn(async move {
-                let found = match clock::timeout(RESOLVE_MAX, seedlog_runtime::resolve(&address)).await {
+                let found = match clock::timeout(RESOLVE_TIMEOUT, seedlog_runtime::resolve(&address)).await {
                     Ok(found) => found.map_err(|error| error.to_string()),
                     Err(elapsed) => Err(elapsed.to_string()),
                 };
-                let _ = resolved.send(Resolved { address, found });
+                let _ = lookup_sender.send(JoinLookup { address, found });
             });
         }
     }
@@ -240,28 +244,29 @@ impl Task {
         let mut dead: Vec<SocketAddr> = self.members.dead().map(|known| known.member.gossip_addr).collect();
         for _ in 0..DEAD_NODES_PROBED.min(dead.len()) {
             let addr = dead.swap_remove(self.rng.random_range(0..dead.len()));
-            let nonce = self.contacts.ask(None, addr);
+            let nonce = self.contacts.register_hello(None, addr);
             self.send(addr, &Packet::Hello { nonce });
         }
 
-        if self.members.forget(REMEMBER, REMEMBERED_MAX, now) {
+        if self.members.forget_gone_nodes(GONE_NODE_RETENTION, GONE_NODES_MAX, now) {
             self.publish();
         }
 
-        let wait = tuning::probe_dead_nodes(self.probe_interval).mul_f64(self.rng.random_range(0.8..1.2));
+        let wait = tuning::dead_node_probe_interval(self.probe_interval).mul_f64(self.rng.random_range(0.8..1.2));
         self.timers.add(now + wait, Timer::ProbeDeadNodes);
     }
 
-    fn ask_to_join(&mut self, address: String, found: Result<Vec<SocketAddr>, String>) {
+    /// Records the result of resolving a join address, and sends a `Hello` to each of its socket addresses.
+    fn contact_join_address(&mut self, address: String, found: Result<Vec<SocketAddr>, String>) {
         let contact = self.members.join.get_mut(&address).expect("only what is to be joined is resolved");
         let before = contact.clone();
         match found {
-            Ok(found) => contact.resolved(found, self.socket.local_addr()),
+            Ok(found) => contact.set_resolved_addrs(found, self.socket.local_addr()),
             // Keep the previous addresses, which may still be valid.
             Err(error) => contact.error = Some(error),
         }
 
-        let found: Vec<SocketAddr> = contact.found.keys().copied().collect();
+        let found: Vec<SocketAddr> = contact.responders.keys().copied().collect();
         if *contact != before {
             if let Some(error) = &contact.error {
                 tracing::warn!(%address, %error, "cannot resolve a join address; retrying later");
@@ -270,32 +275,33 @@ impl Task {
         }
 
         for addr in found {
-            let nonce = self.contacts.ask(Some(address.clone()), addr);
+            let nonce = self.contacts.register_hello(Some(address.clone()), addr);
             self.send(addr, &Packet::Hello { nonce });
         }
     }
 
     /// Changes this node's data, with a new identity.
-    fn change(&mut self, change: impl FnOnce(&mut Member)) {
-        let mut identity = self.foca.identity().above(0);
+    fn update_own_member(&mut self, change: impl FnOnce(&mut Member)) {
+        let mut identity = self.foca.identity().with_incarnation_above(0);
         change(&mut identity.member);
         if identity.member != self.members.me {
             self.become_identity(identity);
         }
     }
 
-    /// Another node knows an identity of this node, or at its address, that is newer than the current one.
+    /// Takes an incarnation higher than `incarnation`. Called when another node knows a newer identity of this node, or
+    /// a newer one at its address.
     pub(crate) fn renew_above(&mut self, incarnation: u64) {
         // A limit on the rate: two nodes with one id would otherwise outbid each other as fast as the network allows.
         let now = clock::now();
-        if self.renewed.is_some_and(|renewed| now - renewed < self.probe_interval / 2) {
+        if self.last_renewed_at.is_some_and(|last_renewed_at| now - last_renewed_at < self.probe_interval / 2) {
             return;
         }
 
-        self.renewed = Some(now);
+        self.last_renewed_at = Some(now);
         self.counters.lock().renewed += 1;
         tracing::info!(incarnation, "another node knows a newer incarnation of this node; taking a higher one");
-        self.become_identity(self.foca.identity().above(incarnation));
+        self.become_identity(self.foca.identity().with_incarnation_above(incarnation));
         self.detect_copies();
     }
 
@@ -308,13 +314,13 @@ impl Task {
         self.publish();
     }
 
-    /// Tells some members, which tell the others. Does not wait for responses.
+    /// Tells some members that this node is leaving, and they tell the others. Does not wait for responses.
     async fn announce_leave(&mut self) {
         if self.members.is_alone() {
             return;
         }
 
-        let last = Identity { leaving: true, ..self.foca.identity().above(0) };
+        let last = Identity { leaving: true, ..self.foca.identity().with_incarnation_above(0) };
         self.become_identity(last);
         let mut result = self.foca.leave_cluster(&mut self.outbox);
         for _ in 0..LEAVE_REPEATS {
@@ -344,7 +350,7 @@ impl Task {
         }
     }
 
-    /// foca does not report suspicions.
+    /// Updates the counters of suspicions by polling foca, which sends no notifications about them.
     fn count_suspects(&mut self) {
         let suspected = self.foca.iter_members().filter(|member| member.state() == foca::State::Suspect);
         let suspects: BTreeSet<u64> = suspected.map(|member| member.id().node_id()).collect();
@@ -358,37 +364,38 @@ impl Task {
         let alone = self.members.is_alone();
         let before = self.members.others.clone();
         let seen = self.foca.iter_membership_state().map(|seen| (seen.id(), seen.state() != foca::State::Down));
-        let changed = self.members.see(seen, now);
+        let changed = self.members.update_from_foca(seen, now);
         if changed.is_empty() {
             return;
         }
 
         for known in changed.iter().filter_map(|node_id| self.members.get(*node_id)) {
-            news::log(&self.members, before.get(&known.member.node_id), known);
+            news::log_state_change(&self.members, before.get(&known.member.node_id), known);
         }
         if !alone && self.members.is_alone() {
-            self.contacts.isolated(now);
+            self.contacts.reset_backoffs(now);
         }
 
-        self.members.forget(REMEMBER, REMEMBERED_MAX, now);
+        self.members.forget_gone_nodes(GONE_NODE_RETENTION, GONE_NODES_MAX, now);
         self.publish();
     }
 
     pub(crate) fn publish(&self) {
-        self.publish.send(Arc::new(self.members.clone()));
+        self.members_sender.send(Arc::new(self.members.clone()));
     }
 
     pub(crate) fn send(&mut self, to: SocketAddr, packet: &Packet<'_>) {
         self.outbox.packets.push((to, packet.encode()));
     }
 
+    /// Empties the outbox: schedules its timers, and encrypts and sends its packets.
     pub(crate) async fn flush(&mut self) {
         let now = clock::now();
         for (after, timer) in self.outbox.timers.drain(..) {
             self.timers.add(now + after, Timer::Foca(timer));
         }
 
-        let packets = self.outbox.packets.drain(..).map(|(to, packet)| (to, self.seal.seal(to, packet)));
+        let packets = self.outbox.packets.drain(..).map(|(to, packet)| (to, self.cipher.seal(to, packet)));
         let sealed = self.outbox.sealed.drain(..);
         for (to, bytes) in sealed.chain(packets) {
             match self.socket.send_to(&bytes, to).await {

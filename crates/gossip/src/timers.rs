@@ -1,10 +1,11 @@
-//! [`Timers`]: what to do at which time.
+//! [`Timers`]: the timer queue of the gossip task, which sleeps until the earliest deadline and then pops the due
+//! timers.
 
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Entries ordered by time, and with the same time in the order in which they were added.
+/// Timers ordered by deadline. Those with the same deadline fire in the order in which they were added.
 pub struct Timers<T> {
     waiting: BTreeMap<(Instant, u64), T>,
     sequence: u64,

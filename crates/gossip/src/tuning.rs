@@ -18,10 +18,10 @@ pub const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The number of probe intervals in which a suspected node may refute the suspicion.
 const SUSPICION_PROBES: u32 = 4;
 const INDIRECT_PROBES: usize = 3;
-/// How many datagrams of each node carry the same piece of news.
-const NEWS_DATAGRAMS: u8 = 12;
+/// How many datagrams of each node carry the same membership update.
+const UPDATE_TRANSMISSIONS_MAX: u8 = 12;
 /// How long foca refuses a dead identity. A node that returns has a newer one, so this does not affect it.
-const DEAD_IDENTITY: Duration = Duration::from_secs(3600);
+const DEAD_IDENTITY_RETENTION: Duration = Duration::from_secs(3600);
 
 /// How long to wait for the direct response to a probe. The rest of the interval is for the indirect probes.
 pub fn probe_timeout(probe_interval: Duration) -> Duration {
@@ -29,26 +29,26 @@ pub fn probe_timeout(probe_interval: Duration) -> Duration {
 }
 
 /// If this node was stopped for longer than this, it postpones all deadlines of other nodes.
-pub fn stall(probe_interval: Duration) -> Duration {
+pub fn stall_threshold(probe_interval: Duration) -> Duration {
     probe_interval / 2
 }
 
-/// The first pause before a silent address is asked again. It doubles up to [`contact_max`].
-pub fn contact_min(probe_interval: Duration) -> Duration {
+/// The first pause before a silent address is asked again. It doubles up to [`contact_backoff_max`].
+pub fn contact_backoff_min(probe_interval: Duration) -> Duration {
     probe_interval / 2
 }
 
-pub fn contact_max(probe_interval: Duration) -> Duration {
+pub fn contact_backoff_max(probe_interval: Duration) -> Duration {
     probe_interval * 5
 }
 
 /// How often responsive addresses are asked again while some nodes are dead.
-pub fn contact_again(probe_interval: Duration) -> Duration {
+pub fn recontact_interval(probe_interval: Duration) -> Duration {
     probe_interval * 15
 }
 
 /// How often some of the dead nodes are asked whether they are back.
-pub fn probe_dead_nodes(probe_interval: Duration) -> Duration {
+pub fn dead_node_probe_interval(probe_interval: Duration) -> Duration {
     probe_interval * 5
 }
 
@@ -57,22 +57,22 @@ pub fn copy_grace_period(probe_interval: Duration) -> Duration {
     probe_interval * 10
 }
 
-pub fn foca(probe_interval: Duration) -> foca::Config {
-    let some = |number| NonZeroUsize::new(number).expect("not zero");
+pub fn foca_config(probe_interval: Duration) -> foca::Config {
+    let non_zero = |number| NonZeroUsize::new(number).expect("not zero");
     foca::Config {
         probe_period: probe_interval,
         probe_rtt: probe_timeout(probe_interval),
-        num_indirect_probes: some(INDIRECT_PROBES),
-        max_transmissions: NonZeroU8::new(NEWS_DATAGRAMS).expect("not zero"),
+        num_indirect_probes: non_zero(INDIRECT_PROBES),
+        max_transmissions: NonZeroU8::new(UPDATE_TRANSMISSIONS_MAX).expect("not zero"),
         suspect_to_down_after: probe_interval * SUSPICION_PROBES,
-        remove_down_after: Some(DEAD_IDENTITY),
-        max_packet_size: some(FOCA_BYTES_MAX),
+        remove_down_after: Some(DEAD_IDENTITY_RETENTION),
+        max_packet_size: non_zero(FOCA_BYTES_MAX),
         // A node that was wrongly declared dead must learn of it to return.
         notify_down_members: true,
         // Spreads news that got lost on the way to some nodes.
-        periodic_announce: Some(foca::PeriodicParams { frequency: probe_interval * 10, num_members: some(1) }),
-        // `Task::probe_dead_nodes` does this by node, and also when no other node is alive.
+        periodic_announce: Some(foca::PeriodicParams { frequency: probe_interval * 10, num_members: non_zero(1) }),
+        // `GossipTask::probe_dead_nodes` does this by node, and also when no other node is alive.
         periodic_announce_to_down_members: None,
-        periodic_gossip: Some(foca::PeriodicParams { frequency: probe_interval / 5, num_members: some(3) }),
+        periodic_gossip: Some(foca::PeriodicParams { frequency: probe_interval / 5, num_members: non_zero(3) }),
     }
 }

@@ -1,15 +1,15 @@
-//! The format of a datagram:
+//! Encodes and decodes the packets of gossip. A datagram holds one packet in this format:
 //!
 //! ```text
 //!  0        1      2
 //!  +--------+------+----------------------------------------------------------+
 //!  | version| kind | payload                                                  |
 //!  +--------+------+----------------------------------------------------------+
-//!    2        0      foca: header, news (postcard)
-//!             1      hello: nonce u64                            asks an address which node is there
-//!             2      here:  nonce u64, identity (postcard)       the response
-//!             3      known: node u64, incarnation u64            tells a node that a newer incarnation of it is known
-//!             4      again: number u32                           asks for a sealed datagram again: see `seal.rs`
+//!    2        0      Foca              header, membership updates (postcard)
+//!             1      Hello             nonce u64
+//!             2      HelloReply        nonce u64, identity (postcard)
+//!             3      NewerIncarnation  node u64, incarnation u64
+//!             4      ResendRequest     number u32
 //! ```
 //!
 //! With a key, the datagrams are encrypted, and begin with version 3: see `seal.rs`.
@@ -22,23 +22,28 @@ pub const VERSION: u8 = 2;
 pub const SEALED_VERSION: u8 = 3;
 const HEADER_BYTES: usize = 2;
 /// How much longer a sealed datagram is than its packet, whose version it leaves out.
-pub const SEAL_BYTES: usize = 40;
+pub const SEAL_OVERHEAD_BYTES: usize = 40;
 
 /// A datagram of this size passes through every network without fragmentation.
 pub const DATAGRAM_BYTES_MAX: usize = 1400;
-pub const FOCA_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - HEADER_BYTES - SEAL_BYTES;
+pub const FOCA_BYTES_MAX: usize = DATAGRAM_BYTES_MAX - HEADER_BYTES - SEAL_OVERHEAD_BYTES;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Packet<'a> {
+    /// A SWIM message, which foca encodes and decodes.
     Foca(&'a [u8]),
+    /// Asks the node at an address for its identity.
     Hello { nonce: u64 },
-    Here { nonce: u64, identity: Identity },
-    Known { node_id: u64, incarnation: u64 },
-    Again { number: u32 },
+    /// The response to the `Hello` with this nonce.
+    HelloReply { nonce: u64, identity: Identity },
+    /// Tells a node that its identity is outdated, and which incarnation it must exceed.
+    NewerIncarnation { node_id: u64, incarnation: u64 },
+    /// Asks for a datagram again, because it was encrypted for another session: see `seal.rs`.
+    ResendRequest { number: u32 },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Undecodable {
+pub enum PacketDecodeError {
     #[error("the datagram is encrypted, and this node has no gossip key")]
     Sealed,
     #[error("the datagram has version {version:?}, and this node uses {VERSION}")]
@@ -59,35 +64,35 @@ impl Packet<'_> {
                 bytes.push(1);
                 bytes.extend_from_slice(&nonce.to_le_bytes());
             }
-            Packet::Here { nonce, identity } => {
+            Packet::HelloReply { nonce, identity } => {
                 bytes.push(2);
                 bytes.extend_from_slice(&nonce.to_le_bytes());
                 bytes = postcard::to_extend(identity, bytes).expect("a vector takes whatever is written");
             }
-            Packet::Known { node_id, incarnation } => {
+            Packet::NewerIncarnation { node_id, incarnation } => {
                 bytes.push(3);
                 bytes.extend_from_slice(&node_id.to_le_bytes());
                 bytes.extend_from_slice(&incarnation.to_le_bytes());
             }
-            Packet::Again { number } => {
+            Packet::ResendRequest { number } => {
                 bytes.push(4);
                 bytes.extend_from_slice(&number.to_le_bytes());
             }
         }
 
-        assert!(bytes.len() + SEAL_BYTES <= DATAGRAM_BYTES_MAX, "{} bytes are no datagram", bytes.len());
+        assert!(bytes.len() + SEAL_OVERHEAD_BYTES <= DATAGRAM_BYTES_MAX, "{} bytes are no datagram", bytes.len());
         bytes
     }
 
-    pub fn decode(bytes: &[u8]) -> Result<Packet<'_>, Undecodable> {
-        let [version, rest @ ..] = bytes else { return Err(Undecodable::Foreign { version: None }) };
+    pub fn decode(bytes: &[u8]) -> Result<Packet<'_>, PacketDecodeError> {
+        let [version, rest @ ..] = bytes else { return Err(PacketDecodeError::Foreign { version: None }) };
         if *version == SEALED_VERSION {
-            return Err(Undecodable::Sealed);
+            return Err(PacketDecodeError::Sealed);
         }
         if *version != VERSION {
-            return Err(Undecodable::Foreign { version: Some(*version) });
+            return Err(PacketDecodeError::Foreign { version: Some(*version) });
         }
-        Packet::decode_kind(rest).ok_or(Undecodable::Garbage)
+        Packet::decode_kind(rest).ok_or(PacketDecodeError::Garbage)
     }
 
     /// Decodes what follows the version. No byte may be left over.
@@ -100,10 +105,10 @@ impl Packet<'_> {
                 let nonce = take_u64(&mut rest)?;
                 let (identity, after) = postcard::take_from_bytes(rest).ok()?;
                 rest = after;
-                Packet::Here { nonce, identity }
+                Packet::HelloReply { nonce, identity }
             }
-            3 => Packet::Known { node_id: take_u64(&mut rest)?, incarnation: take_u64(&mut rest)? },
-            4 => return Some(Packet::Again { number: u32::from_le_bytes(rest.try_into().ok()?) }),
+            3 => Packet::NewerIncarnation { node_id: take_u64(&mut rest)?, incarnation: take_u64(&mut rest)? },
+            4 => return Some(Packet::ResendRequest { number: u32::from_le_bytes(rest.try_into().ok()?) }),
             _ => return None,
         };
         rest.is_empty().then_some(packet)
@@ -114,9 +119,9 @@ fn take_u64(bytes: &mut &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?))
 }
 
-/// The header of a packet of foca (sender, receiver and kind of message), and the news after it.
-pub fn foca_header(payload: &[u8]) -> Result<(foca::Header<Identity>, &[u8]), Undecodable> {
-    postcard::take_from_bytes(payload).map_err(|_| Undecodable::Garbage)
+/// Splits a foca payload into its header (sender, receiver and kind of message) and the encoded membership updates.
+pub fn foca_header(payload: &[u8]) -> Result<(foca::Header<Identity>, &[u8]), PacketDecodeError> {
+    postcard::take_from_bytes(payload).map_err(|_| PacketDecodeError::Garbage)
 }
 
 #[cfg(test)]
@@ -132,9 +137,9 @@ mod tests {
             Packet::Foca(b"anything"),
             Packet::Foca(b""),
             Packet::Hello { nonce: u64::MAX },
-            Packet::Here { nonce: 7, identity: identity(3, 9) },
-            Packet::Known { node_id: 3, incarnation: 1 << 40 },
-            Packet::Again { number: 1 << 20 },
+            Packet::HelloReply { nonce: 7, identity: identity(3, 9) },
+            Packet::NewerIncarnation { node_id: 3, incarnation: 1 << 40 },
+            Packet::ResendRequest { number: 1 << 20 },
         ];
         for packet in packets {
             assert_eq!(Packet::decode(&packet.encode()), Ok(packet));
@@ -160,19 +165,20 @@ mod tests {
 
     #[test]
     fn foreign_and_cut_datagrams_are_told_apart_from_ours() {
-        assert_eq!(Packet::decode(b""), Err(Undecodable::Foreign { version: None }));
-        assert_eq!(Packet::decode(b"\x03\x01hello"), Err(Undecodable::Sealed));
-        assert_eq!(Packet::decode(b"\x01\x01hello"), Err(Undecodable::Foreign { version: Some(1) }));
-        assert_eq!(Packet::decode(b"GET / HTTP/1.1"), Err(Undecodable::Foreign { version: Some(b'G') }));
-        for packet in
-            [Packet::Here { nonce: 7, identity: identity(3, 9) }, Packet::Known { node_id: 3, incarnation: 4 }]
-        {
+        assert_eq!(Packet::decode(b""), Err(PacketDecodeError::Foreign { version: None }));
+        assert_eq!(Packet::decode(b"\x03\x01hello"), Err(PacketDecodeError::Sealed));
+        assert_eq!(Packet::decode(b"\x01\x01hello"), Err(PacketDecodeError::Foreign { version: Some(1) }));
+        assert_eq!(Packet::decode(b"GET / HTTP/1.1"), Err(PacketDecodeError::Foreign { version: Some(b'G') }));
+        for packet in [
+            Packet::HelloReply { nonce: 7, identity: identity(3, 9) },
+            Packet::NewerIncarnation { node_id: 3, incarnation: 4 },
+        ] {
             let mut bytes = packet.encode();
             for len in 1..bytes.len() {
-                assert_eq!(Packet::decode(&bytes[..len]), Err(Undecodable::Garbage), "{len} bytes of {packet:?}");
+                assert_eq!(Packet::decode(&bytes[..len]), Err(PacketDecodeError::Garbage), "{len} bytes of {packet:?}");
             }
             bytes.push(0);
-            assert_eq!(Packet::decode(&bytes), Err(Undecodable::Garbage), "one byte more than {packet:?}");
+            assert_eq!(Packet::decode(&bytes), Err(PacketDecodeError::Garbage), "one byte more than {packet:?}");
         }
     }
 
@@ -189,6 +195,6 @@ mod tests {
         let news = foca::Member::new(largest.clone(), u16::MAX, foca::State::Suspect);
         PostcardCodec.encode_member(&news, &mut bytes).unwrap();
         assert!(bytes.len() <= FOCA_BYTES_MAX, "{} bytes", bytes.len());
-        Packet::Here { nonce: u64::MAX, identity: largest }.encode();
+        Packet::HelloReply { nonce: u64::MAX, identity: largest }.encode();
     }
 }

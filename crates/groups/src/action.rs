@@ -1,9 +1,11 @@
-//! The events that the coordinator takes, and the actions that it returns. `R` is the caller's way to respond to a
-//! request.
+//! The coordinator's input ([`Event`]) and output ([`Action`]).
+//!
+//! The type parameter `R` is an opaque reply handle, such as a channel. The caller passes one in with each request, and
+//! gets it back with the response.
 
 use crate::message::{Request, Response};
 use seedlog_state::groups::{GroupChange, Groups};
-use seedlog_state::limits::{Growth, StateLimits};
+use seedlog_state::limits::{StateGrowth, StateLimits};
 use seedlog_state::refusal::BadGroup;
 use seedlog_state::topics::Topics;
 use std::time::Duration;
@@ -11,56 +13,58 @@ use std::time::Duration;
 #[derive(Debug)]
 pub enum Event<R> {
     Request(Request, R),
-    /// The end of an [`Action::Propose`].
-    Proposed {
+    /// Reports the result of an [`Action::Propose`].
+    ProposalFinished {
         group: String,
-        result: Proposed,
+        result: ProposalResult,
     },
-    /// Time has passed. Sessions and rebalances end only at this event.
+    /// A periodic timer tick. Session and rebalance timeouts are checked only at this event.
     Tick,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Proposed {
+pub enum ProposalResult {
     Applied,
     Refused(BadGroup),
-    /// The log did not take the change, or its outcome is unknown. The members get the reason.
+    /// The change was not committed, or its outcome is unknown. The text is passed on to the members.
     Failed(String),
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action<R> {
     Respond(R, Response),
-    /// The caller proposes the change, and reports its end. A group has one such change at a time.
+    /// Propose the change, and report the result with [`Event::ProposalFinished`]. A group has at most one proposal in
+    /// progress.
     Propose {
         group: String,
         change: GroupChange,
     },
-    /// For the node's log: the group has lost a member that did not leave.
-    Removed {
+    /// Log a message that the coordinator has removed a member that did not ask to leave.
+    LogRemoval {
         group: String,
         member: String,
         reason: String,
     },
 }
 
-/// The name, the time and the log for one event of a group.
-pub(crate) struct Context<'a, R> {
+/// What a group needs to handle one event: its name, the time, the applied state, and the list that collects its
+/// actions.
+pub(crate) struct EventContext<'a, R> {
     pub name: &'a str,
     pub now: Duration,
-    pub log: &'a Groups,
+    pub stored_groups: &'a Groups,
     pub topics: &'a Topics,
     pub limits: StateLimits,
     pub actions: &'a mut Vec<Action<R>>,
 }
 
-impl<R> Context<'_, R> {
-    /// Checks that the group may have `bytes` in the log besides its current offsets.
+impl<R> EventContext<'_, R> {
+    /// Checks that the limits allow the group to store `bytes` in addition to its current offsets.
     pub fn check_size(&self, bytes: usize) -> Result<(), BadGroup> {
-        self.limits.admit_group(self.log, self.name, bytes, Growth::default()).map(drop)
+        self.limits.admit_group(self.stored_groups, self.name, bytes, StateGrowth::default()).map(drop)
     }
 
-    /// Does nothing if no request waits.
+    /// Responds to the `waiting` request, if there is one.
     pub fn respond(&mut self, waiting: Option<R>, response: impl FnOnce() -> Response) {
         if let Some(reply) = waiting {
             self.actions.push(Action::Respond(reply, response()));

@@ -1,8 +1,9 @@
-//! JoinGroup: checks a member, and lets its request wait. `rebalance.rs` responds to it.
+//! Handles JoinGroup: validates the member, checks the group's limits, and parks the request in the member's session.
+//! `rebalance.rs` sends the response once the generation is committed.
 
-use crate::action::Context;
+use crate::action::EventContext;
 use crate::group::Group;
-use crate::message::{Client, Response, code_of};
+use crate::message::{JoiningClient, Response, error_code_of};
 use crate::session::Session;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{JoinGroupRequest, JoinGroupResponse};
@@ -14,15 +15,21 @@ use std::time::Duration;
 pub(crate) const MEMBERS_MAX: usize = 1000;
 const SESSION_TIMEOUT_MS: RangeInclusive<i32> = 1000..=1_800_000;
 const PROTOCOLS_MAX: usize = 8;
-/// For a protocol, its type, and an instance id.
+/// The maximum length of a protocol name, a protocol type or an instance id.
 const NAME_BYTES_MAX: usize = 249;
-/// A new member must join with its id within this time.
+/// How long a member id that was offered with MEMBER_ID_REQUIRED remains valid.
 pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// More than an offered id takes in memory.
+/// An upper bound for the memory of one offered id.
 const OFFER_BYTES: usize = 256;
 
 impl<R> Group<R> {
-    pub fn join(&mut self, request: JoinGroupRequest, client: Client, reply: R, context: &mut Context<'_, R>) {
+    pub fn join(
+        &mut self,
+        request: JoinGroupRequest,
+        client: JoiningClient,
+        reply: R,
+        context: &mut EventContext<'_, R>,
+    ) {
         let protocol_type = request.protocol_type.clone();
         let mut session = match self.admit(request, client, context) {
             Ok(session) => session,
@@ -30,7 +37,7 @@ impl<R> Group<R> {
         };
 
         let id = session.member.id.clone();
-        let same_instance = self.instance(session.member.instance_id.as_deref());
+        let same_instance = self.static_member_id(session.member.instance_id.as_deref());
         if let Some(old) = same_instance.filter(|old| **old != id).cloned() {
             self.remove(&old, ErrorCode::FENCED_INSTANCE_ID, &BadGroup::FencedInstance.to_string(), context);
         }
@@ -38,22 +45,22 @@ impl<R> Group<R> {
 
         self.offered_ids.remove(&id);
         self.protocol_type = protocol_type;
-        session.joining = Some(reply);
+        session.pending_join = Some(reply);
         self.sessions.insert(id, session);
     }
 
-    /// The new session of the member.
+    /// Checks a join request, and returns the member's new session.
     ///
     /// # Errors
-    /// The response, if the request does not wait.
+    /// The response to send immediately: a refusal, or MEMBER_ID_REQUIRED.
     fn admit(
         &mut self,
         request: JoinGroupRequest,
-        client: Client,
-        context: &Context<'_, R>,
+        client: JoiningClient,
+        context: &EventContext<'_, R>,
     ) -> Result<Session<R>, Box<Response>> {
-        check(&request)?;
-        let refused = |refusal: BadGroup| Response::join_error(code_of(refusal), refusal);
+        validate_request(&request)?;
+        let refused = |refusal: BadGroup| Response::join_error(error_code_of(refusal), refusal);
         let JoinGroupRequest { session_timeout_ms, rebalance_timeout_ms, member_id, instance_id, .. } = request;
         let is_new = member_id.is_empty();
         if !is_new && !self.offered_ids.contains_key(&member_id) {
@@ -78,11 +85,12 @@ impl<R> Group<R> {
         self.check_protocols(&session.member, &request.protocol_type)?;
         self.check_size(&session, &request.protocol_type, context).map_err(refused)?;
 
-        // The group adds the member at its second join, so a lost first response leaves no member without a client.
-        if is_new && client.joins_twice && !is_restarted {
+        // The first join only returns a member id (KIP-394), so a lost response does not leave an orphaned member
+        // behind.
+        if is_new && client.supports_member_id_required && !is_restarted {
             let member_id = session.member.id;
             if self.offered_ids.len() >= MEMBERS_MAX {
-                // The member with this id begins again.
+                // Withdraw one offer. Its client will have to ask for a new id.
                 self.offered_ids.pop_first();
             }
             self.offered_ids.insert(member_id.clone(), context.now + OFFER_TIMEOUT);
@@ -92,8 +100,8 @@ impl<R> Group<R> {
         Ok(session)
     }
 
-    /// The sessions that stay when `member` joins.
-    fn others<'a>(&'a self, member: &'a GroupMember) -> impl Iterator<Item = &'a Session<R>> {
+    /// Returns all sessions except those that `member` replaces.
+    fn other_sessions<'a>(&'a self, member: &'a GroupMember) -> impl Iterator<Item = &'a Session<R>> {
         let is_same = |other: &GroupMember| {
             other.id == member.id || (other.instance_id.is_some() && other.instance_id == member.instance_id)
         };
@@ -101,8 +109,8 @@ impl<R> Group<R> {
     }
 
     fn check_protocols(&self, member: &GroupMember, protocol_type: &str) -> Result<(), Box<Response>> {
-        let Some(other) = self.others(member).next() else { return Ok(()) };
-        let is_common = |protocol: &&String| self.others(member).all(|other| other.supports(protocol));
+        let Some(other) = self.other_sessions(member).next() else { return Ok(()) };
+        let is_common = |protocol: &&String| self.other_sessions(member).all(|other| other.supports(protocol));
         if protocol_type == self.protocol_type && member.protocols.iter().any(|protocol| is_common(&protocol)) {
             return Ok(());
         }
@@ -117,24 +125,26 @@ impl<R> Group<R> {
         Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason).into())
     }
 
-    /// A member that is too large must not start a rebalance.
+    /// Checks that the group stays within its limits with this member, and updates the forecast. An oversized member
+    /// must be refused here, before it starts a rebalance.
     fn check_size(
         &mut self,
         session: &Session<R>,
         protocol_type: &str,
-        context: &Context<'_, R>,
+        context: &EventContext<'_, R>,
     ) -> Result<(), BadGroup> {
-        if self.others(&session.member).count() >= MEMBERS_MAX {
+        if self.other_sessions(&session.member).count() >= MEMBERS_MAX {
             return Err(BadGroup::TooManyMembers { max: MEMBERS_MAX });
         }
 
-        let forecast = self.forecast.with(session, protocol_type, context.topics);
-        let sessions = || self.others(&session.member).chain([session]);
-        let is_replacement = self.instance(session.member.instance_id.as_deref()).is_some();
+        let forecast = self.forecast.with_session(session, protocol_type, context.topics);
+        let sessions = || self.other_sessions(&session.member).chain([session]);
+        let is_replacement = self.static_member_id(session.member.instance_id.as_deref()).is_some();
         let bytes = if !is_replacement && self.stored.member(&session.member.id).is_none() {
             forecast.bytes(sessions(), protocol_type, context)
         } else if self.is_rebalancing {
-            // All members wait for this one. If they do not fit together, `shrink` removes as few as it must.
+            // The rebalance is waiting for this member, so check only its own size. If the members do not fit together,
+            // `shrink` later removes as few as necessary.
             session.stored_bytes()
         } else {
             let assignments: usize = self.stored.members.iter().map(|member| member.assignment.len()).sum();
@@ -146,19 +156,19 @@ impl<R> Group<R> {
         Ok(())
     }
 
-    /// About the memory of the group.
+    /// Estimates the memory that the group uses.
     pub fn bytes(&self) -> usize {
         let bytes = |session: &Session<R>| {
             let subscriptions: usize = session.subscriptions.iter().map(|subscription| subscription.len() + 64).sum();
             2 * size_of_val(session) + session.member.bytes() + subscriptions
         };
-        let waiting = self.offered_ids.len() * OFFER_BYTES + self.leaving_bytes;
+        let waiting = self.offered_ids.len() * OFFER_BYTES + self.pending_leave_bytes;
         size_of::<Self>() + self.sessions.values().map(bytes).sum::<usize>() + waiting
     }
 }
 
-/// Checks what does not depend on the group.
-fn check(request: &JoinGroupRequest) -> Result<(), Box<Response>> {
+/// Performs the checks that do not depend on the group's state.
+fn validate_request(request: &JoinGroupRequest) -> Result<(), Box<Response>> {
     let JoinGroupRequest { session_timeout_ms: ms, instance_id, protocol_type, protocols, .. } = request;
     if !SESSION_TIMEOUT_MS.contains(ms) {
         let reason = format!("the session timeout is {ms} ms, expected {SESSION_TIMEOUT_MS:?}");

@@ -1,15 +1,16 @@
 //! The coordinator of the consumer groups: Kafka's classic protocol with join, sync, heartbeat, leave and static
 //! members. [`Coordinator`] is a state machine without I/O, clock or randomness. The leader of the cluster runs it.
 //!
-//! The log has each generation with its members and their assignments. The coordinator adds only the sessions and the
-//! requests that wait. So a new leader continues without a rebalance, and gives each member a full session.
+//! The replicated state stores the current generation of each group, with its members and their assignments. Only
+//! sessions and pending requests live in the coordinator's memory, so a new leader continues without a rebalance and
+//! simply restarts the session timeouts.
 //!
 //! ```text
 //! a member joins, leaves or is silent --> all members join --> BeginGeneration is applied --> the joins complete
 //!                 --> the group's leader syncs --> Assign is applied --> the syncs complete
 //! ```
 //!
-//! `rebalance.rs` says what starts a rebalance. Commits do not come here: the log itself checks them.
+//! `rebalance.rs` decides when a rebalance starts. Offset commits bypass the coordinator; `seedlog-state` checks them.
 //!
 //! Source: "Kafka Client-side Assignment Proposal", KIP-345 (static members) and KIP-394 (member ids) of Apache Kafka.
 
@@ -24,6 +25,6 @@ mod size;
 #[cfg(test)]
 mod tests;
 
-pub use action::{Action, Event, Proposed};
+pub use action::{Action, Event, ProposalResult};
 pub use coordinator::Coordinator;
-pub use message::{Client, Request, Response, code_of};
+pub use message::{JoiningClient, Request, Response, error_code_of};

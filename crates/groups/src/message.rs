@@ -4,8 +4,8 @@
 //! | kind u8 | the fields of Kafka's message | for a join request: the client |
 //! ```
 //!
-//! Each kind has the fields of one fixed version, in the classic encoding. So this format stays the same when a node
-//! offers newer versions to its clients.
+//! Each kind uses one fixed version of the Kafka message, in the classic encoding, so this format does not change when
+//! nodes offer newer versions to clients.
 
 use seedlog_kafka::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
@@ -27,27 +27,28 @@ fn version_of(kind: u8) -> Version {
     })
 }
 
-/// The memory of an element of a list, without its texts.
+/// The estimated memory of one list element in a request, excluding its strings.
 const ELEMENT_BYTES: usize = 128;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    Join(JoinGroupRequest, Client),
+    Join(JoinGroupRequest, JoiningClient),
     Sync(SyncGroupRequest),
     Heartbeat(HeartbeatRequest),
-    /// Only the field `members` counts.
+    /// The coordinator takes the leaving members from the field `members` only.
     Leave(LeaveGroupRequest),
 }
 
-/// The sender of a join, as the node that took the join knows it.
+/// Information about the sender of a join, supplied by the node that received the request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Client {
+pub struct JoiningClient {
     pub id: String,
     pub host: String,
-    /// The id for a new member. The node draws it, so that the node can send the request again.
+    /// The id to assign if the member is new. The receiving node chooses it, so that it stays the same when that node
+    /// retries the request.
     pub new_member_id: String,
-    /// Whether the client understands MEMBER_ID_REQUIRED.
-    pub joins_twice: bool,
+    /// Whether the client can repeat its first join with the id from a MEMBER_ID_REQUIRED response (KIP-394).
+    pub supports_member_id_required: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,7 +74,7 @@ impl Request {
         }
     }
 
-    /// At least the memory of the request, and of a response that repeats it.
+    /// An upper bound for the memory of the request, or of a response that echoes it.
     pub fn bytes(&self) -> usize {
         let elements = match self {
             Request::Join(request, _) => request.protocols.len(),
@@ -85,38 +86,43 @@ impl Request {
     }
 
     /// Whether the response may wait for other members.
-    pub fn waits(&self) -> bool {
+    pub fn may_wait(&self) -> bool {
         matches!(self, Request::Join(..) | Request::Sync(_))
     }
 
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Request::Join(request, Client { id, host, new_member_id, joins_twice }) => {
-                let mut out = encoded(JOIN, request);
+            Request::Join(request, JoiningClient { id, host, new_member_id, supports_member_id_required }) => {
+                let mut out = encode_message(JOIN, request);
                 for text in [id, host, new_member_id] {
                     text.encode(version_of(JOIN), &mut out);
                 }
-                joins_twice.encode(version_of(JOIN), &mut out);
+                supports_member_id_required.encode(version_of(JOIN), &mut out);
                 out
             }
-            Request::Sync(request) => encoded(SYNC, request),
-            Request::Heartbeat(request) => encoded(HEARTBEAT, request),
-            Request::Leave(request) => encoded(LEAVE, request),
+            Request::Sync(request) => encode_message(SYNC, request),
+            Request::Heartbeat(request) => encode_message(HEARTBEAT, request),
+            Request::Leave(request) => encode_message(LEAVE, request),
         }
     }
 
-    /// `None` if the bytes are no request.
+    /// Returns `None` if the bytes are not a valid request.
     pub fn decode(bytes: &[u8]) -> Option<Request> {
         let (&kind, fields) = bytes.split_first()?;
         let from = &mut Decoder::of_request(fields, version_of(kind));
         Some(match kind {
             JOIN => Request::Join(
-                next(from)?,
-                Client { id: next(from)?, host: next(from)?, new_member_id: next(from)?, joins_twice: next(from)? },
+                decode_field(from)?,
+                JoiningClient {
+                    id: decode_field(from)?,
+                    host: decode_field(from)?,
+                    new_member_id: decode_field(from)?,
+                    supports_member_id_required: decode_field(from)?,
+                },
             ),
-            SYNC => Request::Sync(next(from)?),
-            HEARTBEAT => Request::Heartbeat(next(from)?),
-            LEAVE => Request::Leave(next(from)?),
+            SYNC => Request::Sync(decode_field(from)?),
+            HEARTBEAT => Request::Heartbeat(decode_field(from)?),
+            LEAVE => Request::Leave(decode_field(from)?),
             _ => return None,
         })
     }
@@ -137,7 +143,7 @@ impl Response {
     }
 
     /// Whether the member gives up its generation after this response.
-    pub fn makes_the_member_join(&self) -> bool {
+    pub fn forces_rejoin(&self) -> bool {
         [
             ErrorCode::REBALANCE_IN_PROGRESS,
             ErrorCode::ILLEGAL_GENERATION,
@@ -147,6 +153,7 @@ impl Response {
         .contains(&self.error())
     }
 
+    /// Builds a failed JoinGroup response. It has no field for a message, so `protocol` carries the reason.
     pub(crate) fn join_error(error: ErrorCode, reason: impl ToString) -> Response {
         Response::Join(JoinGroupResponse { error, protocol: reason.to_string(), ..JoinGroupResponse::default() })
     }
@@ -157,39 +164,39 @@ impl Response {
 
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Response::Join(response) => encoded(JOIN, response),
-            Response::Sync(response) => encoded(SYNC, response),
-            Response::Heartbeat(response) => encoded(HEARTBEAT, response),
-            Response::Leave(response) => encoded(LEAVE, response),
+            Response::Join(response) => encode_message(JOIN, response),
+            Response::Sync(response) => encode_message(SYNC, response),
+            Response::Heartbeat(response) => encode_message(HEARTBEAT, response),
+            Response::Leave(response) => encode_message(LEAVE, response),
         }
     }
 
-    /// `None` if the bytes are no response.
+    /// Returns `None` if the bytes are not a valid response.
     pub fn decode(bytes: &[u8]) -> Option<Response> {
         let (&kind, fields) = bytes.split_first()?;
         let from = &mut Decoder::of_response(fields, version_of(kind));
         Some(match kind {
-            JOIN => Response::Join(next(from)?),
-            SYNC => Response::Sync(next(from)?),
-            HEARTBEAT => Response::Heartbeat(next(from)?),
-            LEAVE => Response::Leave(next(from)?),
+            JOIN => Response::Join(decode_field(from)?),
+            SYNC => Response::Sync(decode_field(from)?),
+            HEARTBEAT => Response::Heartbeat(decode_field(from)?),
+            LEAVE => Response::Leave(decode_field(from)?),
             _ => return None,
         })
     }
 }
 
-fn encoded(kind: u8, message: &impl Wire) -> Vec<u8> {
+fn encode_message(kind: u8, message: &impl Wire) -> Vec<u8> {
     let mut out = vec![kind];
     message.encode(version_of(kind), &mut out);
     out
 }
 
-fn next<T: Wire>(from: &mut Decoder<'_>) -> Option<T> {
+fn decode_field<T: Wire>(from: &mut Decoder<'_>) -> Option<T> {
     T::decode(from).ok()
 }
 
-/// Kafka's code for a refusal of the log.
-pub fn code_of(refusal: BadGroup) -> ErrorCode {
+/// Maps a refused group change to Kafka's error code.
+pub fn error_code_of(refusal: BadGroup) -> ErrorCode {
     match refusal {
         BadGroup::Unknown => ErrorCode::GROUP_ID_NOT_FOUND,
         BadGroup::Generation { .. } | BadGroup::NewTopic => ErrorCode::ILLEGAL_GENERATION,

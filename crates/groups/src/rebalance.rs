@@ -1,6 +1,10 @@
-//! Compares the sessions of a group with the generation in the log, and takes the next step to make them equal.
+//! Drives rebalances and enforces timeouts.
+//!
+//! After an event has changed a group, [`Group::advance`] compares its sessions with the generation in the replicated
+//! state. It then takes the next step to reconcile them: it starts a rebalance, proposes a change, or responds to the
+//! requests that were waiting for one.
 
-use crate::action::Context;
+use crate::action::EventContext;
 use crate::group::Group;
 use crate::message::Response;
 use crate::session::Session;
@@ -18,7 +22,7 @@ pub(crate) const INITIAL_REBALANCE_DELAY: Duration = Duration::from_millis(50);
 
 impl<R> Group<R> {
     /// Removes the members that have timed out. Returns whether the group needs [`Group::advance`].
-    pub fn expire(&mut self, context: &mut Context<'_, R>) -> bool {
+    pub fn expire(&mut self, context: &mut EventContext<'_, R>) -> bool {
         let now = context.now;
         let offered = self.offered_ids.len();
         self.offered_ids.retain(|_, until| now < *until);
@@ -26,8 +30,8 @@ impl<R> Group<R> {
             self.forecast.expire(now);
         }
 
-        let longest = self.sessions.values().map(|session| session.member.rebalance_timeout_ms).max();
-        let deadline = self.waits_since + Duration::from_millis(longest.unwrap_or(0).into());
+        let rebalance_timeout_ms = self.sessions.values().map(|session| session.member.rebalance_timeout_ms).max();
+        let deadline = self.waits_since + Duration::from_millis(rebalance_timeout_ms.unwrap_or(0).into());
         let is_late = !self.is_proposing && now >= deadline;
 
         let mut expired = Vec::new();
@@ -47,7 +51,7 @@ impl<R> Group<R> {
 
     /// Why the member has timed out, if it has. `is_late` says that the rebalance timeout has passed.
     fn timeout_reason(&self, session: &Session<R>, now: Duration, is_late: bool) -> Option<&'static str> {
-        let owes_join = self.is_rebalancing && session.joining.is_none();
+        let owes_join = self.is_rebalancing && session.pending_join.is_none();
         let owes_assignments =
             !self.is_rebalancing && !self.stored.is_assigned && session.member.id == self.stored.leader;
 
@@ -62,8 +66,8 @@ impl<R> Group<R> {
         }
     }
 
-    /// Only responds to syncs while a change of the group is under way.
-    pub fn advance(&mut self, context: &mut Context<'_, R>) {
+    /// Takes the next step of the rebalance protocol. While a proposal is in progress, it only responds to syncs.
+    pub fn advance(&mut self, context: &mut EventContext<'_, R>) {
         self.respond_to_syncs(context);
         if self.is_proposing {
             return;
@@ -88,7 +92,7 @@ impl<R> Group<R> {
             return self.propose(GroupChange::RemoveMembers { generation: self.stored.number, ids }, context);
         }
 
-        for (reply, response) in self.take_leaving() {
+        for (reply, response) in self.take_pending_leaves() {
             context.respond(Some(reply), || Response::Leave(response));
         }
         if !self.is_rebalancing {
@@ -96,12 +100,12 @@ impl<R> Group<R> {
         }
     }
 
-    fn begin_rebalance(&mut self, context: &mut Context<'_, R>) {
+    fn begin_rebalance(&mut self, context: &mut EventContext<'_, R>) {
         self.is_rebalancing = true;
         self.waits_since = context.now;
-        for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
+        for session in self.sessions.values_mut().filter(|session| session.pending_sync.is_some()) {
             session.last_seen = context.now;
-            context.respond(session.syncing.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+            context.respond(session.pending_sync.take(), || Response::sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
         }
     }
 
@@ -110,57 +114,61 @@ impl<R> Group<R> {
         if has_first_members && now < self.waits_since + INITIAL_REBALANCE_DELAY {
             return false;
         }
-        self.sessions.values().all(|session| session.joining.is_some())
+        self.sessions.values().all(|session| session.pending_join.is_some())
     }
 
     /// The ids of the members that the log still lists as present, but that have no session.
     fn departed_members(&self) -> Vec<String> {
         let has_session = |member: &GroupMember| {
-            self.sessions.contains_key(&member.id) || self.instance(member.instance_id.as_deref()).is_some()
+            self.sessions.contains_key(&member.id) || self.static_member_id(member.instance_id.as_deref()).is_some()
         };
-        self.stored.present().filter(|member| !has_session(member)).map(|member| member.id.clone()).collect()
+        self.stored.present_members().filter(|member| !has_session(member)).map(|member| member.id.clone()).collect()
     }
 
-    /// A rebalance starts when a member comes, goes or changes its subscription. A member can also ask for one: it
-    /// joins although it has its assignment, for example because its topic has more partitions. A static member that
-    /// has started again cannot know that it should have asked, so the group looks for partitions without an owner.
+    /// Whether a rebalance must start, which is the case when a member joins, leaves or changes its subscription.
+    ///
+    /// A member can also request one by rejoining while it has an assignment, for example because its topic has gained
+    /// partitions. A restarted static member may have missed such a change, so its join starts a rebalance if any
+    /// partition has no owner.
     fn needs_rebalance(&self, topics: &Topics) -> bool {
         let stored = &self.stored;
-        let has_restarted = |session: &Session<R>| session.is_restarted && session.joining.is_some();
+        let has_restarted = |session: &Session<R>| session.is_restarted && session.pending_join.is_some();
         if self.sessions.values().any(has_restarted) && has_partition_without_owner(stored, topics) {
             return true;
         }
 
         let continues = |session: &Session<R>| {
-            let asks = stored.is_assigned && session.joining.is_some() && !session.is_restarted;
+            let requests_rebalance = stored.is_assigned && session.pending_join.is_some() && !session.is_restarted;
             let is_unchanged = |member: &GroupMember| {
                 let has_same_protocols = session.is_restarted || session.member.protocols == member.protocols;
                 has_same_protocols && session.has_subscription_of(member, stored)
             };
-            !asks && self.predecessor(session).is_some_and(is_unchanged)
+            !requests_rebalance && self.predecessor(session).is_some_and(is_unchanged)
         };
 
         let has_other_type = !self.sessions.is_empty() && self.protocol_type != stored.protocol_type;
         has_other_type || self.sessions.len() != stored.members.len() || !self.sessions.values().all(continues)
     }
 
-    /// The member of the generation that this session stands for.
+    /// Returns the stored member that this session continues: the one with the same id or, for a restarted static
+    /// member, the same instance id.
     fn predecessor(&self, session: &Session<R>) -> Option<&GroupMember> {
-        // The assignments that are being computed name the old id.
+        // A member cannot be replaced while the assignments are being computed, because they refer to its old id.
         let may_replace = session.is_restarted && self.stored.is_assigned;
         let instance_id = session.member.instance_id.as_deref().filter(|_| may_replace);
         self.stored.member(&session.member.id).or_else(|| self.stored.static_member(instance_id?))
     }
 
-    /// The protocol is the one that most members prefer, of those that all support.
-    fn next_generation(&self, context: &Context<'_, R>) -> Generation {
+    /// Builds the next generation from the sessions. Among the protocols that all members support, the one that most
+    /// members prefer is chosen.
+    fn next_generation(&self, context: &EventContext<'_, R>) -> Generation {
         let first = self.sessions.values().next().map_or(&[][..], |first| &first.member.protocols);
         let common: Vec<_> = first.iter().filter(|name| self.sessions.values().all(|it| it.supports(name))).collect();
         let votes = |name: &String| {
             let preferences = self.sessions.values().filter_map(|session| session.preferred(&common));
             preferences.filter(|preferred| *preferred == name).count()
         };
-        // In a tie, `max_by_key` takes the last one. So the order of the first member decides.
+        // `max_by_key` returns the last maximum, so reversing lets the first member's preference break a tie.
         let protocol = common.iter().rev().max_by_key(|name| votes(name)).map_or("", |name| name.as_str());
 
         let leader = self.sessions.get_key_value(&self.stored.leader).or(self.sessions.first_key_value());
@@ -169,23 +177,23 @@ impl<R> Group<R> {
             protocol_type: self.protocol_type.clone(),
             protocol: protocol.to_owned(),
             leader: leader.map(|(id, _)| id.clone()).unwrap_or_default(),
-            members: self.sessions.values().map(|session| session.stored(protocol)).collect(),
+            members: self.sessions.values().map(|session| session.to_stored_member(protocol)).collect(),
             is_assigned: false,
             expected_bytes: if self.has_new_members() { self.expected_bytes(context) } else { 0 },
         }
     }
 
     /// Responds to the waiting syncs if the log has the assignments.
-    fn respond_to_syncs(&mut self, context: &mut Context<'_, R>) {
+    fn respond_to_syncs(&mut self, context: &mut EventContext<'_, R>) {
         if !self.stored.is_assigned {
             return;
         }
 
-        for session in self.sessions.values_mut().filter(|session| session.syncing.is_some()) {
+        for session in self.sessions.values_mut().filter(|session| session.pending_sync.is_some()) {
             let Some(member) = self.stored.member(&session.member.id) else { continue };
             let assignment = Bytes::copy_from_slice(&member.assignment);
             session.last_seen = context.now;
-            context.respond(session.syncing.take(), || {
+            context.respond(session.pending_sync.take(), || {
                 Response::Sync(SyncGroupResponse {
                     protocol_type: Some(self.stored.protocol_type.clone()),
                     protocol: Some(self.stored.protocol.clone()),
@@ -196,15 +204,15 @@ impl<R> Group<R> {
         }
     }
 
-    /// Responds to the waiting joins from the log. A restarted member first needs its new id there.
-    fn respond_to_joins(&mut self, context: &mut Context<'_, R>) {
+    /// Responds to pending joins with the stored generation. For a restarted static member, first proposes its new id.
+    fn respond_to_joins(&mut self, context: &mut EventContext<'_, R>) {
         let stored = self.stored.clone();
         for session in self.sessions.values_mut() {
             let Some(member) = stored.member(&session.member.id) else { continue };
-            if session.joining.is_some() {
+            if session.pending_join.is_some() {
                 session.last_seen = context.now;
             }
-            context.respond(session.joining.take(), || Response::Join(joined(&stored, member)));
+            context.respond(session.pending_join.take(), || Response::Join(join_response(&stored, member)));
         }
 
         let restarted = self.sessions.values().find(|session| stored.member(&session.member.id).is_none());
@@ -213,7 +221,7 @@ impl<R> Group<R> {
         {
             let generation = stored.number;
             let old_id = old.id.clone();
-            let member = session.stored(&stored.protocol);
+            let member = session.to_stored_member(&stored.protocol);
             self.propose(GroupChange::ReplaceMember { generation, old_id, member }, context);
         }
     }
@@ -238,9 +246,11 @@ fn has_partition_without_owner(generation: &Generation, topics: &Topics) -> bool
     owned.iter().any(|(name, numbers)| numbers.len() < partitions(name))
 }
 
-/// Only the leader gets the members. A restarted leader gets them, too, because only the leader notices added
-/// partitions. The group ignores its new assignments.
-fn joined(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
+/// Builds a successful JoinGroup response, which lists the members only for the group leader.
+///
+/// A restarted leader receives the list too, because it needs the subscriptions to notice added partitions. The
+/// assignments that it then computes are ignored.
+fn join_response(generation: &Generation, member: &GroupMember) -> JoinGroupResponse {
     let leads = generation.leader == member.id;
     let members = generation.members.iter().filter(|_| leads).map(|member| JoinedMember {
         member_id: member.id.clone(),

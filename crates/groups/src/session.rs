@@ -1,4 +1,5 @@
-//! The state of a live member in the coordinator's memory.
+//! [`Session`]: the coordinator's in-memory state of one live group member. Sessions are not replicated; a new leader
+//! rebuilds them from the stored generation.
 
 use bytes::Bytes;
 use seedlog_kafka::consumer::{self, Subscription};
@@ -6,24 +7,26 @@ use seedlog_state::groups::{Generation, GroupMember};
 use std::time::Duration;
 
 pub(crate) struct Session<R> {
-    /// Without subscription and assignment.
+    /// The member's identity and settings. Its `subscription` and `assignment` fields are empty.
     pub member: GroupMember,
     /// One for each protocol of the member.
     pub subscriptions: Vec<Bytes>,
     /// When the last request arrived or completed.
     pub last_seen: Duration,
-    /// The requests that wait.
-    pub joining: Option<R>,
-    pub syncing: Option<R>,
-    /// This static member has started again, and may keep its assignment.
+    /// The reply handles of the member's unanswered JoinGroup and SyncGroup requests.
+    pub pending_join: Option<R>,
+    pub pending_sync: Option<R>,
+    /// Whether this is a static member that has restarted, and may keep its assignment.
     pub is_restarted: bool,
-    /// For a member that prefers a sticky strategy: its size without the partitions that it owns.
+    /// If the member prefers a sticky strategy, its size excluding the owned partitions that its subscription lists.
+    /// `size.rs` estimates those separately.
     pub sticky_bytes: Option<usize>,
 }
 
 impl<R> Session<R> {
-    /// The log has the subscription for only one protocol. The member sends all of them before its next generation.
-    pub fn of(stored: &GroupMember, now: Duration) -> Session<R> {
+    /// Rebuilds the session of a stored member. Only the subscription for the chosen protocol is stored, so it stands
+    /// in for the others until the member rejoins.
+    pub fn from_stored(stored: &GroupMember, now: Duration) -> Session<R> {
         let subscriptions = vec![Bytes::copy_from_slice(&stored.subscription); stored.protocols.len()];
         let member = GroupMember { subscription: Vec::new(), assignment: Vec::new(), ..stored.clone() };
         Session::new(member, subscriptions, now)
@@ -37,17 +40,18 @@ impl<R> Session<R> {
             member,
             subscriptions,
             last_seen: now,
-            joining: None,
-            syncing: None,
+            pending_join: None,
+            pending_sync: None,
             is_restarted: false,
             sticky_bytes,
         }
     }
 
-    /// A member cannot send heartbeats while its request waits.
+    /// Whether the session has timed out. It never does while a request is pending, because the member cannot send
+    /// heartbeats then.
     pub fn has_expired(&self, now: Duration) -> bool {
         let timeout = Duration::from_millis(self.member.session_timeout_ms.into());
-        self.joining.is_none() && self.syncing.is_none() && now >= self.last_seen + timeout
+        self.pending_join.is_none() && self.pending_sync.is_none() && now >= self.last_seen + timeout
     }
 
     pub fn supports(&self, protocol: &str) -> bool {
@@ -65,12 +69,12 @@ impl<R> Session<R> {
     }
 
     /// The member as the log stores it.
-    pub fn stored(&self, protocol: &str) -> GroupMember {
+    pub fn to_stored_member(&self, protocol: &str) -> GroupMember {
         let subscription = self.subscription(protocol).map(|bytes| bytes.to_vec()).unwrap_or_default();
         GroupMember { subscription, ..self.member.clone() }
     }
 
-    /// Whether this member wants what `stored` wanted in the generation.
+    /// Whether this session has the same subscription as `stored` had in `generation`.
     pub fn has_subscription_of(&self, stored: &GroupMember, generation: &Generation) -> bool {
         let Some(own) = self.subscription(&generation.protocol) else { return false };
         if *own == stored.subscription {
@@ -82,12 +86,13 @@ impl<R> Session<R> {
             topics.sort();
             Some(topics)
         };
-        // After a restart, a consumer owns no partitions, so the bytes differ.
+        // A restarted consumer owns no partitions, which changes its encoded subscription. Compare only the topics
+        // then.
         let by_topics = self.is_restarted && generation.protocol_type == consumer::PROTOCOL_TYPE;
         by_topics && topics(own).is_some_and(|own| Some(own) == topics(&stored.subscription))
     }
 
-    /// The most bytes that the member needs in a generation without assignments.
+    /// An upper bound for the member's size in a stored generation, excluding its assignment.
     pub fn stored_bytes(&self) -> usize {
         self.member.bytes() + self.subscriptions.iter().map(Bytes::len).max().unwrap_or(0)
     }

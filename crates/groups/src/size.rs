@@ -1,10 +1,10 @@
-//! Forecasts the space that a group will need in the log.
+//! Estimates how much space a consumer group will need in the replicated state.
 //!
-//! A join is the last moment at which a refusal is harmless. Later, it would stop the assignments or the commits of all
-//! members. So a new member is admitted only if these are expected to fit, and its first generation reserves their
-//! space.
+//! Refusing a join affects only one member, whereas hitting a limit later would block the assignments or offset commits
+//! of the whole group. A new member is therefore admitted only if those are expected to fit, and its first generation
+//! reserves space for them.
 
-use crate::action::Context;
+use crate::action::EventContext;
 use crate::session::Session;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_state::groups::OFFSET_BYTES;
@@ -12,29 +12,30 @@ use seedlog_state::topics::{TopicId, Topics};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// What a topic besides its name, and a partition, take in an assignment.
+/// The encoded size of a topic in an assignment, excluding its name and partitions.
 const TOPIC_BYTES: usize = 6;
 const PARTITION_BYTES: usize = 4;
 /// A group without members remembers its oversized assignments for this time.
-const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+const OVERSIZE_RETENTION: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Default)]
-pub(crate) struct Forecast {
+pub(crate) struct SizeForecast {
     /// The topics to which members have subscribed.
     topics: BTreeSet<TopicId>,
-    /// The average of the last assignments that did not fit, and when they came. 0 if all have fitted.
+    /// The average size per member of the last assignments that were refused as too large, or 0 if there were none.
     assignment_bytes: usize,
+    /// When those assignments were refused.
     assigned_at: Duration,
 }
 
-impl Forecast {
-    /// The forecast if `session` joins.
-    pub fn with<R>(&self, session: &Session<R>, protocol_type: &str, topics: &Topics) -> Forecast {
+impl SizeForecast {
+    /// Returns a forecast that also covers the topics to which `session` subscribes.
+    pub fn with_session<R>(&self, session: &Session<R>, protocol_type: &str, topics: &Topics) -> SizeForecast {
         let own = session.subscriptions.first().filter(|_| protocol_type == consumer::PROTOCOL_TYPE);
         let own = own.and_then(|bytes| consumer::decode::<Subscription>(bytes)).unwrap_or_default();
         let earlier = self.topics.iter().copied().filter(|id| topics.get(*id).is_some());
         let subscribed = own.topics.iter().filter_map(|name| topics.find(name));
-        Forecast { topics: subscribed.chain(earlier).collect(), ..*self }
+        SizeForecast { topics: subscribed.chain(earlier).collect(), ..*self }
     }
 
     /// The space for these members, their assignments, and the offsets that they have not committed yet.
@@ -42,8 +43,10 @@ impl Forecast {
         &self,
         sessions: impl Iterator<Item = &'a Session<R>>,
         protocol_type: &str,
-        context: &Context<'_, R>,
+        context: &EventContext<'_, R>,
     ) -> usize {
+        // Compute two estimates and use the larger one: `expected` predicts the subscriptions after the next rebalance,
+        // and `present` takes them as they are now.
         let mut expected = 0;
         let mut present = 0;
         let mut sticky_members = 0;
@@ -54,14 +57,15 @@ impl Forecast {
             sticky_members += usize::from(session.sticky_bytes.is_some());
         }
 
-        let stored = context.log.get(context.name);
+        let stored = context.stored_groups.get(context.name);
         let lacks_offset = |id: &&u32| stored.is_none_or(|group| !group.offsets.contains_key(id));
         let mut offsets = 0;
         for topic in self.topics.iter().filter_map(|id| context.topics.get(*id)) {
             let partitions = topic.partitions.len();
             expected += partitions * PARTITION_BYTES;
             if sticky_members > 0 {
-                // Their next subscriptions repeat their assignments twice: as owned partitions, and as user data.
+                // A sticky member's next subscription contains its assignment twice: as owned partitions and as user
+                // data.
                 let names = partitions.min(sticky_members) * (topic.name.len() + TOPIC_BYTES);
                 expected += 2 * (names + partitions * PARTITION_BYTES);
             }
@@ -71,18 +75,18 @@ impl Forecast {
     }
 
     /// Notes that assignments of `bytes` for each member did not fit.
-    pub fn note_assignments(&mut self, bytes: usize, now: Duration) {
+    pub fn note_oversized_assignments(&mut self, bytes: usize, now: Duration) {
         self.assignment_bytes = bytes;
         self.assigned_at = now;
     }
 
-    pub fn knows_assignments(&self) -> bool {
+    pub fn has_oversized_assignments(&self) -> bool {
         self.assignment_bytes > 0
     }
 
-    /// Call this while the group has no members.
+    /// Forgets the oversized assignments after [`OVERSIZE_RETENTION`]. Call this only while the group has no members.
     pub fn expire(&mut self, now: Duration) {
-        if now >= self.assigned_at + REMEMBERED_FOR {
+        if now >= self.assigned_at + OVERSIZE_RETENTION {
             self.assignment_bytes = 0;
         }
     }

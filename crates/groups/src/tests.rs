@@ -1,9 +1,9 @@
 use crate::rebalance::INITIAL_REBALANCE_DELAY;
-use crate::{Action, Client, Coordinator, Event, Proposed, Request, Response};
+use crate::{Action, Coordinator, Event, JoiningClient, ProposalResult, Request, Response};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_kafka::messages::*;
-use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use seedlog_state::groups::GroupChange;
 use seedlog_state::limits::StateLimits;
 use seedlog_state::refusal::Refusal;
@@ -65,7 +65,7 @@ impl Cluster {
                     self.responses.insert(id, response);
                 }
                 Action::Propose { change, .. } => assert_eq!(self.proposed.replace(change), None),
-                Action::Removed { .. } => {}
+                Action::LogRemoval { .. } => {}
             }
         }
         self.coordinator.check_invariants().unwrap();
@@ -77,17 +77,18 @@ impl Cluster {
         self.handle(Event::Request(Request::decode(&request.encode()).unwrap(), id));
     }
 
-    fn append(&mut self) -> Proposed {
+    fn append(&mut self) -> ProposalResult {
         let payload = Command::Group { name: "g".into(), change: self.proposed.take().unwrap() }.encode().into();
-        match self.log.apply(&Entry { id: EntryId::default(), kind: Kind::Command, time_ms: 0, payload }).unwrap() {
-            Outcome::Refused(Refusal::Group(refusal)) => Proposed::Refused(refusal),
-            _ => Proposed::Applied,
+        match self.log.apply(&Entry { id: EntryId::default(), kind: EntryKind::Command, time_ms: 0, payload }).unwrap()
+        {
+            Outcome::Refused(Refusal::Group(refusal)) => ProposalResult::Refused(refusal),
+            _ => ProposalResult::Applied,
         }
     }
 
     fn apply(&mut self) {
         let result = self.append();
-        self.handle(Event::Proposed { group: "g".into(), result });
+        self.handle(Event::ProposalFinished { group: "g".into(), result });
     }
 
     fn pass(&mut self, time: Duration) {
@@ -95,7 +96,7 @@ impl Cluster {
         self.handle(Event::Tick);
     }
 
-    fn join_with(&mut self, id: &'static str, change: impl FnOnce(&mut JoinGroupRequest, &mut Client)) {
+    fn join_with(&mut self, id: &'static str, change: impl FnOnce(&mut JoinGroupRequest, &mut JoiningClient)) {
         let mut request = JoinGroupRequest {
             group: "g".into(),
             session_timeout_ms: SESSION.as_millis() as i32,
@@ -104,7 +105,7 @@ impl Cluster {
             protocols: vec![GroupProtocol { name: "range".into(), ..Default::default() }],
             ..Default::default()
         };
-        let mut client = Client { new_member_id: id.into(), ..Client::default() };
+        let mut client = JoiningClient { new_member_id: id.into(), ..JoiningClient::default() };
         change(&mut request, &mut client);
         self.send(id, Request::Join(request, client));
     }
@@ -225,7 +226,7 @@ fn a_static_member_keeps_its_assignment_over_a_restart_unless_its_topics_change(
 fn the_restart_of_a_static_member_starts_a_rebalance_if_a_partition_has_no_owner() {
     let mut cluster = Cluster::with(&["a1", "b"], Some("a"));
     let payload = Command::CreateTopic { name: "t".into(), settings: Default::default() }.encode().into();
-    cluster.log.apply(&Entry { id: EntryId::default(), kind: Kind::Command, time_ms: 0, payload }).unwrap();
+    cluster.log.apply(&Entry { id: EntryId::default(), kind: EntryKind::Command, time_ms: 0, payload }).unwrap();
     assert_eq!(cluster.heartbeat("b", 2), ErrorCode::NONE);
     cluster.join("a2", true, Some("a"), "t");
     assert_eq!(cluster.heartbeat("b", 2), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -275,7 +276,7 @@ fn a_generation_that_is_applied_after_its_proposal_was_given_up_counts() {
     let mut cluster = Cluster::with(&["a"], None);
     cluster.join("b", true, None, "t");
     cluster.join("a", false, None, "t");
-    cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("no response".into()) });
+    cluster.handle(Event::ProposalFinished { group: "g".into(), result: ProposalResult::Failed("no response".into()) });
     assert_eq!(cluster.responses["b"].error(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
     cluster.append();
     cluster.join("b", false, None, "t");
@@ -289,7 +290,10 @@ fn a_new_member_learns_why_the_log_takes_no_generation_and_may_try_again_with_it
         cluster.join("a", is_new, None, "t");
         cluster.pass(INITIAL_REBALANCE_DELAY);
         cluster.proposed.take().unwrap();
-        cluster.handle(Event::Proposed { group: "g".into(), result: Proposed::Failed("the disk is full".into()) });
+        cluster.handle(Event::ProposalFinished {
+            group: "g".into(),
+            result: ProposalResult::Failed("the disk is full".into()),
+        });
         let Response::Join(refused) = &cluster.responses["a"] else { panic!() };
         assert!(refused.error.is_retriable() && refused.protocol.ends_with("the disk is full"), "{refused:?}");
     }
@@ -297,7 +301,7 @@ fn a_new_member_learns_why_the_log_takes_no_generation_and_may_try_again_with_it
 
 #[test]
 fn a_refused_member_learns_the_limit_and_starts_no_rebalance() {
-    type Change = fn(&mut JoinGroupRequest, &mut Client);
+    type Change = fn(&mut JoinGroupRequest, &mut JoiningClient);
     let cases: [(Change, _, _); 4] = [
         (|it, _| it.session_timeout_ms = 999, ErrorCode::INVALID_SESSION_TIMEOUT, "999 ms, expected 1000"),
         (|it, _| it.protocols[0].name = "x".into(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "[\"range\"]"),
@@ -306,7 +310,7 @@ fn a_refused_member_learns_the_limit_and_starts_no_rebalance() {
             ErrorCode::GROUP_MAX_SIZE_REACHED,
             "is 500000",
         ),
-        (|_, client| client.joins_twice = true, ErrorCode::MEMBER_ID_REQUIRED, ""),
+        (|_, client| client.supports_member_id_required = true, ErrorCode::MEMBER_ID_REQUIRED, ""),
     ];
     for (change, code, reason) in cases {
         let mut cluster = Cluster::with(&["a"], None);

@@ -1,4 +1,5 @@
-//! The APIs that seedlog serves.
+//! The table of the Kafka APIs and versions that seedlog supports, from which [`Api`] is generated. A *flexible*
+//! version uses the compact encoding of KIP-482 (see `wire.rs`).
 
 use crate::messages;
 use crate::wire::{Version, Wire};
@@ -10,14 +11,14 @@ pub trait Request: Wire {
     type Response: Wire;
 }
 
-/// The first flexible version of an API that has none.
-const NEVER: i16 = i16::MAX;
+/// Stands in for the first flexible version of an API that always uses the classic encoding.
+const NEVER_FLEXIBLE: i16 = i16::MAX;
 
 /// Passes the table of the APIs to a macro: name, key, versions, first flexible version, request and response.
 macro_rules! with_apis {
-    ($user:ident) => {
-        $user! {
-            // A node refuses the versions 0 to 2. Old librdkafka compresses only if the list has version 0.
+    ($callback:ident) => {
+        $callback! {
+            // Versions 0 to 2 are advertised but refused: old librdkafka compresses only if version 0 is listed.
             Produce = 0, 0..=9, 9, ProduceRequest, ProduceResponse;
             Fetch = 1, 4..=13, 12, FetchRequest, FetchResponse;
             ListOffsets = 2, 0..=7, 6, ListOffsetsRequest, ListOffsetsResponse;
@@ -31,7 +32,7 @@ macro_rules! with_apis {
             SyncGroup = 14, 0..=5, 4, SyncGroupRequest, SyncGroupResponse;
             DescribeGroups = 15, 0..=6, 5, DescribeGroupsRequest, DescribeGroupsResponse;
             ListGroups = 16, 0..=5, 3, ListGroupsRequest, ListGroupsResponse;
-            SaslHandshake = 17, 0..=1, NEVER, SaslHandshakeRequest, SaslHandshakeResponse;
+            SaslHandshake = 17, 0..=1, NEVER_FLEXIBLE, SaslHandshakeRequest, SaslHandshakeResponse;
             ApiVersions = 18, 0..=4, 3, ApiVersionsRequest, ApiVersionsResponse;
             CreateTopics = 19, 0..=7, 5, CreateTopicsRequest, CreateTopicsResponse;
             DeleteTopics = 20, 0..=6, 4, DeleteTopicsRequest, DeleteTopicsResponse;
@@ -53,7 +54,7 @@ macro_rules! with_apis {
             IncrementalAlterConfigs = 44, 0..=1, 1, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
             ListPartitionReassignments = 46, 0..=0, 0,
                 ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
-            OffsetDelete = 47, 0..=0, NEVER, OffsetDeleteRequest, OffsetDeleteResponse;
+            OffsetDelete = 47, 0..=0, NEVER_FLEXIBLE, OffsetDeleteRequest, OffsetDeleteResponse;
             DescribeClientQuotas = 48, 0..=1, 1, DescribeClientQuotasRequest, DescribeClientQuotasResponse;
             DescribeUserScramCredentials = 50, 0..=0, 0,
                 DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;

@@ -5,9 +5,10 @@ use crate::wire::{BadMessage, Decoder, Length, Version, Wire};
 use bytes::Bytes;
 use seedlog_records::Batch;
 
-/// Base offset and length, which come before the bytes that the length counts.
+/// The size of a batch's first two fields, base offset and length, which the length does not include.
 const PREFIX_BYTES: usize = 12;
-/// With this leader epoch, a client never asks where an epoch ended. A stale response would make it skip records.
+/// The leader epoch of every batch. It keeps clients from sending OffsetForLeaderEpoch, where a stale response would
+/// make them skip records.
 const NO_LEADER_EPOCH: i32 = -1;
 
 /// Whole batches, each with the offset of its first record. The encoding writes this offset into the batch's header.

@@ -25,8 +25,8 @@ messages! {
 }
 
 impl Subscription {
-    /// Only a cooperative strategy gets the later fields. Sarama 1.22 refuses them, and the cooperative strategy of
-    /// librdkafka crashes without them.
+    /// Encodes the subscription. `owned` and `generation` are included only for a cooperative strategy: Sarama 1.22
+    /// rejects them, whereas librdkafka's cooperative strategy crashes without them.
     pub fn to_bytes(&self, is_cooperative: bool) -> Bytes {
         encode(self, if is_cooperative { 2 } else { 0 })
     }
@@ -44,7 +44,7 @@ fn encode(message: &impl Wire, version: i16) -> Bytes {
     out.into()
 }
 
-/// `None` if the bytes are no such message.
+/// Decodes a [`Subscription`] or an [`Assignment`]. Returns `None` if the bytes are invalid.
 pub fn decode<M: Wire>(bytes: &[u8]) -> Option<M> {
     let (version, rest) = bytes.split_first_chunk()?;
     M::decode(&mut Decoder::of_request(rest, Version::classic(i16::from_be_bytes(*version)))).ok()

@@ -4,7 +4,7 @@ use crate::output::Output;
 use crate::wire::{BadMessage, Decoder, Version, Wire};
 use std::fmt;
 
-/// The default is [`ErrorCode::NONE`].
+/// An error code of the Kafka protocol. The default is [`ErrorCode::NONE`].
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct ErrorCode(pub i16);
 

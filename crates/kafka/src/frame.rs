@@ -1,4 +1,4 @@
-//! The frames on a connection. A node responds in the order of the requests.
+//! Frames Kafka requests and responses with their length and header. Responses are sent in the order of the requests.
 //!
 //! ```text
 //! request:  | length i32 | API key i16 | version i16 | correlation id i32 | client id | tagged fields | message |
@@ -27,12 +27,12 @@ impl RequestHeader {
     pub const VERSION: Version = Version::classic(0);
 }
 
-/// A whole frame, with its length.
+/// Encodes a request, including its length and header.
 pub fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32, client_id: &str) -> Vec<u8> {
     let client_id = Some(client_id.to_owned());
     let header = RequestHeader { api_key: R::API as i16, version, correlation_id, client_id };
     let version = R::API.version(version);
-    frame(|out| {
+    build_frame(|out| {
         header.encode(RequestHeader::VERSION, out);
         encode_no_tags(version, out);
         request.encode_tagged(version, out);
@@ -40,10 +40,11 @@ pub fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32,
     .concat()
 }
 
-/// A whole frame, with its length, in parts that share the memory of large record batches.
+/// Encodes a response, including its length and header, as buffers for a vectored write. Large record batches are not
+/// copied.
 pub fn response_frame(api: Api, response: &impl Wire, version: i16, correlation_id: i32) -> Vec<Bytes> {
     let version = api.version(version);
-    frame(|out| {
+    build_frame(|out| {
         correlation_id.encode(version, out);
         if has_response_tags(api) {
             encode_no_tags(version, out);
@@ -55,7 +56,7 @@ pub fn response_frame(api: Api, response: &impl Wire, version: i16, correlation_
 /// Decodes the bytes that follow the correlation id in the response to an `R`.
 ///
 /// # Errors
-/// The first fault of the bytes.
+/// If the bytes are truncated or invalid, or exceed a limit.
 pub fn decode_response<R: Request>(bytes: &[u8], version: i16) -> Result<R::Response, BadMessage> {
     let mut decoder = Decoder::of_response(bytes, R::API.version(version));
     if has_response_tags(R::API) {
@@ -64,12 +65,13 @@ pub fn decode_response<R: Request>(bytes: &[u8], version: i16) -> Result<R::Resp
     R::Response::decode_tagged(&mut decoder)
 }
 
-/// A client reads the response to ApiVersions before it knows which encodings the node has.
+/// Whether the response header has tagged fields in flexible versions. That of ApiVersions never does, because a client
+/// must read it before it knows which versions the node supports.
 fn has_response_tags(api: Api) -> bool {
     api != Api::ApiVersions
 }
 
-fn frame(write: impl FnOnce(&mut FrameParts)) -> Vec<Bytes> {
+fn build_frame(write: impl FnOnce(&mut FrameParts)) -> Vec<Bytes> {
     let mut out = FrameParts::new();
     write(&mut out);
     out.finish()

@@ -1,7 +1,7 @@
 //! The requests and responses of the Kafka protocol. This crate has no I/O and no clock.
 //!
-//! [`Api`] lists the APIs and their versions. Each message is a struct that implements [`Wire`]. The decoder takes
-//! memory only for bytes that it has.
+//! [`Api`] lists the APIs and their versions. Each message is a struct that implements [`Wire`]. The decoder allocates
+//! memory only for data that is present, and never trusts a declared length.
 //!
 //! Source: the "Kafka protocol guide" of Apache Kafka.
 

@@ -1,10 +1,11 @@
-//! Where a message is encoded to: one buffer, or parts for a vectored write.
+//! [`Output`]: the destination of an encoded message, which is either one buffer or a list of parts for a vectored
+//! write.
 
 use bytes::{Bytes, BytesMut};
 
-/// From this length on, bytes become a part of their own. A copy of fewer costs less than a further part.
+/// Shared bytes of at least this length become a separate part. Shorter ones are cheaper to copy.
 const SHARED_FROM_BYTES: usize = 4 << 10;
-/// A full buffer of this size becomes a part, because growing it would copy it again.
+/// The size at which a new buffer is started, because growing the current one would copy its contents.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Takes the bytes of a message in their order.
@@ -25,9 +26,10 @@ impl Output for Vec<u8> {
 
 /// A frame that shares the memory of large record batches.
 pub(crate) struct FrameParts {
-    /// The first part, which begins with room for the length. `None` while it is `current`.
+    /// The first part, which stays mutable so that the frame's length can be filled in. `None` until it is complete.
     head: Option<BytesMut>,
-    further: Vec<Bytes>,
+    later_parts: Vec<Bytes>,
+    /// The part that is being written.
     current: BytesMut,
 }
 
@@ -35,20 +37,20 @@ impl FrameParts {
     pub fn new() -> FrameParts {
         let mut current = BytesMut::with_capacity(128);
         current.resize(size_of::<i32>(), 0);
-        FrameParts { head: None, further: Vec::new(), current }
+        FrameParts { head: None, later_parts: Vec::new(), current }
     }
 
     fn end_part(&mut self) {
         let part = self.current.split();
         match self.head {
             None => self.head = Some(part),
-            Some(_) => self.further.push(part.freeze()),
+            Some(_) => self.later_parts.push(part.freeze()),
         }
     }
 
-    /// Fills in the length.
+    /// Fills in the frame's length, and returns all parts in order.
     pub fn finish(self) -> Vec<Bytes> {
-        let FrameParts { head, further: mut parts, current } = self;
+        let FrameParts { head, later_parts: mut parts, current } = self;
         let mut head = match head {
             None => current,
             Some(head) => {
@@ -80,7 +82,7 @@ impl Output for FrameParts {
             return self.append(&bytes[from..]);
         }
         self.end_part();
-        self.further.push(bytes.slice(from..));
+        self.later_parts.push(bytes.slice(from..));
     }
 }
 

@@ -1,4 +1,5 @@
-//! The types of fields. Fixed-size numbers are big endian.
+//! Encodes and decodes the field types of the Kafka protocol, and defines the macro that declares messages. Each API
+//! version uses either the classic or the flexible encoding. Fixed-size numbers are big endian.
 //!
 //! ```text
 //!           classic (-1 means null)       flexible (0 means null)
@@ -17,8 +18,8 @@
 use crate::output::Output;
 use bytes::Bytes;
 
-/// The most array elements and tagged fields in a request. That is enough to change each setting of each topic, as
-/// MirrorMaker does. A node allows this many for each GiB of its memory.
+/// The maximum number of array elements and tagged fields in a request, per GiB of the node's memory. It is enough to
+/// change every setting of every topic, as MirrorMaker does.
 pub const ELEMENTS_MAX: usize = 40_000;
 
 /// Why bytes are not a valid message.
@@ -67,7 +68,7 @@ pub trait Wire: Sized {
     /// Fields that the decoder's version lacks get their default values.
     ///
     /// # Errors
-    /// The first fault of the bytes.
+    /// If the bytes are truncated or invalid, or exceed a limit.
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage>;
 
     /// As [`Wire::encode`], and ends a struct with an empty list of tagged fields.
@@ -81,7 +82,7 @@ pub trait Wire: Sized {
     /// As [`Wire::decode`], and skips the tagged fields at the end of a struct.
     ///
     /// # Errors
-    /// The first fault of the bytes.
+    /// If the bytes are truncated or invalid, or exceed a limit.
     fn decode_tagged(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
         let value = Self::decode(from)?;
         if Self::IS_STRUCT {
@@ -167,7 +168,7 @@ impl<'a> Decoder<'a> {
     }
 }
 
-const NULL: BadMessage = BadMessage::Length { found: -1 };
+const UNEXPECTED_NULL: BadMessage = BadMessage::Length { found: -1 };
 
 macro_rules! numbers {
     ($($number:ty),*) => {$(
@@ -266,7 +267,7 @@ impl Wire for String {
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
-        Option::<String>::decode(from)?.ok_or(NULL)
+        Option::<String>::decode(from)?.ok_or(UNEXPECTED_NULL)
     }
 }
 
@@ -312,7 +313,7 @@ impl<T: Wire> Wire for Vec<T> {
     }
 
     fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
-        Option::<Vec<T>>::decode(from)?.ok_or(NULL)
+        Option::<Vec<T>>::decode(from)?.ok_or(UNEXPECTED_NULL)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Files that are always replaced as a whole, such as `vote`, `start`, `identity`, and the `.state` of a segment.
+//! Checksummed files that are replaced atomically, by writing a temporary file and renaming it. Examples are `vote`,
+//! `start`, `identity`, and the `.state` file of a segment.
 //!
 //! ```text
 //! | magic 8 bytes | length of the body u32 | CRC-32C of magic, length and body u32 | body |
@@ -50,7 +51,7 @@ pub fn read(disk: &dyn Disk, path: &Path, magic: [u8; 8]) -> Result<Option<Vec<u
 /// Checks a file whatever its magic is.
 ///
 /// # Errors
-/// As [`read`].
+/// The same as for [`read`].
 pub fn check(disk: &dyn Disk, path: &Path) -> Result<(), OpenError> {
     read_any(disk, path, None).map(drop)
 }
@@ -85,7 +86,7 @@ pub(crate) fn temporary_path(path: &Path) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// The bytes of such a file.
+/// Returns the content of a file: the header, followed by `body`.
 pub fn encode(magic: [u8; 8], body: &[u8]) -> Vec<u8> {
     let mut out = magic.to_vec();
     out.extend_from_slice(&(body.len() as u32).to_le_bytes());
@@ -101,7 +102,7 @@ fn crc(head: &[u8], body: &[u8]) -> u32 {
     digest.finalize() as u32
 }
 
-/// The body of a file with these bytes, whatever its magic is if `magic` is `None`.
+/// Checks the content of a file, and returns its body. Accepts any magic if `magic` is `None`.
 ///
 /// # Errors
 /// The reason, if the bytes are damaged or belong to another kind of file.

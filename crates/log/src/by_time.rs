@@ -1,45 +1,45 @@
 //! Narrows a search by the timestamps that producers gave to their records.
 //!
-//! These timestamps have no order. But each extent and each closed segment knows the largest timestamp of a partition's
-//! records in it, so a search reads only those that can have a match.
+//! These timestamps are not ordered, so a binary search over the records is impossible. However, the log stores a
+//! partition's largest timestamp for each extent and closed segment, so a search can skip those without a match.
 
 use crate::error::ReadError;
 use crate::reader::Reader;
-use crate::segments::first_without;
-use seedlog_state::cleaner::Location;
+use crate::segments::try_partition_point;
+use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::PartitionState;
 use std::ops::Range;
 
-/// The records of a partition in one segment or extent.
+/// The records of a partition in one segment or extent that may contain a match.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stretch {
+pub struct CandidateRange {
     pub offsets: Range<u64>,
-    /// No record has a larger timestamp, in milliseconds since 1970. All of them may have smaller ones.
+    /// An upper bound for the timestamps of the records, in milliseconds since 1970.
     pub timestamp_ms_max: u64,
 }
 
 impl Reader {
-    /// The first `count_max` stretches from `from_offset` on that can have a timestamp of at least `timestamp_ms`.
-    /// `partition` and `location` are from the state after the committed entry `index`.
+    /// Returns the first `count_max` ranges from `from_offset` on that may contain a timestamp of at least
+    /// `timestamp_ms`. `partition` and `location` must come from the state after the committed entry `index`.
     ///
     /// # Errors
     /// If an offset table can neither be read nor computed.
-    pub fn stretches(
+    pub fn candidate_ranges(
         &self,
         partition: &PartitionState,
-        location: &Location,
+        location: &PartitionLocation,
         index: u64,
         from_offset: u64,
         timestamp_ms: u64,
         count_max: usize,
-    ) -> Result<Vec<Stretch>, ReadError> {
+    ) -> Result<Vec<CandidateRange>, ReadError> {
         self.segments.with_table(|table| {
             let mut found = Vec::new();
             let mut next = from_offset.max(partition.first_offset);
-            // Takes the next stretch, and returns whether the search is complete.
+            // Adds the range up to `end_offset` if it may contain a match, and returns whether the search is complete.
             let mut add = |end_offset: u64, timestamp_ms_max: u64| {
                 if next < end_offset && timestamp_ms_max >= timestamp_ms {
-                    found.push(Stretch { offsets: next..end_offset, timestamp_ms_max });
+                    found.push(CandidateRange { offsets: next..end_offset, timestamp_ms_max });
                 }
                 next = next.max(end_offset);
                 found.len() >= count_max || next >= partition.next_offset
@@ -51,9 +51,9 @@ impl Reader {
                 }
             }
 
-            let begun = table.begun_by(index);
+            let begun = table.count_begun_by(index);
             let end_before = |at| self.segments.end_before(table, at, partition.id);
-            let skipped = first_without(0..begun, begun, |at| {
+            let skipped = try_partition_point(0..begun, begun, |at| {
                 let end = end_before(at)?;
                 Ok(end.timestamp_ms_max < timestamp_ms || end.next_offset <= from_offset.max(partition.first_offset))
             })?;

@@ -1,12 +1,14 @@
-//! Reads and checks the files of a log without changing them. [`open`](crate::open()) and [`verify`](crate::verify())
-//! use the result.
+//! The read-only part of recovery, shared by [`open`](crate::open()) and [`verify`](crate::verify()).
+//!
+//! [`LogFiles::read`] lists the segments and checks that no store is missing. [`LogFiles::check`] then scans the newest
+//! segments: it replays each from its checkpoint, and compares the result with the next `.state` file.
 
 use crate::error::{Damage, OpenError};
-use crate::purge::Start;
+use crate::purge::StartFile;
 use crate::repair::synced_to;
-use crate::segment::files::{StoreStart, no_longer_readable, read_state, read_store_start};
+use crate::segment::files::{StoreMetadata, read_state, read_store_metadata, unreadable_state_error};
 use crate::segment::name::{parse_name, path};
-use crate::segment::scan::{Scan, read_store, scan};
+use crate::segment::scan::{StoreScan, read_store, scan};
 use crate::segments::SegmentInfo;
 use bytes::Bytes;
 use derive_more::Display;
@@ -16,19 +18,20 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The most segments that recovery scans without a special reason, and the most committed ones whose scans it keeps.
-const SCANNED_MAX: usize = 16;
+/// The maximum number of segments that a routine recovery scans. A longer check keeps the scan results of about this
+/// many committed segments, to bound its memory use.
+const SCANNED_SEGMENTS_MAX: usize = 16;
 
 /// The small files and store headers of a log.
 pub(crate) struct LogFiles {
-    pub start: Option<Start>,
+    pub start: Option<StartFile>,
     pub segments: Vec<SegmentFiles>,
     /// Files that an interrupted purge or replacement left. They can be removed at any time.
     pub leftovers: Vec<PathBuf>,
 }
 
 pub(crate) struct SegmentFiles {
-    pub store: StoreStart,
+    pub store: StoreMetadata,
     has_state: bool,
     pub is_marked_closed: bool,
     /// The content of the state file, once it was read. A log can have too many of these files to read them all.
@@ -40,15 +43,15 @@ impl SegmentFiles {
         self.store.header.first_index
     }
 
-    /// `None` if the file is damaged, or missing because a crash came after the store was created and before its state.
-    /// The state is then computed from the segment before.
+    /// Reads and caches the checkpoint before the segment. Returns `None` if the `.state` file is damaged, or if a
+    /// crash prevented its creation. The caller then computes the checkpoint from the previous segment.
     pub fn state(&self, disk: &dyn Disk, dir: &Path) -> Option<&Checkpoint> {
         let state = self.state.get_or_init(|| read_state(disk, dir, self.first_index()));
         state.as_ref().ok()?.as_ref()
     }
 
     /// As [`SegmentFiles::state`], but a sound state does not stay in memory. For loops over all segments.
-    pub fn state_once(&self, disk: &dyn Disk, dir: &Path) -> Option<Checkpoint> {
+    pub fn state_uncached(&self, disk: &dyn Disk, dir: &Path) -> Option<Checkpoint> {
         if self.state.get().is_none() {
             match read_state(disk, dir, self.first_index()) {
                 Ok(Some(state)) => return Some(state),
@@ -87,8 +90,8 @@ impl SegmentFiles {
 
 impl LogFiles {
     pub fn read(disk: &dyn Disk, dir: &Path) -> Result<LogFiles, OpenError> {
-        let start = Start::read(disk, dir)?;
-        let first_index = start.as_ref().map_or(0, Start::first_index);
+        let start = StartFile::read(disk, dir)?;
+        let first_index = start.as_ref().map_or(0, StartFile::first_index);
         let installing = start.as_ref().is_some_and(|start| start.installing);
 
         let mut files: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -109,7 +112,7 @@ impl LogFiles {
                 let path = path(dir, index, "store");
                 return Err(OpenError::DamagedFile { path, what: "the store is missing, but its other files exist" });
             }
-            let store = read_store_start(disk, &path(dir, index, "store"), index)?;
+            let store = read_store_metadata(disk, &path(dir, index, "store"), index)?;
             let has_state = extensions.iter().any(|extension| extension == "state");
             let is_marked_closed = extensions.iter().any(|extension| extension == "closed");
             segments.push(SegmentFiles { store, has_state, is_marked_closed, state: OnceCell::new() });
@@ -167,7 +170,7 @@ impl LogFiles {
             // After the checks, recovery reads the last committed entry and applies the entries after it. Damage there
             // must be found now, while nothing is changed yet. If the state of the next segment names the committed
             // entry, no scan is needed.
-            let at = checked.replay_starts_at();
+            let at = checked.replay_start_segment();
             let start = &mut checked.segments[at];
             let begins_after_committed = Some(start.info.first_index) > checked.committed;
             if start.before.is_none() && begins_after_committed {
@@ -188,13 +191,13 @@ impl LogFiles {
         let mut state_follows = true;
         for (at, segment) in self.segments.iter().enumerate().take(first + 1).rev() {
             scanned[at] = at >= first || !state_follows;
-            state_follows = segment.has_state && (!scanned[at] || segment.state_once(disk, dir).is_some());
+            state_follows = segment.has_state && (!scanned[at] || segment.state_uncached(disk, dir).is_some());
         }
         scanned
     }
 
-    /// A checkpoint can have many MiB. So the result has only those of the first segment, of the last two, and of the
-    /// one with the number `kept`.
+    /// Checks the log, scanning at least the segments from number `first_scanned` on. Because a checkpoint can take
+    /// many MiB, the result includes only those of the first segment, the last two, and segment number `kept`.
     fn check_from(
         &self,
         disk: &dyn Disk,
@@ -219,7 +222,7 @@ impl LogFiles {
 
             let computed = before.take();
             let is_needed = at == 0 || to_scan[at] || computed.is_some();
-            let state = if is_needed { segment.state_once(disk, dir) } else { None };
+            let state = if is_needed { segment.state_uncached(disk, dir) } else { None };
             if let (Some(state), Some(computed)) = (&state, &computed)
                 && state != computed
             {
@@ -231,11 +234,11 @@ impl LogFiles {
             let state_before = computed.or(state).or((at == 0).then(Checkpoint::default));
 
             let next = self.segments.get(at + 1).map(|next| next.first_index());
-            let StoreStart { header, bytes: length, .. } = segment.store;
+            let StoreMetadata { header, bytes: length, .. } = segment.store;
             let info = SegmentInfo::new(first_index, header.salt, length);
             let scanned = if to_scan[at] {
                 let bytes = read_store(disk, &store)?;
-                let state_before = state_before.as_ref().ok_or_else(|| no_longer_readable(dir, first_index))?;
+                let state_before = state_before.as_ref().ok_or_else(|| unreadable_state_error(dir, first_index))?;
                 let mut scan = scan(&bytes, header.salt, state_before, None);
                 // The scan stops at the first entry that this version does not know.
                 OpenError::check_level(&store, scan.after.state.level)?;
@@ -260,7 +263,7 @@ impl LogFiles {
                 scanned,
             });
 
-            if let Some(old) = at.checked_sub(SCANNED_MAX)
+            if let Some(old) = at.checked_sub(SCANNED_SEGMENTS_MAX)
                 && old > 0
                 && Some(segments[old + 1].info.first_index) <= committed
             {
@@ -280,7 +283,7 @@ impl LogFiles {
     /// Number of the oldest segment that the scan includes because of its size or because it is one of the last two.
     fn first_to_scan(&self, bytes_max: u64) -> usize {
         // The scan of a segment decodes a whole state, however small the segment is.
-        let cost_min = (bytes_max / SCANNED_MAX as u64).min(1 << 30);
+        let cost_min = (bytes_max / SCANNED_SEGMENTS_MAX as u64).min(1 << 30);
         let mut bytes = 0;
         let mut first = self.segments.len();
         for (at, segment) in self.segments.iter().enumerate().rev() {
@@ -301,10 +304,10 @@ fn check_tail(
     dir: &Path,
     last: &CheckedSegment,
     committed: Option<u64>,
-) -> Result<Option<Torn>, OpenError> {
+) -> Result<Option<TornTail>, OpenError> {
     let tail = last.scanned.as_ref().expect("the last segment is always scanned");
     let store = path(dir, last.info.first_index, "store");
-    let torn = tail.bad.as_ref().map(|bad| Torn { file: store.clone(), position: tail.end, what: bad.what });
+    let torn = tail.bad.as_ref().map(|bad| TornTail { file: store.clone(), position: tail.end, what: bad.what });
 
     let next_index = tail.after.next_index();
     let what = if committed >= Some(next_index) {
@@ -334,26 +337,27 @@ pub(crate) struct CheckedSegment {
     pub entries_if_closed: Option<u32>,
     /// `None` if the store was not read, or if recovery does not need the result. Only the scan of the last
     /// segment has its `after`.
-    pub scanned: Option<Scan>,
+    pub scanned: Option<StoreScan>,
 }
 
+/// A log that passed the checks, with what recovery needs to open it.
 pub(crate) struct CheckedLog {
     pub segments: Vec<CheckedSegment>,
     /// The content of the last store.
     pub tail_bytes: Bytes,
     pub committed: Option<u64>,
-    pub torn: Option<Torn>,
+    pub torn: Option<TornTail>,
 }
 
 impl CheckedLog {
     /// The scan of the last segment.
-    pub fn tail(&self) -> &Scan {
+    pub fn tail(&self) -> &StoreScan {
         let last = self.segments.last().expect("a log has a segment");
         last.scanned.as_ref().expect("the last segment is always scanned")
     }
 
     /// Number of the newest segment before which all entries are known to be committed.
-    pub fn replay_starts_at(&self) -> usize {
+    pub fn replay_start_segment(&self) -> usize {
         let next = self.committed.map_or(0, |index| index + 1);
         let starts = self.segments.iter().rposition(|segment| segment.info.first_index <= next);
         starts.expect("the first segment starts after a committed entry")
@@ -363,7 +367,7 @@ impl CheckedLog {
 /// The last batch, if a crash or a power loss interrupted its write. Recovery cuts it off.
 #[derive(Debug, Clone, PartialEq, Eq, Display)]
 #[display("torn tail cut at byte {position} of {}: {what}", file.display())]
-pub struct Torn {
+pub struct TornTail {
     pub file: PathBuf,
     pub position: u64,
     pub what: &'static str,
@@ -374,7 +378,7 @@ mod tests {
     use super::*;
     use crate::{Config, open};
     use seedlog_runtime::disk::RealDisk;
-    use seedlog_state::entry::{Entry, EntryId, Kind};
+    use seedlog_state::entry::{Entry, EntryId, EntryKind};
     use std::sync::Arc;
 
     #[test]
@@ -385,7 +389,7 @@ mod tests {
         let mut writer = open(disk.clone(), dir.path(), config).unwrap().writer;
         for index in 0..40 {
             let id = EntryId { term: 1, index };
-            writer.write(&[Entry { id, kind: Kind::Blank, time_ms: 0, payload: Bytes::new().into() }]).unwrap();
+            writer.write(&[Entry { id, kind: EntryKind::Blank, time_ms: 0, payload: Bytes::new().into() }]).unwrap();
             writer.sync().unwrap();
             writer.set_committed(index);
         }
@@ -394,7 +398,10 @@ mod tests {
         assert!(checked.segments.len() >= 40);
         let kept = checked.segments.iter().filter(|it| it.before.is_some()).count();
         let scans = checked.segments.iter().flat_map(|it| &it.scanned);
-        assert_eq!((scans.clone().count(), scans.filter(|it| it.after.last.is_some()).count()), (SCANNED_MAX + 1, 1));
+        assert_eq!(
+            (scans.clone().count(), scans.filter(|it| it.after.last.is_some()).count()),
+            (SCANNED_SEGMENTS_MAX + 1, 1)
+        );
         let read = files.segments.iter().filter(|it| it.state.get().is_some()).count();
         assert_eq!((kept, read), (3, 2));
 

@@ -1,4 +1,7 @@
-//! Reads the frames of a segment at the positions that its index rows give.
+//! Buffered reads of frames from a `.store` file.
+//!
+//! The segment's index gives the position of each frame. One disk read fetches a chunk of the file that can hold
+//! several frames, and the returned frames share the chunk's memory.
 
 use crate::error::{Damage, ReadError};
 use crate::segment::files::Segment;
@@ -9,9 +12,9 @@ use seedlog_state::entry::Append;
 use seedlog_state::topics::PartitionId;
 use std::sync::Arc;
 
-/// A part of a store, read with one call.
+/// Reads frames, and buffers the most recent chunk: `bytes`, which starts at `position` in the store.
 #[derive(Default)]
-pub(crate) struct Chunk {
+pub(crate) struct ChunkReader {
     position: u64,
     bytes: Bytes,
     /// Memory for the next reads. Many small reads share one allocation.
@@ -20,14 +23,14 @@ pub(crate) struct Chunk {
     total_bytes: usize,
 }
 
-impl Chunk {
+impl ChunkReader {
     pub const BYTES_MIN: usize = 4 << 10;
     pub const BYTES_MAX: usize = 1 << 20;
     const SHARED_BYTES_MAX: usize = 64 << 10;
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
-    pub fn header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {
-        let mut chunk = Chunk::default();
+    pub fn read_header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {
+        let mut chunk = ChunkReader::default();
         let position = segment.index.get(row).position;
         chunk.read(segment, position, FRAME_HEADER_BYTES)?;
         let header = FrameHeader::decode(&chunk.bytes, segment.salt, position);
@@ -35,23 +38,23 @@ impl Chunk {
     }
 
     /// Up to `length` bytes of a store. No checksum is compared.
-    pub fn unchecked(segment: &Segment, position: u64, length: usize) -> Result<Bytes, ReadError> {
-        let mut chunk = Chunk::default();
+    pub fn read_unchecked(segment: &Segment, position: u64, length: usize) -> Result<Bytes, ReadError> {
+        let mut chunk = ChunkReader::default();
         chunk.read(segment, position, length)?;
         Ok(chunk.bytes)
     }
 
-    /// The frame of the entry `index`. The caller may continue up to the entry `end`, and wants about `hint` bytes.
-    pub fn frame(
+    /// Reads the frame of the entry `index`. Reads ahead by about `bytes_hint` bytes, up to the entry `end_index`.
+    pub fn read_frame(
         &mut self,
         segments: &Segments,
         segment: &Segment,
         index: u64,
-        end: u64,
-        hint: usize,
+        end_index: u64,
+        bytes_hint: usize,
     ) -> Result<Frame, ReadError> {
         let row = (index - segment.first_index) as u32;
-        let fault = match self.try_frame(segment, row, index, end, hint)? {
+        let fault = match self.try_read_frame(segment, row, index, end_index, bytes_hint)? {
             Ok(frame) => return Ok(frame),
             Err(fault) => fault,
         };
@@ -59,7 +62,7 @@ impl Chunk {
         // Either the index row or the store is wrong. Rebuild the rows from the store and try again.
         segments.correct_rows(segment)?;
         self.bytes = Bytes::new();
-        match self.try_frame(segment, row, index, end, hint)? {
+        match self.try_read_frame(segment, row, index, end_index, bytes_hint)? {
             Ok(frame) => Ok(frame),
             Err(_) => Err(ReadError::Damaged(Damage {
                 file: segment.store_path.clone(),
@@ -71,20 +74,20 @@ impl Chunk {
         }
     }
 
-    /// How many bytes to read for the frame in `row`, which is at `position`, and for those up to the entry `end`.
-    fn read_length(segment: &Segment, row: u32, position: u64, end: u64, hint: usize) -> usize {
+    /// How many bytes to read for the frame in `row` at `position`, including read-ahead up to the entry `end_index`.
+    fn read_length(segment: &Segment, row: u32, position: u64, end_index: u64, bytes_hint: usize) -> usize {
         // A batch keeps its whole chunk in memory, so the chunk ends where the wanted entries end.
-        let end_row = (end - segment.first_index) as u32;
-        let end_position = if end_row < segment.written() {
+        let end_row = (end_index - segment.first_index) as u32;
+        let end_position = if end_row < segment.entry_count() {
             segment.index.get(end_row).position
         } else {
             segment.index.get(end_row - 1).position + Self::BYTES_MIN as u64
         };
         let ahead = end_position.saturating_sub(position) as usize;
-        let mut length = ahead.min(hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
+        let mut length = ahead.min(bytes_hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
 
         // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
-        if row + 1 < segment.written() {
+        if row + 1 < segment.entry_count() {
             let frame_bytes = segment.index.get(row + 1).position.saturating_sub(position);
             length = length.max(frame_bytes.min(Self::BYTES_MAX as u64) as usize);
         }
@@ -92,16 +95,16 @@ impl Chunk {
     }
 
     /// The inner error says what is wrong with the bytes that the index row points to.
-    fn try_frame(
+    fn try_read_frame(
         &mut self,
         segment: &Segment,
         row: u32,
         index: u64,
-        end: u64,
-        hint: usize,
+        end_index: u64,
+        bytes_hint: usize,
     ) -> Result<Result<Frame, &'static str>, ReadError> {
         let position = segment.index.get(row).position;
-        let mut wanted = Self::read_length(segment, row, position, end, hint);
+        let mut wanted = Self::read_length(segment, row, position, end_index, bytes_hint);
 
         loop {
             let held = position.checked_sub(self.position).filter(|at| *at < self.bytes.len() as u64);
@@ -131,7 +134,8 @@ impl Chunk {
     fn read(&mut self, segment: &Segment, position: u64, length: usize) -> Result<(), ReadError> {
         self.spare.clear();
         if self.spare.capacity() < length {
-            // A batch keeps its whole allocation. Large reads would leave a large part of a shared one unused.
+            // Only small reads share an allocation. A returned batch keeps the whole allocation alive, and large reads
+            // would leave much of it unused.
             let shared = if length <= Self::BYTES_MIN { self.total_bytes.min(Self::SHARED_BYTES_MAX) } else { 0 };
             self.spare = BytesMut::with_capacity(length.max(shared));
         }
@@ -159,7 +163,7 @@ pub(crate) fn has_record(frame: &Frame, partition: PartitionId, offset: u64) -> 
     frame.header.placement.holds(partition, offset) && Append::decode(&frame.payload).is_ok()
 }
 
-pub(crate) fn lacks_record(segment: &Segment) -> ReadError {
+pub(crate) fn missing_record_error(segment: &Segment) -> ReadError {
     ReadError::Damaged(Damage {
         file: segment.store_path.clone(),
         position: STORE_HEADER_BYTES,

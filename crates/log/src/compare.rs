@@ -41,13 +41,13 @@ impl Comparison {
 /// Compares the logs in two directories. No process may write to the logs meanwhile.
 ///
 /// # Errors
-/// As [`crate::diagnose`].
+/// The same as for [`crate::diagnose`].
 pub fn compare(disk: &Arc<dyn Disk>, one: &Path, other: &Path) -> Result<Comparison, OpenError> {
     let open = |dir: &Path| EntrySource::new(disk.clone(), dir, &Config::default());
     let one = open(one)?;
     let other = open(other)?;
-    let mut one_entries = Cursor::new(&one);
-    let mut other_entries = Cursor::new(&other);
+    let mut one_entries = EntryCursor::new(&one);
+    let mut other_entries = EntryCursor::new(&other);
     let start = one.first_checkpoint().next_index().max(other.first_checkpoint().next_index());
     let end = one.report().end.min(other.report().end).max(start);
     let committed = one.committed().min(other.committed());
@@ -72,14 +72,14 @@ fn last_entry(log: &EntrySource) -> Result<Option<EntryId>, OpenError> {
 }
 
 /// Reads the entries of a log in order, and keeps those of one segment in memory.
-struct Cursor<'a> {
+struct EntryCursor<'a> {
     log: &'a EntrySource,
     entries: Vec<Entry>,
 }
 
-impl Cursor<'_> {
-    fn new(log: &EntrySource) -> Cursor<'_> {
-        Cursor { log, entries: Vec::new() }
+impl EntryCursor<'_> {
+    fn new(log: &EntrySource) -> EntryCursor<'_> {
+        EntryCursor { log, entries: Vec::new() }
     }
 
     fn at(&mut self, index: u64) -> Result<Option<&Entry>, OpenError> {

@@ -1,3 +1,5 @@
+//! The settings of a log, and the segment sizes that follow from them.
+
 use crate::identity::Identity;
 
 /// Each segment stores a checkpoint. A segment should be this many times larger, so that checkpoints cost little.
@@ -11,8 +13,8 @@ pub struct Config {
     pub segment_bytes_max: u64,
     /// A segment contains at most this many entries. Each entry takes 16 bytes in the index.
     pub index_rows_max: u32,
-    /// The two limits above do not close a segment that is smaller than both this size and [`CHECKPOINTS_PER_SEGMENT`]
-    /// checkpoints. At most 4 GiB. 0 turns the growth off.
+    /// With a large state, a segment may exceed the two limits above until it is [`CHECKPOINTS_PER_SEGMENT`] times the
+    /// size of a checkpoint, but only up to this size. At most 4 GiB. 0 disables this growth.
     pub grown_segment_bytes_max: u64,
     /// The writer does not wait for a checkpoint of this size or more. Its caller must then finish
     /// [`Writer::take_deferred`](crate::Writer::take_deferred) on another thread.
@@ -52,8 +54,8 @@ impl Config {
         (CHECKPOINTS_PER_SEGMENT * checkpoint_bytes).min(self.grown_segment_bytes_max)
     }
 
-    /// The fewest bytes for which it pays to close a segment early. That writes two checkpoints: one for the next
-    /// segment, and one for the purge.
+    /// The minimum number of bytes that closing a segment early must free to be worthwhile. Doing so costs two
+    /// checkpoints: one for the next segment, and one for the purge.
     pub fn worth_freeing_bytes(&self, checkpoint_bytes: u64) -> u64 {
         (self.segment_bytes_max / 2).min(1 << 20).max(2 * checkpoint_bytes)
     }

@@ -1,4 +1,5 @@
-//! The data directory of a node: its lock, and the file `identity`.
+//! Opens and locks a node's data directory, and maintains its `identity` file. Besides the cluster and node ids, this
+//! file records milestones such as "a log was created", so that a node can tell lost data from a first start.
 
 use crate::atomic_file;
 use crate::error::OpenError;
@@ -16,16 +17,16 @@ const FORMAT: u32 = 12;
 ///
 /// ```text
 /// lock        locked while a process uses the directory. So is the directory itself, because files can be removed.
-/// identity    | format u32 | cluster id u128 | node id u64 | notes u8 |
+/// identity    | format u32 | cluster id u128 | node id u64 | flags u8 |
 /// raft/0/     the log of Raft group 0, and its vote
 /// ```
-/// The cluster id is 0 until the node is in a cluster. The notes are a sum of 1: a log was created, 2: the node joined
-/// a cluster that already existed, 4: the node was a member of its cluster, 8: the directory is unfinished.
+/// The cluster id is 0 until the node is in a cluster. The flag bits are 1 (a log was created), 2 (the node joined an
+/// existing cluster), 4 (the node has been a member of its cluster) and 8 (the directory is unfinished).
 pub struct DataDir {
     disk: Arc<dyn Disk>,
     root: PathBuf,
     identity: Identity,
-    notes: Notes,
+    flags: DirectoryFlags,
     _locks: [Box<dyn Lock>; 2],
 }
 
@@ -51,11 +52,11 @@ impl DataDir {
     /// written. Each error names the path. Nothing on the disk was changed.
     pub fn open(disk: &Arc<dyn Disk>, root: &Path, fresh: impl FnOnce() -> Identity) -> Result<DataDir, OpenError> {
         let locks = create_and_lock(&**disk, root)?;
-        let (identity, notes) = match read(&**disk, root)? {
-            Some(IdentityFile { identity, notes }) => (identity, notes),
-            None => (create_identity(disk, root, fresh())?, Notes::default()),
+        let (identity, flags) = match read(&**disk, root)? {
+            Some(IdentityFile { identity, flags }) => (identity, flags),
+            None => (create_identity(disk, root, fresh())?, DirectoryFlags::default()),
         };
-        Ok(DataDir { disk: disk.clone(), root: root.to_owned(), identity, notes, _locks: locks })
+        Ok(DataDir { disk: disk.clone(), root: root.to_owned(), identity, flags, _locks: locks })
     }
 
     /// Creates the data directory `root` for a node whose log the caller then writes or copies to
@@ -71,9 +72,9 @@ impl DataDir {
             return Err(OpenError::Taken { path: root.to_owned() });
         }
 
-        let notes = Notes { unfinished: true, ..Notes::default() };
-        write(&**disk, root, identity, notes)?;
-        let data_dir = DataDir { disk: disk.clone(), root: root.to_owned(), identity, notes, _locks: locks };
+        let flags = DirectoryFlags { unfinished: true, ..DirectoryFlags::default() };
+        write(&**disk, root, identity, flags)?;
+        let data_dir = DataDir { disk: disk.clone(), root: root.to_owned(), identity, flags, _locks: locks };
         let dir = data_dir.raft_dir();
         disk.create_dir_all(&dir).map_err(|error| OpenError::Io { what: "create", path: dir, error })?;
         Ok(data_dir)
@@ -85,7 +86,10 @@ impl DataDir {
     /// # Errors
     /// [`OpenError::Io`].
     pub fn finish(&mut self) -> Result<(), OpenError> {
-        self.note(self.identity, Notes { has_log: true, member: true, ..Notes::default() })
+        self.update_identity_file(
+            self.identity,
+            DirectoryFlags { has_log: true, member: true, ..DirectoryFlags::default() },
+        )
     }
 
     /// Whether `root` contains a data directory, or parts of one. Changes nothing.
@@ -105,17 +109,17 @@ impl DataDir {
     /// Whether the directory once had a log. If so, and the log is missing now, the log is lost, and the node must not
     /// create a new one.
     pub fn has_log(&self) -> bool {
-        self.notes.has_log
+        self.flags.has_log
     }
 
     /// Whether the node joined a cluster that already existed. Such a node never founds a cluster.
     pub fn has_joined(&self) -> bool {
-        self.notes.joined
+        self.flags.joined
     }
 
     /// Whether the node was a member of its cluster. If so, and it is not a member now, the cluster has removed it.
     pub fn was_member(&self) -> bool {
-        self.notes.member
+        self.flags.member
     }
 
     /// Records, durably, that the directory has a log.
@@ -123,7 +127,7 @@ impl DataDir {
     /// # Errors
     /// [`OpenError::Io`].
     pub fn note_log(&mut self) -> Result<(), OpenError> {
-        self.note(self.identity, Notes { has_log: true, ..self.notes })
+        self.update_identity_file(self.identity, DirectoryFlags { has_log: true, ..self.flags })
     }
 
     /// Records, durably, that the node is a member of its cluster.
@@ -131,7 +135,7 @@ impl DataDir {
     /// # Errors
     /// [`OpenError::Io`].
     pub fn note_member(&mut self) -> Result<(), OpenError> {
-        self.note(self.identity, Notes { member: true, ..self.notes })
+        self.update_identity_file(self.identity, DirectoryFlags { member: true, ..self.flags })
     }
 
     /// Sets the cluster of this node, durably and permanently. `joined` is false if the node founds the cluster.
@@ -143,14 +147,14 @@ impl DataDir {
     /// If the node already belongs to a cluster.
     pub fn set_cluster(&mut self, cluster_id: u128, joined: bool) -> Result<(), OpenError> {
         assert_eq!(self.identity.cluster_id, 0, "a node stays in its cluster");
-        self.note(Identity { cluster_id, ..self.identity }, Notes { joined, ..self.notes })
+        self.update_identity_file(Identity { cluster_id, ..self.identity }, DirectoryFlags { joined, ..self.flags })
     }
 
-    fn note(&mut self, identity: Identity, notes: Notes) -> Result<(), OpenError> {
-        if identity != self.identity || notes != self.notes {
-            write(&*self.disk, &self.root, identity, notes)?;
+    fn update_identity_file(&mut self, identity: Identity, flags: DirectoryFlags) -> Result<(), OpenError> {
+        if identity != self.identity || flags != self.flags {
+            write(&*self.disk, &self.root, identity, flags)?;
             self.identity = identity;
-            self.notes = notes;
+            self.flags = flags;
         }
         Ok(())
     }
@@ -166,12 +170,12 @@ impl DataDir {
     /// Reads the identity in `root`, and whether the node was a member of its cluster.
     ///
     /// # Errors
-    /// As [`DataDir::read_identity`], and if the file is missing.
+    /// The same as for [`DataDir::read_identity`], and if the file is missing.
     pub fn read_member(disk: &dyn Disk, root: &Path) -> Result<(Identity, bool), OpenError> {
         let path = root.join("identity");
         disk.forget_cached(&path);
         let file = read(disk, root)?.ok_or(OpenError::DamagedFile { path, what: "it is missing" })?;
-        Ok((file.identity, file.notes.member))
+        Ok((file.identity, file.flags.member))
     }
 
     pub fn identity(&self) -> Identity {
@@ -190,40 +194,40 @@ impl DataDir {
 
 pub(crate) struct IdentityFile {
     pub identity: Identity,
-    pub notes: Notes,
+    pub flags: DirectoryFlags,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Notes {
+pub(crate) struct DirectoryFlags {
     pub has_log: bool,
     joined: bool,
     member: bool,
     unfinished: bool,
 }
 
-impl Notes {
+impl DirectoryFlags {
     const LOG: u8 = 1;
     const JOINED: u8 = 2;
     const MEMBER: u8 = 4;
     const UNFINISHED: u8 = 8;
 
     fn encode(self) -> u8 {
-        let Notes { has_log, joined, member, unfinished } = self;
+        let DirectoryFlags { has_log, joined, member, unfinished } = self;
         u8::from(has_log) * Self::LOG
             + u8::from(joined) * Self::JOINED
             + u8::from(member) * Self::MEMBER
             + u8::from(unfinished) * Self::UNFINISHED
     }
 
-    fn decode(byte: u8) -> Option<Notes> {
+    fn decode(byte: u8) -> Option<DirectoryFlags> {
         let has = |bit| byte & bit != 0;
-        let notes = Notes {
+        let flags = DirectoryFlags {
             has_log: has(Self::LOG),
             joined: has(Self::JOINED),
             member: has(Self::MEMBER),
             unfinished: has(Self::UNFINISHED),
         };
-        (notes.encode() == byte).then_some(notes)
+        (flags.encode() == byte).then_some(flags)
     }
 }
 
@@ -239,14 +243,14 @@ pub(crate) fn read(disk: &dyn Disk, root: &Path) -> Result<Option<IdentityFile>,
 
     let (identity, rest) = rest.split_first_chunk::<24>().ok_or_else(damaged)?;
     let identity = Identity::decode(identity).ok_or_else(damaged)?;
-    let notes = match rest {
-        [notes] => Notes::decode(*notes).ok_or_else(damaged)?,
+    let flags = match rest {
+        [flags] => DirectoryFlags::decode(*flags).ok_or_else(damaged)?,
         _ => return Err(damaged()),
     };
-    if notes.unfinished {
+    if flags.unfinished {
         return Err(OpenError::Unfinished { path: root.to_owned() });
     }
-    Ok(Some(IdentityFile { identity, notes }))
+    Ok(Some(IdentityFile { identity, flags }))
 }
 
 fn create_and_lock(disk: &dyn Disk, root: &Path) -> Result<[Box<dyn Lock>; 2], OpenError> {
@@ -268,14 +272,14 @@ fn create_identity(disk: &Arc<dyn Disk>, root: &Path, identity: Identity) -> Res
         // votes and acknowledgements.
         return Err(OpenError::NoIdentity { path: root.to_owned() });
     }
-    write(&**disk, root, identity, Notes::default())?;
+    write(&**disk, root, identity, DirectoryFlags::default())?;
     Ok(identity)
 }
 
-fn write(disk: &dyn Disk, root: &Path, identity: Identity, notes: Notes) -> Result<(), OpenError> {
+fn write(disk: &dyn Disk, root: &Path, identity: Identity, flags: DirectoryFlags) -> Result<(), OpenError> {
     let path = root.join("identity");
     let mut body = FORMAT.to_le_bytes().to_vec();
     body.extend_from_slice(&identity.encode());
-    body.push(notes.encode());
+    body.push(flags.encode());
     atomic_file::replace(disk, &path, MAGIC, &body).map_err(|error| OpenError::Io { what: "write", path, error })
 }

@@ -3,15 +3,16 @@
 use crate::error::WriteError;
 use std::sync::{Arc, LazyLock};
 
-type Written = Result<(), WriteError>;
-type Write = Box<dyn FnOnce() -> Written + Send>;
+type WriteResult = Result<(), WriteError>;
+type WriteFn = Box<dyn FnOnce() -> WriteResult + Send>;
 
-/// Clones share the write. Whoever needs the file first writes it, and all others wait for that.
+/// A file write that runs at most once. The first clone to call [`DeferredWrite::finish`] performs it, and the others
+/// wait for its result.
 #[derive(Clone)]
-pub struct DeferredWrite(Arc<LazyLock<Written, Write>>);
+pub struct DeferredWrite(Arc<LazyLock<WriteResult, WriteFn>>);
 
 impl DeferredWrite {
-    pub(crate) fn new(write: impl FnOnce() -> Written + Send + 'static) -> DeferredWrite {
+    pub(crate) fn new(write: impl FnOnce() -> WriteResult + Send + 'static) -> DeferredWrite {
         DeferredWrite(Arc::new(LazyLock::new(Box::new(write))))
     }
 

@@ -1,3 +1,5 @@
+//! The errors of opening, writing and reading a log. The messages are meant for operators.
+
 use crate::identity::Identity;
 use seedlog_state::FeatureLevel;
 use seedlog_state::entry::{BadPayload, EntryId};
@@ -89,14 +91,15 @@ pub enum OpenError {
 
 impl OpenError {
     /// # Errors
-    /// [`OpenError::TooNew`] if this version does not support the level. Then it may take entries for damage.
+    /// [`OpenError::TooNew`] if this version does not support the level, and so could mistake new entries for damage.
     pub(crate) fn check_level(path: &Path, level: FeatureLevel) -> Result<(), OpenError> {
         let supported = FeatureLevel::SUPPORTED;
         if level <= supported { Ok(()) } else { Err(OpenError::TooNew { path: path.to_owned(), level, supported }) }
     }
 }
 
-/// What to do about a lost promise: an older copy of the file would let the node break it.
+/// The advice for a lost `vote` or `identity` file. With an older copy, the node could contradict its own votes and
+/// acknowledgements.
 const REJOIN: &str = "an older copy of this file could lose records: if the node belongs to a cluster, delete its data \
                       directory and start it again with the same name; if it is a single node, restore the whole \
                       directory from a backup";
@@ -137,7 +140,7 @@ pub enum WriteError {
 
 impl ReadError {
     /// Index of an entry in the segment that could not be read, if a damaged or unreadable segment caused the error.
-    pub fn index_at(&self) -> Option<u64> {
+    pub fn damaged_index(&self) -> Option<u64> {
         match self {
             ReadError::Damaged(damage) => Some(damage.first_index),
             ReadError::Io { path, .. } => {

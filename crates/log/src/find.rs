@@ -1,30 +1,30 @@
 //! Reads the records of a partition by offset.
 //!
-//! The offset tables name the segment, and the index rows name the entry. A row is only a hint: the frame must have the
-//! partition and the offset. If it does not, the reader rebuilds the rows. A hint never says that a record is missing.
-//! For a relocated record, the state machine names the entry: see `relocated.rs`.
+//! A lookup first searches the offset tables for the segment, and then the segment's index for the entry. The index is
+//! only a hint: if it does not lead to a frame with the right partition and offset, the reader rebuilds it from the
+//! store before reporting an error. Relocated records are found through their extent instead (`relocated.rs`).
 
-use crate::chunk::{Chunk, has_record, lacks_record};
+use crate::chunk::{ChunkReader, has_record, missing_record_error};
 use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::format::{Frame, FrameHeader};
-use crate::segments::first_without;
+use crate::segments::try_partition_point;
 use bytes::Bytes;
 use seedlog_records::Batch;
-use seedlog_state::cleaner::Location;
+use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::Append;
 use seedlog_state::topics::PartitionId;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A read of a quiet partition opens a segment for each few records. Each segment counts as this many bytes of its
-/// limit.
+/// The nominal cost of visiting a segment, by which the size limit of a read also limits the number of segments. This
+/// bounds the work for a quiet partition, which has only a few records in each segment.
 const SEGMENT_COST_BYTES: usize = 16 << 10;
 /// A read may always visit this many segments.
 const SEGMENTS_MIN: usize = 16;
 
-/// How often a read continues because gaps have left it with too few records.
+/// The maximum number of offset windows that one read tries when gaps leave it with too few records.
 const ROUNDS_MAX: usize = 1000;
 /// A read ends when it has left out this many bytes of aborted transactions.
 const ABORTED_BYTES_MAX: usize = 1 << 20;
@@ -55,7 +55,7 @@ impl StoredBatch {
         }
     }
 
-    /// The same batch in memory of its own.
+    /// Copies the batch, so that it no longer keeps a shared read buffer alive.
     fn copied(self) -> StoredBatch {
         let batch = Batch::parse(Bytes::copy_from_slice(self.batch.bytes())).expect("the bytes are those of a batch");
         StoredBatch { batch, ..self }
@@ -74,8 +74,8 @@ impl StoredBatch {
 
 /// The result of [`Reader::read`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Batches {
-    /// Each has a record. The list is empty if the read has found only a gap.
+pub struct BatchPage {
+    /// The batches, each with at least one record. Empty if the read found only gaps and aborted transactions.
     pub list: Vec<StoredBatch>,
     /// Where the next read continues.
     pub next_offset: u64,
@@ -86,15 +86,15 @@ impl Reader {
     /// over gaps and aborted transactions. The first batch is returned even if it is larger.
     ///
     /// # Errors
-    /// As [`Reader::batches`].
+    /// The same as for [`Reader::batches`].
     pub fn read(
         &self,
-        location: &Location,
+        location: &PartitionLocation,
         offsets: Range<u64>,
         records_max: usize,
         bytes_max: usize,
-    ) -> Result<Batches, ReadError> {
-        let mut found = Batches { list: Vec::new(), next_offset: offsets.start };
+    ) -> Result<BatchPage, ReadError> {
+        let mut found = BatchPage { list: Vec::new(), next_offset: offsets.start };
         let mut records_left = records_max.max(1) as u64;
         let mut bytes_left = bytes_max;
         let mut aborted_bytes = 0;
@@ -143,7 +143,7 @@ impl Reader {
     /// and the position.
     pub fn batches(
         &self,
-        location: impl Into<Location>,
+        location: impl Into<PartitionLocation>,
         from_offset: u64,
         end_offset: u64,
         bytes_max: usize,
@@ -155,7 +155,7 @@ impl Reader {
         // A frame keeps the whole chunk that was read for it. A copy frees the chunk. The chunk of a relocated frame
         // can be a whole extent, whatever `bytes_max` is.
         let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
-        let chunk_bytes = bytes_max.clamp(Chunk::BYTES_MIN, Chunk::BYTES_MAX);
+        let chunk_bytes = bytes_max.clamp(ChunkReader::BYTES_MIN, ChunkReader::BYTES_MAX);
         if location.relocated(from_offset).is_some() || bytes < chunk_bytes / 2 {
             for frame in &mut frames {
                 frame.payload = Bytes::copy_from_slice(&frame.payload);
@@ -168,7 +168,7 @@ impl Reader {
     /// The frames of [`Reader::batches`], from at most `segments_max` segments or extents.
     pub(crate) fn record_frames(
         &self,
-        location: &Location,
+        location: &PartitionLocation,
         offsets: Range<u64>,
         bytes_max: usize,
         segments_max: usize,
@@ -186,8 +186,8 @@ impl Reader {
             }
             let mut source = match location.relocated(offset) {
                 Some(extents) => {
-                    let frames = self.relocated(partition, extents, remaining, bytes_max - bytes)?;
-                    Source::Relocated(frames.into_iter())
+                    let frames = self.read_relocated(partition, extents, remaining, bytes_max - bytes)?;
+                    FrameSource::Relocated(frames.into_iter())
                 }
                 None => self.seek(partition, remaining, segment_end, bytes_max - bytes)?,
             };
@@ -207,7 +207,7 @@ impl Reader {
                 }
             }
 
-            if let Source::InPlace { rest, .. } = source {
+            if let FrameSource::InPlace { rest, .. } = source {
                 segment_end = Some(rest.segment.next_index());
             }
         }
@@ -221,18 +221,18 @@ impl Reader {
         offsets: Range<u64>,
         near_index: Option<u64>,
         bytes_max: usize,
-    ) -> Result<Source, ReadError> {
+    ) -> Result<FrameSource, ReadError> {
         self.find(partition, offsets.start, near_index, |segment, row| {
-            let mut frames = Frames {
+            let mut frames = PartitionFrames {
                 segment: segment.clone(),
-                chunk: Chunk::default(),
+                chunk: ChunkReader::default(),
                 partition,
                 end_offset: offsets.end,
                 bytes_left: bytes_max,
                 run: row..row,
             };
             let Some(first) = frames.next(self, offsets.start)? else { return Ok(None) };
-            Ok(Some(Source::InPlace { first: Some(first), rest: frames }))
+            Ok(Some(FrameSource::InPlace { first: Some(first), rest: frames }))
         })
     }
 
@@ -240,10 +240,10 @@ impl Reader {
     /// 1970), or the end of `offsets`. Append times never decrease.
     ///
     /// # Errors
-    /// As [`Reader::batches`].
+    /// The same as for [`Reader::batches`].
     pub fn offset_at(
         &self,
-        location: impl Into<Location>,
+        location: impl Into<PartitionLocation>,
         offsets: Range<u64>,
         time_ms: u64,
     ) -> Result<u64, ReadError> {
@@ -253,7 +253,7 @@ impl Reader {
     /// A binary search for the first of `offsets` whose frame does not satisfy `is_before`.
     pub(crate) fn skip_while(
         &self,
-        location: &Location,
+        location: &PartitionLocation,
         offsets: Range<u64>,
         is_before: impl Fn(&FrameHeader) -> bool,
     ) -> Result<u64, ReadError> {
@@ -274,26 +274,28 @@ impl Reader {
     }
 
     /// The header of the frame with a record, wherever it is now.
-    pub(crate) fn header_of(&self, location: &Location, offset: u64) -> Result<FrameHeader, ReadError> {
+    pub(crate) fn header_of(&self, location: &PartitionLocation, offset: u64) -> Result<FrameHeader, ReadError> {
         match location.relocated(offset) {
             Some(extents) => {
-                let frames = self.relocated(location.partition, extents, offset..offset + 1, 0)?;
+                let frames = self.read_relocated(location.partition, extents, offset..offset + 1, 0)?;
                 Ok(frames[0].header)
             }
-            None => Ok(self.in_place(location.partition, offset)?.header),
+            None => Ok(self.find_original_frame(location.partition, offset)?.header),
         }
     }
 
     /// Finds the frame that appended a record.
-    pub(crate) fn in_place(&self, partition: PartitionId, offset: u64) -> Result<FoundFrame, ReadError> {
+    pub(crate) fn find_original_frame(&self, partition: PartitionId, offset: u64) -> Result<FrameLocation, ReadError> {
         self.find(partition, offset, None, |segment, row| {
-            let header = Chunk::header(segment, row)?.filter(|header| header.placement.holds(partition, offset));
-            Ok(header.map(|header| FoundFrame { header, segment: segment.clone(), row }))
+            let header =
+                ChunkReader::read_header(segment, row)?.filter(|header| header.placement.holds(partition, offset));
+            Ok(header.map(|header| FrameLocation { header, segment: segment.clone(), row }))
         })
     }
 
-    /// Passes the segment and the row of a record to `read`, which returns `None` if the frame is another one. A read
-    /// that continues passes the index after its last segment as `near_index`.
+    /// Looks up the segment and index row of a record, and passes them to `read`. If `read` returns `None` because the
+    /// row leads to the wrong frame, rebuilds the index and tries once more. The search starts at the segment with the
+    /// entry `near_index`, if given.
     fn find<T>(
         &self,
         partition: PartitionId,
@@ -307,7 +309,7 @@ impl Reader {
             let all = table.segments.len();
             let guess = near_index.and_then(|index| table.find(index)).unwrap_or(all);
             let begins_before = |at| Ok(self.segments.end_before(table, at, partition)?.next_offset <= offset);
-            let begun = first_without(0..all, guess, begins_before)?;
+            let begun = try_partition_point(0..all, guess, begins_before)?;
             let first_index = table.segments[..begun].last().ok_or_else(trimmed)?.first_index;
             let segment = self.segments.find(|segment| segment.first_index <= first_index)?.ok_or_else(trimmed)?;
 
@@ -325,7 +327,7 @@ impl Reader {
             }
             match damage {
                 Some(damage) => Err(ReadError::Damaged(damage)),
-                None => Err(lacks_record(&segment)),
+                None => Err(missing_record_error(&segment)),
             }
         })
     }
@@ -335,7 +337,7 @@ impl Reader {
 /// partitions, and begins at the end, where tails read.
 fn row_of(segment: &Segment, partition: PartitionId, offset: u64) -> Option<u32> {
     let mut low = 0;
-    let mut high = segment.written();
+    let mut high = segment.entry_count();
     let mut found = None;
     let mut middle = high.checked_sub(1)?;
     while low < high {
@@ -355,42 +357,42 @@ fn row_of(segment: &Segment, partition: PartitionId, offset: u64) -> Option<u32>
 }
 
 /// The header of a frame, and where the frame is.
-pub(crate) struct FoundFrame {
+pub(crate) struct FrameLocation {
     pub header: FrameHeader,
     pub segment: Arc<Segment>,
     pub row: u32,
 }
 
 /// The frames that a read takes from one segment or one extent.
-enum Source {
-    InPlace { first: Option<Frame>, rest: Frames },
+enum FrameSource {
+    InPlace { first: Option<Frame>, rest: PartitionFrames },
     Relocated(std::vec::IntoIter<Frame>),
 }
 
-impl Source {
+impl FrameSource {
     /// The next frame, which has the record at `offset`. `None` if the read must look for the record elsewhere.
     fn next(&mut self, reader: &Reader, offset: u64) -> Result<Option<Frame>, ReadError> {
         match self {
-            Source::InPlace { first, .. } if first.is_some() => Ok(first.take()),
-            Source::InPlace { rest, .. } => rest.next(reader, offset),
-            Source::Relocated(frames) => Ok(frames.next()),
+            FrameSource::InPlace { first, .. } if first.is_some() => Ok(first.take()),
+            FrameSource::InPlace { rest, .. } => rest.next(reader, offset),
+            FrameSource::Relocated(frames) => Ok(frames.next()),
         }
     }
 }
 
 /// Reads the frames of one partition in one segment, and no bytes of other entries.
-struct Frames {
+struct PartitionFrames {
     segment: Arc<Segment>,
-    chunk: Chunk,
+    chunk: ChunkReader,
     partition: PartitionId,
     end_offset: u64,
     /// About how many more bytes the caller wants.
     bytes_left: usize,
-    /// The next rows of the partition, as far as they are neighbours. One read gets their frames.
+    /// The next run of adjacent index rows of the partition, whose frames can be fetched with one disk read.
     run: Range<u32>,
 }
 
-impl Frames {
+impl PartitionFrames {
     /// The next frame according to the rows, if it has the record at `offset`.
     fn next(&mut self, reader: &Reader, offset: u64) -> Result<Option<Frame>, ReadError> {
         if self.run.is_empty() {
@@ -400,14 +402,14 @@ impl Frames {
         let Some(row) = self.run.next() else { return Ok(None) };
         let index = self.segment.first_index + u64::from(row);
         let end = self.segment.first_index + u64::from(self.run.end);
-        let frame = self.chunk.frame(&reader.segments, &self.segment, index, end, self.bytes_left)?;
+        let frame = self.chunk.read_frame(&reader.segments, &self.segment, index, end, self.bytes_left)?;
         self.bytes_left = self.bytes_left.saturating_sub(frame.payload.len());
         Ok(has_record(&frame, self.partition, offset).then_some(frame))
     }
 
     fn next_run(&self) -> Option<Range<u32>> {
         let index = &self.segment.index;
-        let mut rows = self.run.end..self.segment.written();
+        let mut rows = self.run.end..self.segment.entry_count();
         let start = rows.find(|at| index.partition(*at) == self.partition)?;
         let last_row = rows.end - 1;
         let own = rows.take_while(|at| index.partition(*at) == self.partition);

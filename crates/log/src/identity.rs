@@ -1,4 +1,5 @@
-//! The identity of a node. Each file that contains promises to the cluster names the node that made them.
+//! The identity of a node. The vote and the stores record it, so that a node never mistakes another node's votes and
+//! acknowledged entries for its own.
 
 use derive_more::Display;
 

@@ -1,11 +1,13 @@
-//! The segmented log: its files on the disk, and the state computed from its entries (the state machine).
+//! The segmented log on disk. [`open()`] recovers a log and returns its [`Writer`] and a [`Reader`]. This crate also
+//! verifies and repairs the files, and builds the entries for relocation and compaction. The state machine that
+//! interprets the entries is in `seedlog_state`.
 //!
 //! All code here is synchronous. It uses no clock, no randomness, no tasks and no network, does not know Raft, and
 //! reaches files only through `seedlog_runtime::disk`.
 //!
 //! A segment consists of three files. Their names are the 20-digit index of the segment's first entry:
 //!
-//! - `.store` contains the entries and is the truth. [`segment::format`] draws its bytes.
+//! - `.store` contains the entries and is the truth. [`segment::format`] describes its layout.
 //! - `.index` contains the position of each entry. It is a hint: readers check each row against the store.
 //! - `.state` contains the checkpoint before the first entry, and the offset table, with which reads find a segment.
 
@@ -41,29 +43,29 @@ mod values;
 mod verify;
 mod writer;
 
-pub use by_time::Stretch;
+pub use by_time::CandidateRange;
 pub use change_owner::change_owner;
-pub use check::Torn;
-pub use compact::{AbortedStretch, Cleanable, CompactionEntry, Pass, PassError, PassPlan};
+pub use check::TornTail;
+pub use compact::{AbortedStretch, CleanableRecords, CompactionEntry, CompactionPass, PassError, PassPlan};
 pub use compare::{Comparison, Difference, compare};
 pub use config::{CHECKPOINTS_PER_SEGMENT, Config};
 pub use data_dir::DataDir;
 pub use deferred::DeferredWrite;
 pub use error::{Damage, OpenError, ReadError, WriteError};
-pub use find::{Batches, StoredBatch};
+pub use find::{BatchPage, StoredBatch};
 pub use identity::{Identity, RAFT_GROUP};
-pub use open::{Opened, Recovered, open};
+pub use open::{OpenedLog, RecoverySummary, open};
 pub use probes::{AppliedUpTo, WrittenEntry};
 pub use purge::PurgedFiles;
 pub use reader::Reader;
-pub use relocate::{EXTENT_BYTES, MERGED_BYTES_MAX, Need, Space, TrimmedBytes};
+pub use relocate::{EXTENT_OVERHEAD_BYTES, LiveRange, MERGED_BYTES_MAX, SpaceUsage, TrimmedBytes};
 pub use repair::offline::{RepairPlan, repair};
-pub use repair::online::{DamagedSegment, Examined, RepairedSegment, SegmentRepairer};
-pub use repair::scrub::{Scrub, Scrubbed};
-pub use repair::survey::{DamageReport, EntrySource, Missing, diagnose};
+pub use repair::online::{DamagedSegment, RepairedSegment, SegmentCondition, SegmentRepairer};
+pub use repair::scrub::{Scrub, ScrubOutcome};
+pub use repair::survey::{DamageReport, EntrySource, MissingEntries, diagnose};
 pub use segment::format;
 pub use segment::frames::{put_frame, take_frames};
 pub use state_limits::state_limits;
-pub use values::{Value, values};
-pub use verify::{LogEnd, Report, SegmentReport, verify, verify_data_dir, verify_small_files};
+pub use values::{StoredValue, values};
+pub use verify::{LogEnd, SegmentReport, VerifyReport, verify, verify_data_dir, verify_small_files};
 pub use writer::Writer;

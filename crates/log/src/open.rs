@@ -3,17 +3,17 @@
 //! Nothing on the disk changes before all checks have passed. At the end, the last batch is written again and synced.
 //! After a kill or a failed sync, this batch may exist only in the page cache.
 
-use crate::check::{CheckedLog, CheckedSegment, LogFiles, Torn};
+use crate::check::{CheckedLog, CheckedSegment, LogFiles, TornTail};
 use crate::config::Config;
 use crate::deferred::DeferredWrite;
 use crate::error::OpenError;
-use crate::purge::{Start, start_after};
+use crate::purge::{StartFile, start_after};
 use crate::reader::Reader;
 use crate::repair::damaged_from;
-use crate::segment::files::{Segment, mark_closed, no_longer_readable, read_state_again, write_state};
+use crate::segment::files::{Segment, mark_closed, read_state_again, unreadable_state_error, write_state};
 use crate::segment::name::path;
-use crate::segment::scan::{Scan, read_store, scan};
-use crate::segments::{SegmentInfo, Segments, Table};
+use crate::segment::scan::{StoreScan, read_store, scan};
+use crate::segments::{SegmentInfo, SegmentTable, Segments};
 use crate::writer::Writer;
 use bytes::Bytes;
 use seedlog_runtime::disk::Disk;
@@ -23,14 +23,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub struct Opened {
+pub struct OpenedLog {
     pub writer: Writer,
     pub reader: Reader,
-    pub recovered: Recovered,
+    pub recovered: RecoverySummary,
 }
 
+/// What [`open`] found in the log, and what it corrected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoverySummary {
     /// The last purged entry: the one before the log's first entry.
     pub last_purged: Option<EntryId>,
     /// The last entry, which is durable now. If the log has no entries, the last purged entry.
@@ -39,7 +40,7 @@ pub struct Recovered {
     pub committed: Option<EntryId>,
     /// The newest checkpoint at or before `committed`. The replay of the committed entries starts here.
     pub checkpoint: Checkpoint,
-    pub torn: Option<Torn>,
+    pub torn: Option<TornTail>,
     /// The damaged `.state` files, each with its damage. Recovery computed them from the entries before them, and wrote
     /// them again.
     pub rewritten_states: Vec<(PathBuf, String)>,
@@ -53,7 +54,7 @@ pub struct Recovered {
 /// - [`OpenError::Foreign`]: a store belongs to another node.
 /// - [`OpenError::TooLarge`]: a store does not fit into [`Config::memory_bytes`].
 /// - [`OpenError::Io`]: a file cannot be read or written.
-pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, OpenError> {
+pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<OpenedLog, OpenError> {
     let io = |what| move |error| OpenError::Io { what, path: dir.to_owned(), error };
     if !config.create && !disk.exists(dir).map_err(io("look for"))? {
         return Err(OpenError::Lost { path: dir.to_owned() });
@@ -63,7 +64,7 @@ pub fn open(disk: Arc<dyn Disk>, dir: &Path, config: Config) -> Result<Opened, O
     let files = LogFiles::read(&*disk, dir)?;
     check_stores(&files, dir, &config)?;
 
-    if let Some(Start { installing: true, before: checkpoint }) = &files.start {
+    if let Some(StartFile { installing: true, before: checkpoint }) = &files.start {
         // The next `open` removes the files of the old log.
         drop(start_after(&disk, dir, checkpoint, &config).map_err(io("install the snapshot in"))?);
         return open(disk, dir, config);
@@ -115,7 +116,7 @@ impl CheckedLog {
         files: &LogFiles,
     ) -> Result<Segment, OpenError> {
         for leftover in &files.leftovers {
-            disk.remove_if_exists(leftover).map_err(io_at("remove", leftover))?;
+            disk.remove_if_exists(leftover).map_err(io_error_at("remove", leftover))?;
         }
 
         let mut active = None;
@@ -123,35 +124,35 @@ impl CheckedLog {
             if checked.state_missing {
                 self.write_state(disk, dir, at)?;
             }
-            active = checked.complete(disk, dir, config.index_rows_max)?;
+            active = checked.open_if_scanned(disk, dir, config.index_rows_max)?;
         }
         let active = active.expect("the last segment is always scanned");
 
         rewrite_last_batch(&active, &self.tail_bytes, self.tail())
-            .map_err(io_at("rewrite the last batch of", &active.store_path))?;
+            .map_err(io_error_at("rewrite the last batch of", &active.store_path))?;
         for closed in files.segments.iter().rev().skip(1).filter(|closed| !closed.is_marked_closed) {
-            mark_closed(disk, dir, closed.first_index()).map_err(io_at("close a segment in", dir))?;
+            mark_closed(disk, dir, closed.first_index()).map_err(io_error_at("close a segment in", dir))?;
         }
-        disk.sync_dir(dir).map_err(io_at("sync", dir))?;
+        disk.sync_dir(dir).map_err(io_error_at("sync", dir))?;
         Ok(active)
     }
 
     /// Prepares the files, and creates the reader and the writer.
-    fn finish(self, disk: Arc<dyn Disk>, dir: &Path, config: Config, files: &LogFiles) -> Result<Opened, OpenError> {
+    fn finish(self, disk: Arc<dyn Disk>, dir: &Path, config: Config, files: &LogFiles) -> Result<OpenedLog, OpenError> {
         let active = Arc::new(self.prepare_files(&*disk, dir, &config, files)?);
 
         let segments = &self.segments;
         let committed = self.committed;
         let before = |at: usize| segments[at].before.clone().expect("the checks needed it");
         let infos = segments.iter().map(|segment| segment.info).collect();
-        let table = Table::new(before(0), infos, active.clone());
+        let table = SegmentTable::new(before(0), infos, active.clone());
         let shared = Arc::new(Segments::new(disk.clone(), dir, &config, table));
         let reader = Reader { segments: shared.clone() };
 
         let tail = self.tail();
         let last = tail.after.last;
-        let checkpoint = before(self.replay_starts_at());
-        let recovered = Recovered {
+        let checkpoint = before(self.replay_start_segment());
+        let recovered = RecoverySummary {
             rewritten_states: files.segments.iter().filter_map(|segment| segment.damaged_state(dir)).collect(),
             last_purged: before(0).last,
             last,
@@ -179,12 +180,12 @@ impl CheckedLog {
             synced_to: None,
             committed,
             dirty: false,
-            unsealed: last.is_some(),
+            needs_seal: last.is_some(),
             failed: None,
         };
         writer.assert_invariants();
         writer.estimate_checkpoint();
-        Ok(Opened { writer, reader, recovered })
+        Ok(OpenedLog { writer, reader, recovered })
     }
 
     /// Writes the state of the segment with the number `at`. The states of the earlier segments must be sound.
@@ -202,36 +203,36 @@ impl CheckedLog {
         let first_index = self.segments[at].info.first_index;
         // The store may have been damaged since the check.
         if before.next_index() != first_index {
-            return Err(no_longer_readable(dir, first_index));
+            return Err(unreadable_state_error(dir, first_index));
         }
-        write_state(disk, dir, &before).map_err(io_at("write", &path(dir, first_index, "state")))
+        write_state(disk, dir, &before).map_err(io_error_at("write", &path(dir, first_index, "state")))
     }
 }
 
 impl CheckedSegment {
     /// If the store was scanned, opens the segment and corrects its index.
-    fn complete(&self, disk: &dyn Disk, dir: &Path, index_rows_max: u32) -> Result<Option<Segment>, OpenError> {
+    fn open_if_scanned(&self, disk: &dyn Disk, dir: &Path, index_rows_max: u32) -> Result<Option<Segment>, OpenError> {
         let SegmentInfo { first_index, salt, .. } = self.info;
         let Some(scan) = &self.scanned else { return Ok(None) };
         let scanned = scan.rows.len() as u32;
         let rows = self.entries_if_closed.unwrap_or(index_rows_max.max(scanned));
 
         let index_path = path(dir, first_index, "index");
-        let segment =
-            Segment::open(disk, dir, first_index, salt, rows).map_err(io_at("open the segment with", &index_path))?;
+        let segment = Segment::open(disk, dir, first_index, salt, rows)
+            .map_err(io_error_at("open the segment with", &index_path))?;
         segment.correct_rows(&scan.rows);
         segment.publish(scanned);
         Ok(Some(segment))
     }
 }
 
-fn io_at(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenError {
+fn io_error_at(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenError {
     move |error| OpenError::Io { what, path: path.to_owned(), error }
 }
 
 /// Cuts off the torn tail and writes the last batch again, because the page cache may contain bytes that the disk
 /// lacks.
-fn rewrite_last_batch(active: &Segment, bytes: &Bytes, tail: &Scan) -> io::Result<()> {
+fn rewrite_last_batch(active: &Segment, bytes: &Bytes, tail: &StoreScan) -> io::Result<()> {
     active.file.set_len(tail.end)?;
     if let Some(batch) = tail.last_batch {
         // These are the bytes that are already there, so a torn write does no harm.

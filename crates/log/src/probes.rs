@@ -1,4 +1,4 @@
-//! What the simulation's reference model learns about the log, through [`seedlog_runtime::probe`].
+//! Events that a node reports to the simulation's reference model through [`seedlog_runtime::probe`].
 
 use seedlog_state::entry::{Entry, EntryId};
 use seedlog_state::{Outcome, State};

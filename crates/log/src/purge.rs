@@ -1,4 +1,7 @@
-//! Removes segments from the beginning of the log, and replaces the whole log by a snapshot.
+//! Removes segments from the beginning of the log, or replaces the whole log by a snapshot.
+//!
+//! Both operations first record the new beginning in the file `start`, and remove files only once that is durable.
+//! Recovery can therefore complete an operation that a crash interrupted.
 
 use crate::atomic_file;
 use crate::config::Config;
@@ -8,7 +11,7 @@ use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::name::{parse_name, path};
 use crate::segments::SegmentInfo;
-use crate::writer::{Writer, io_at};
+use crate::writer::{Writer, io_error_at};
 use seedlog_runtime::disk::Disk;
 use seedlog_state::checkpoint::Checkpoint;
 use std::io;
@@ -24,7 +27,7 @@ pub(crate) const START_MAGIC: [u8; 8] = *b"SLSTART2";
 /// | installing u8: 0 or 1 | checkpoint before the log's first entry |
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Start {
+pub(crate) struct StartFile {
     /// The checkpoint before the first entry. Files of earlier segments are left over from an interrupted purge.
     pub before: Checkpoint,
     /// A snapshot is replacing the log: all segments are to be removed, and a new one begins after `before`.
@@ -35,23 +38,23 @@ pub(crate) fn start_path(dir: &Path) -> PathBuf {
     dir.join("start")
 }
 
-impl Start {
+impl StartFile {
     pub fn first_index(&self) -> u64 {
         self.before.next_index()
     }
 
-    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Start>, OpenError> {
+    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<StartFile>, OpenError> {
         let path = start_path(dir);
         let Some(body) = atomic_file::read(disk, &path, START_MAGIC)? else { return Ok(None) };
         let level = body.get(1..).and_then(Checkpoint::level).unwrap_or_default();
         OpenError::check_level(&path, level)?;
-        Start::decode(&body).map(Some).ok_or(OpenError::DamagedFile { path, what: "it does not decode" })
+        StartFile::decode(&body).map(Some).ok_or(OpenError::DamagedFile { path, what: "it does not decode" })
     }
 
-    fn decode(body: &[u8]) -> Option<Start> {
+    fn decode(body: &[u8]) -> Option<StartFile> {
         let (installing, checkpoint) = body.split_first()?;
         let before = Checkpoint::decode(checkpoint).ok()?;
-        (*installing <= 1).then(|| Start { before, installing: *installing == 1 })
+        (*installing <= 1).then(|| StartFile { before, installing: *installing == 1 })
     }
 
     pub fn write(&self, disk: &dyn Disk, dir: &Path) -> io::Result<()> {
@@ -80,8 +83,8 @@ impl PurgedFiles {
         self.remove_watched(|| ())
     }
 
-    /// As [`PurgedFiles::remove`]. Holds a result of `watch` during each call of the disk, so that the caller can
-    /// notice a call that hangs.
+    /// Like [`PurgedFiles::remove`], but calls `watch` before each disk operation and drops the returned guard
+    /// afterwards, so that the caller can detect an operation that hangs.
     ///
     /// # Errors
     /// [`WriteError::Io`].
@@ -96,11 +99,11 @@ impl PurgedFiles {
 
         for file in &self.files {
             let _call = watch();
-            self.disk.remove_if_exists(file).map_err(io_at("remove", file))?;
+            self.disk.remove_if_exists(file).map_err(io_error_at("remove", file))?;
         }
 
         let _call = watch();
-        self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))
+        self.disk.sync_dir(&self.dir).map_err(io_error_at("sync", &self.dir))
     }
 }
 
@@ -127,7 +130,7 @@ pub(crate) fn start_after(
     disk.sync_dir(dir)?;
 
     let segment = Segment::create(&**disk, dir, checkpoint, config, config.index_rows_max)?;
-    Start { before: checkpoint.clone(), installing: false }.write(&**disk, dir)?;
+    StartFile { before: checkpoint.clone(), installing: false }.write(&**disk, dir)?;
 
     Ok((segment, PurgedFiles { disk: disk.clone(), dir: dir.to_owned(), files, start_write: DeferredWrite::default() }))
 }
@@ -142,16 +145,16 @@ impl Writer {
     /// # Panics
     /// If the last batch is not synced.
     pub fn purge(&mut self, upto_index: u64) -> Result<PurgedFiles, WriteError> {
-        self.guard(|writer| {
+        self.run_guarded(|writer| {
             let table = writer.segments.table();
             let freed = table.segments[1..].iter().take_while(|next| next.first_index <= upto_index + 1).count();
             if freed == 0 {
-                return Ok(writer.purged(Vec::new()));
+                return Ok(writer.purged_files(Vec::new()));
             }
 
             // The last batch may have the only other copy of these records, or the trim that deletes them. Without its
             // seal, recovery would take damage in it for a torn tail, and continue without the records.
-            if writer.unsealed {
+            if writer.needs_seal {
                 writer.seal()?;
             }
 
@@ -160,7 +163,7 @@ impl Writer {
             };
             let files: Vec<_> = table.segments[..freed].iter().flat_map(files_of).collect();
 
-            let start = Start { before: writer.segments.checkpoint_for_purge(&table, freed)?, installing: false };
+            let start = StartFile { before: writer.segments.checkpoint_for_purge(&table, freed)?, installing: false };
             let first_kept = table.segments[freed].first_index;
             assert_eq!(start.first_index(), first_kept, "the checkpoint is not that of the first remaining segment");
             let synced = writer.synced;
@@ -171,21 +174,21 @@ impl Writer {
                 drop(table.segments.drain(..freed));
                 table.first = start.before;
             });
-            Ok(writer.purged(files))
+            Ok(writer.purged_files(files))
         })
     }
 
-    /// A large checkpoint is written later, by [`PurgedFiles::remove`].
-    fn write_start(&mut self, start: Start) -> Result<(), WriteError> {
+    /// Writes the file `start`. If the checkpoint is large, the write is deferred to [`PurgedFiles::remove`].
+    fn write_start(&mut self, start: StartFile) -> Result<(), WriteError> {
         self.start_write.finish()?;
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         self.start_write =
-            DeferredWrite::new(move || start.write(&*disk, &dir).map_err(io_at("write", &start_path(&dir))));
+            DeferredWrite::new(move || start.write(&*disk, &dir).map_err(io_error_at("write", &start_path(&dir))));
         if self.defers_checkpoints() { Ok(()) } else { self.start_write.finish() }
     }
 
-    fn purged(&self, files: Vec<PathBuf>) -> PurgedFiles {
+    fn purged_files(&self, files: Vec<PathBuf>) -> PurgedFiles {
         PurgedFiles { disk: self.disk.clone(), dir: self.dir.clone(), files, start_write: self.start_write.clone() }
     }
 
@@ -198,29 +201,29 @@ impl Writer {
     /// # Panics
     /// If the last batch is not synced.
     pub fn install(&mut self, checkpoint: &Checkpoint) -> Result<PurgedFiles, WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
         assert!(!self.dirty, "installed before the batch was synced");
 
-        self.guard(|writer| {
+        self.run_guarded(|writer| {
             let first_index = checkpoint.next_index();
-            if first_index <= writer.segments.table().first_index() || writer.holds(checkpoint)? {
-                return Ok(writer.purged(Vec::new()));
+            if first_index <= writer.segments.table().first_index() || writer.contains_last_entry_of(checkpoint)? {
+                return Ok(writer.purged_files(Vec::new()));
             }
 
             writer.finish_deferred()?;
-            let start = Start { before: checkpoint.clone(), installing: true };
-            start.write(&*writer.disk, &writer.dir).map_err(io_at("write", &start_path(&writer.dir)))?;
+            let start = StartFile { before: checkpoint.clone(), installing: true };
+            start.write(&*writer.disk, &writer.dir).map_err(io_error_at("write", &start_path(&writer.dir)))?;
 
             let segments = writer.segments.clone();
             let _files = segments.lock_files();
             writer.synced_to = None;
             let (segment, purged) = start_after(&writer.disk, &writer.dir, checkpoint, &writer.config)
-                .map_err(io_at("install the snapshot in", &writer.dir))?;
+                .map_err(io_error_at("install the snapshot in", &writer.dir))?;
 
             let active = Arc::new(segment);
             let info = SegmentInfo::after(checkpoint, active.salt);
             segments.change(|table| {
-                table.continue_with(0, info, &active);
+                table.replace_from(0, info, &active);
                 table.first = checkpoint.clone();
             });
 
@@ -234,7 +237,7 @@ impl Writer {
     }
 
     /// Whether the log contains the last entry of the checkpoint, with the same term.
-    fn holds(&self, checkpoint: &Checkpoint) -> Result<bool, WriteError> {
+    fn contains_last_entry_of(&self, checkpoint: &Checkpoint) -> Result<bool, WriteError> {
         let Some(last) = checkpoint.last else { return Ok(true) };
         let reader = Reader { segments: self.segments.clone() };
         let entries = reader.entries(last.index, last.index + 1, 1)?;
@@ -253,19 +256,19 @@ mod tests {
         let disk = SimDisk::new(0);
         let dir = Path::new("/");
         let checkpoint = Checkpoint { last: Some(EntryId { term: 3, index: 6 }), ..Checkpoint::default() };
-        assert_eq!(Start::read(&disk, dir).unwrap(), None);
+        assert_eq!(StartFile::read(&disk, dir).unwrap(), None);
         for installing in [false, true] {
-            let start = Start { before: checkpoint.clone(), installing };
+            let start = StartFile { before: checkpoint.clone(), installing };
             start.write(&disk, dir).unwrap();
-            assert_eq!(Start::read(&disk, dir).unwrap(), Some(start));
+            assert_eq!(StartFile::read(&disk, dir).unwrap(), Some(start));
         }
         for body in [&b""[..], b"\x02", b"\x01123"] {
             atomic_file::replace(&disk, &start_path(dir), START_MAGIC, body).unwrap();
-            let refused = Start::read(&disk, dir).unwrap_err().to_string();
+            let refused = StartFile::read(&disk, dir).unwrap_err().to_string();
             assert!(refused.contains("/start is damaged: it does not decode"), "{refused}");
         }
         disk.corrupt(&start_path(dir), 15, 1);
-        let refused = Start::read(&disk, dir).unwrap_err().to_string();
+        let refused = StartFile::read(&disk, dir).unwrap_err().to_string();
         assert!(refused.contains("checksum"), "{refused}");
     }
 }

@@ -1,6 +1,6 @@
 //! Reads entries by index, for Raft. `find.rs` reads records by offset, and `retention.rs` finds what can be deleted.
 
-use crate::chunk::Chunk;
+use crate::chunk::ChunkReader;
 use crate::error::ReadError;
 use crate::segment::format::Frame;
 use crate::segments::Segments;
@@ -25,7 +25,7 @@ impl Reader {
     pub fn entries(&self, from_index: u64, to_index: u64, bytes_max: usize) -> Result<Vec<Entry>, ReadError> {
         let mut out = Vec::new();
         let mut bytes = 0;
-        self.frames(from_index, to_index, bytes_max, |frame| {
+        self.visit_frames(from_index, to_index, bytes_max, |frame| {
             bytes += frame.payload.len();
             out.push(frame.into_entry());
             bytes < bytes_max
@@ -46,22 +46,22 @@ impl Reader {
     /// The position of the last entry in the newest segment, according to the index. Reads no file.
     pub fn active_bytes(&self) -> u64 {
         let active = &self.segments.table().active;
-        active.written().checked_sub(1).map_or(0, |last| active.index.get(last).position)
+        active.entry_count().checked_sub(1).map_or(0, |last| active.index.get(last).position)
     }
 
-    /// About the size of the next checkpoint on the disk. Reads no file.
+    /// The approximate size of the next checkpoint on the disk. Reads no file.
     pub fn checkpoint_bytes(&self) -> u64 {
         self.segments.checkpoint_size.bytes()
     }
 
-    /// About the length of each store in bytes, the newest first. Reads no file.
+    /// The approximate length of each store in bytes, the newest first. Reads no file.
     pub fn segment_sizes(&self) -> impl Iterator<Item = u64> {
         let table = self.segments.table();
         let closed = (0..table.segments.len() - 1).rev().map(move |at| table.segments[at].bytes);
         std::iter::once(self.active_bytes()).chain(closed)
     }
 
-    pub fn segments(&self) -> usize {
+    pub fn segment_count(&self) -> usize {
         self.segments.table().segments.len()
     }
 
@@ -87,7 +87,7 @@ impl Reader {
     }
 
     /// Passes frames to `visit`, in order, until `visit` returns false or `to_index` or the end of the log is reached.
-    fn frames(
+    fn visit_frames(
         &self,
         from_index: u64,
         to_index: u64,
@@ -104,9 +104,9 @@ impl Reader {
                 return Ok(());
             }
 
-            let mut chunk = Chunk::default();
+            let mut chunk = ChunkReader::default();
             while index < end {
-                let frame = chunk.frame(&self.segments, &segment, index, end, bytes_hint)?;
+                let frame = chunk.read_frame(&self.segments, &segment, index, end, bytes_hint)?;
                 if !visit(frame) {
                     return Ok(());
                 }

@@ -1,61 +1,65 @@
-//! Finds out how much of the log is dead, and which records keep its oldest segment. Reads these for a relocation.
+//! Plans and builds relocations.
+//!
+//! A segment can be purged only when it holds no live records. [`Reader::space`] measures how much of the log is dead
+//! and lists the live records of the oldest segment. [`Reader::relocation`] copies them into a new entry. Sizes are
+//! computed from byte positions ([`BytePosition`]), which count the frame bytes of one partition.
 //!
 //! The callers pass the topics after a committed and durable entry, and the index of this entry.
 
-use crate::chunk::Chunk;
+use crate::chunk::ChunkReader;
 use crate::error::ReadError;
-use crate::find::FoundFrame;
-use crate::offset_table::row::{End, OffsetTable};
+use crate::find::FrameLocation;
+use crate::offset_table::row::{OffsetTable, PartitionEnd};
 use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
 use bytes::{BufMut as _, Bytes, BytesMut};
-use seedlog_state::cleaner::{Extents, Location, Relocation, Span};
+use seedlog_state::cleaner::{ExtentSpan, Extents, PartitionLocation, Relocation};
 use seedlog_state::entry::Append;
-use seedlog_state::topics::{BytePosition, PartitionId, PartitionState, Topics, length};
+use seedlog_state::topics::{BytePosition, PartitionId, PartitionState, Topics, bytes_between};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The least distance of two rows of a relocation.
-const ROW_EVERY_BYTES: usize = 32 << 10;
-/// More than an extent takes in the log besides its records. These bytes count as live, because no relocation frees
-/// them.
-pub const EXTENT_BYTES: u64 = 384;
-/// The most bytes of a [`Need`] that replaces an extent. One relocation must take all of them.
+/// A relocation starts with a sparse index of its frames. This is the minimum distance between two of its rows.
+const ROW_INTERVAL_BYTES: usize = 32 << 10;
+/// An upper bound for the space that an extent takes in the log besides its records. These bytes count as live, because
+/// no relocation frees them.
+pub const EXTENT_OVERHEAD_BYTES: u64 = 384;
+/// The size limit for a [`LiveRange`] that absorbs an existing extent. It must fit into a single relocation.
 pub const MERGED_BYTES_MAX: u64 = 64 << 10;
 
 /// The live and the dead bytes of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Space {
+pub struct SpaceUsage {
     pub live_bytes: u64,
     /// Trimmed and relocated records, refused batches, and commands.
     pub dead_bytes: u64,
     /// The index after the oldest segment. `None` if this segment is still open.
     pub oldest_end: Option<u64>,
     /// The live records of the oldest segment, in the order in which they must be relocated.
-    pub needs: Vec<Need>,
+    pub needs: Vec<LiveRange>,
 }
 
-/// Consecutive records of a partition.
+/// Consecutive live records of a partition that must be relocated before the oldest segment can be purged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Need {
+pub struct LiveRange {
     pub partition: PartitionId,
     pub offsets: Range<u64>,
-    /// About the length of their frames.
+    /// The approximate length of their frames.
     pub bytes: u64,
     /// Offsets that are in a later segment. They are copied only to form one extent with their neighbours.
     pub merged: Range<u64>,
 }
 
-impl Need {
-    /// Whether the relocation takes a record out of the oldest segment. Otherwise the same need would arise again.
+impl LiveRange {
+    /// Whether the relocation makes progress, by moving at least one record out of the oldest segment.
     pub fn is_reduced_by(&self, relocation: &Relocation) -> bool {
         !(self.merged.start <= relocation.from && relocation.to <= self.merged.end)
     }
 }
 
-/// For each partition, a trim point and its approximate position. [`PartitionState::kept_bytes`] would
-/// not do: after records of different sizes it is far off, and relocation would never begin or never end.
+/// Caches the approximate byte position of each partition's trim point. The estimate in [`PartitionState::kept_bytes`]
+/// is too coarse: with records of different sizes, relocation might never begin or never end.
 #[derive(Debug, Default)]
 pub struct TrimmedBytes(BTreeMap<PartitionId, TrimPoint>);
 
@@ -73,34 +77,35 @@ impl TrimPoint {
 }
 
 impl TrimmedBytes {
-    /// About the length of the partition's live frames, at the last call of [`Reader::space`].
+    /// The approximate length of the partition's live frames, at the last call of [`Reader::space`].
     pub fn live_bytes(&self, partition: &PartitionState) -> u64 {
         self.0.get(&partition.id).map_or(0, |point| partition.bytes_after(point.bytes_before))
     }
 }
 
 /// Collects the live records of the oldest segment.
-struct NeedsBuilder<'a> {
+struct LiveRangeCollector<'a> {
     topics: &'a Topics,
-    /// See [`Space::oldest_end`].
+    /// See [`SpaceUsage::oldest_end`].
     oldest_end: Option<u64>,
     /// A partition's last extent is merged with the next records if they have fewer bytes than this together.
     merged_bytes_max: u64,
-    needs: Vec<Need>,
+    needs: Vec<LiveRange>,
 }
 
-impl NeedsBuilder<'_> {
+impl LiveRangeCollector<'_> {
     /// `end` is the partition's end after the oldest segment. `trimmed_bytes` is the position of its trim point.
-    fn add(&mut self, partition: &PartitionState, end: End, trimmed_bytes: BytePosition) {
+    fn add(&mut self, partition: &PartitionState, end: PartitionEnd, trimmed_bytes: BytePosition) {
         let extents = self.topics.extents_of(partition.id);
         let spans = || extents.into_iter().flat_map(Extents::spans);
-        let in_place_offsets = self.topics.first_in_place(partition)..end.next_offset.min(partition.next_offset);
+        let in_place_offsets =
+            self.topics.first_unrelocated_offset(partition)..end.next_offset.min(partition.next_offset);
         let in_place_bytes = extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes.cast_signed();
 
-        let is_in_oldest = |span: &Span<'_>| self.oldest_end.is_none_or(|end| span.extent.index() < end);
-        let merges = |span: &Span<'_>| {
+        let is_in_oldest = |span: &ExtentSpan<'_>| self.oldest_end.is_none_or(|end| span.extent.index() < end);
+        let merges = |span: &ExtentSpan<'_>| {
             let is_last = span.offsets.end == in_place_offsets.start && !in_place_offsets.is_empty();
-            is_last && length(span.bytes.start..in_place_bytes.end) < self.merged_bytes_max
+            is_last && bytes_between(span.bytes.start..in_place_bytes.end) < self.merged_bytes_max
         };
         let merged_span = spans().find(|span| !is_in_oldest(span) && merges(span));
         let merged = merged_span.map_or(0..0, |span| span.offsets);
@@ -112,8 +117,8 @@ impl NeedsBuilder<'_> {
                 continue;
             }
 
-            let live_bytes = length(bytes.start.max(trimmed_bytes)..bytes.end);
-            let bytes = live_bytes.saturating_add(EXTENT_BYTES);
+            let live_bytes = bytes_between(bytes.start.max(trimmed_bytes)..bytes.end);
+            let bytes = live_bytes.saturating_add(EXTENT_OVERHEAD_BYTES);
             match self.needs.last_mut() {
                 Some(last) if last.partition == partition.id && last.offsets.end == offsets.start => {
                     last.offsets.end = offsets.end;
@@ -121,7 +126,7 @@ impl NeedsBuilder<'_> {
                 }
                 _ => {
                     let offsets = offsets.start.max(partition.first_offset)..offsets.end;
-                    self.needs.push(Need { partition: partition.id, offsets, bytes, merged: merged.clone() });
+                    self.needs.push(LiveRange { partition: partition.id, offsets, bytes, merged: merged.clone() });
                 }
             }
         }
@@ -129,7 +134,7 @@ impl NeedsBuilder<'_> {
 }
 
 impl Reader {
-    /// About the length of the entries before the entry `index`. Reads no file.
+    /// The approximate length of the entries before the entry `index`. Reads no file.
     pub fn bytes_before(&self, index: u64) -> u64 {
         let table = self.segments.table();
         let Some(at) = table.find(index) else { return 0 };
@@ -143,8 +148,9 @@ impl Reader {
         closed + active.index.get(row).position
     }
 
-    /// `trimmed` saves the reads for the partitions that were not trimmed since the last call. `extents_max` is the
-    /// limit for all partitions.
+    /// Measures the live and dead bytes, and lists the live records of the oldest segment. The cache `trimmed` avoids
+    /// disk reads for partitions that were not trimmed since the last call. `extents_max` is the limit on the total
+    /// number of extents.
     ///
     /// # Errors
     /// If a segment with a trim point, or an offset table, cannot be read.
@@ -154,10 +160,10 @@ impl Reader {
         index: u64,
         extents_max: usize,
         trimmed: &mut TrimmedBytes,
-    ) -> Result<Space, ReadError> {
+    ) -> Result<SpaceUsage, ReadError> {
         let with_records = topics.partitions().filter(|partition| partition.kept_records() > 0);
         let (oldest_end, after_oldest, log_bytes) = self.segments.with_table(|table| {
-            let end = table.segments[..table.begun_by(index)].get(1).map(|second| second.first_index);
+            let end = table.segments[..table.count_begun_by(index)].get(1).map(|second| second.first_index);
             let after_oldest = with_records.clone().map(|partition| match end {
                 Some(_) => self.segments.end_before(table, 1, partition.id),
                 None => Ok(OffsetTable::of(topics).row(partition)),
@@ -167,16 +173,15 @@ impl Reader {
         })?;
         trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|now| known.is_current(now)));
 
-        // When extents become scarce, a small last extent is copied again with the next records, and they are one
-        // extent.
-        let merged_bytes_max = match topics.extents() {
+        // As the number of extents nears its limit, merge a small last extent with the records that follow it.
+        let merged_bytes_max = match topics.extent_count() {
             extents if extents >= extents_max => MERGED_BYTES_MAX,
             extents if extents > extents_max / 2 => MERGED_BYTES_MAX / 16,
             _ => 0,
         };
-        let mut builder = NeedsBuilder { topics, oldest_end, merged_bytes_max, needs: Vec::new() };
+        let mut builder = LiveRangeCollector { topics, oldest_end, merged_bytes_max, needs: Vec::new() };
 
-        let mut live_bytes = topics.extents() as u64 * EXTENT_BYTES;
+        let mut live_bytes = topics.extent_count() as u64 * EXTENT_OVERHEAD_BYTES;
         for (partition, end) in with_records.zip(after_oldest) {
             let &PartitionState { id, first_offset, .. } = partition;
             let trimmed_bytes = match trimmed.0.get(&id) {
@@ -190,18 +195,23 @@ impl Reader {
             builder.add(partition, end, trimmed_bytes);
         }
 
-        Ok(Space { live_bytes, dead_bytes: log_bytes.saturating_sub(live_bytes), oldest_end, needs: builder.needs })
+        Ok(SpaceUsage {
+            live_bytes,
+            dead_bytes: log_bytes.saturating_sub(live_bytes),
+            oldest_end,
+            needs: builder.needs,
+        })
     }
 
     /// Reads the first of `offsets`, which the partition must have: one batch, and further ones up to `bytes_max` bytes
     /// of frames. Returns their relocation and its body. `earlier` is the relocation that ends where this one begins.
     ///
     /// # Errors
-    /// As [`Reader::batches`].
+    /// The same as for [`Reader::batches`].
     pub fn relocation(
         &self,
         topics: &Topics,
-        Need { partition, offsets, .. }: Need,
+        LiveRange { partition, offsets, .. }: LiveRange,
         earlier: Option<&Relocation>,
         bytes_max: usize,
     ) -> Result<(Relocation, Bytes), ReadError> {
@@ -227,11 +237,11 @@ impl Reader {
         Ok((Relocation { revision, ..relocation }, body))
     }
 
-    /// The position of the frame with `offset`. Unless `is_exact`, the index gives the
-    /// lengths of frames, and includes the headers of write batches.
+    /// The byte position, within its partition, of the frame that holds `offset`. Unless `is_exact` is set, frame
+    /// lengths are estimated from the index, which saves reads but also counts the headers of write batches.
     pub(crate) fn bytes_before_offset(
         &self,
-        location: &Location,
+        location: &PartitionLocation,
         offset: u64,
         is_exact: bool,
     ) -> Result<BytePosition, ReadError> {
@@ -248,7 +258,7 @@ impl Reader {
             return Ok(0);
         }
 
-        let FoundFrame { segment, row, .. } = self.in_place(partition, offset)?;
+        let FrameLocation { segment, row, .. } = self.find_original_frame(partition, offset)?;
         let before_segment = self.segments.with_table(|table| {
             let purged = ReadError::Purged { index: segment.first_index, first_index: table.first_index() };
             let at = table.find(segment.first_index).ok_or(purged)?;
@@ -257,7 +267,7 @@ impl Reader {
 
         let mut bytes = before_segment.appended_bytes;
         for row in (0..row).filter(|row| segment.index.partition(*row) == partition) {
-            let header = if is_exact { Chunk::header(&segment, row)? } else { None };
+            let header = if is_exact { ChunkReader::read_header(&segment, row)? } else { None };
             let frame_bytes = match header {
                 Some(header) => header.frame_length() as u64,
                 None => segment.index.get(row + 1).position.saturating_sub(segment.index.get(row).position),
@@ -276,7 +286,7 @@ pub(crate) fn encode_relocation(frames: &[Frame], bytes_before: BytePosition) ->
     let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
 
     for Frame { header, payload } in frames {
-        if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_EVERY_BYTES) {
+        if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_INTERVAL_BYTES) {
             new.rows.push((header.placement.first_offset, body.len() as u64));
         }
         body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));

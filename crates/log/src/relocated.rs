@@ -1,9 +1,10 @@
 //! Reads relocated records.
 //!
-//! A relocation entry can have 4 MiB, so a reader takes only a part of it. The rows at the start of the entry are hints
-//! then, and each frame has its own checksums. If a frame is not the expected one, the reader checks the whole entry.
+//! A relocation entry consists of a sparse index (its rows) and the copied frames. It can be 4 MiB long, so a reader
+//! uses the rows to fetch only the part that it needs. That bypasses the entry's checksum, but each frame has checksums
+//! of its own. If the expected frame is not found, the reader reads and checks the whole entry.
 
-use crate::chunk::{Chunk, has_record, lacks_record};
+use crate::chunk::{ChunkReader, has_record, missing_record_error};
 use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
@@ -21,8 +22,8 @@ struct ExtentFrames {
 }
 
 impl Reader {
-    /// Frames with the first of `offsets`, from one extent: at least one, and about `bytes_max` bytes.
-    pub(crate) fn relocated(
+    /// Reads frames from one extent, starting at `offsets.start`: at least one, and about `bytes_max` bytes.
+    pub(crate) fn read_relocated(
         &self,
         partition: PartitionId,
         extents: &Extents,
@@ -36,9 +37,10 @@ impl Reader {
         Ok(found.frames)
     }
 
-    /// The position of the frame with `offset`. Unless
-    /// `is_checked` and the whole entry is sound, damage can make the result wrong. Damage is not an error here,
-    /// because it may be in deleted records, and must not stop the relocation of the others.
+    /// The byte position, within its partition, of the relocated frame that holds `offset`.
+    ///
+    /// The result is reliable only if `is_checked` is set and the whole entry is sound. Damage yields an estimate
+    /// instead of an error, because it may lie in deleted records and must not block the relocation of the others.
     pub(crate) fn bytes_before_relocated(
         &self,
         partition: PartitionId,
@@ -55,13 +57,13 @@ impl Reader {
         let found = self.read_extent(partition, extent, offset..offset + 1, bytes_max);
         match found.map(|found| found.bytes_before.saturating_add(extent.shift)) {
             Ok(position) if is_checked || possible.contains(&position) => Ok(position),
-            Err(error) if error.index_at().is_none() => Err(error),
+            Err(error) if error.damaged_index().is_none() => Err(error),
             Err(_) if is_checked => self.bytes_before_relocated(partition, extent, offset, false),
             _ => Ok(extent.bytes_before),
         }
     }
 
-    /// Without `bytes_max`, reads the whole entry.
+    /// Reads the frames for `offsets` from an extent. If `bytes_max` is `None`, reads and checks the whole entry.
     fn read_extent(
         &self,
         partition: PartitionId,
@@ -81,14 +83,17 @@ impl Reader {
             return Ok(found);
         }
 
-        let payload = Chunk::default().frame(&self.segments, &segment, index, index + 1, usize::MAX)?.payload;
-        let (relocation, head_bytes) = Relocation::decode_head(&payload).ok_or_else(|| lacks_record(&segment))?;
+        let payload =
+            ChunkReader::default().read_frame(&self.segments, &segment, index, index + 1, usize::MAX)?.payload;
+        let (relocation, head_bytes) =
+            Relocation::decode_head(&payload).ok_or_else(|| missing_record_error(&segment))?;
         let body = payload.slice(head_bytes..);
-        frames_of(body, relocation.bytes_before, partition, &offsets).ok_or_else(|| lacks_record(&segment))
+        frames_of(body, relocation.bytes_before, partition, &offsets).ok_or_else(|| missing_record_error(&segment))
     }
 }
 
-/// The frames between two rows of the entry `index`, and their position.
+/// Reads the part of the relocation entry `index` in which its rows place `offsets`, without checking it. Returns the
+/// part's byte position in the partition and its bytes, or `None` if the start of the entry does not decode.
 fn read_part(
     segment: &Segment,
     index: u64,
@@ -96,9 +101,9 @@ fn read_part(
     bytes_max: usize,
 ) -> Result<Option<(BytePosition, Bytes)>, ReadError> {
     let row = (index - segment.first_index) as u32;
-    let Some(header) = Chunk::header(segment, row)? else { return Ok(None) };
+    let Some(header) = ChunkReader::read_header(segment, row)? else { return Ok(None) };
     let payload_at = segment.index.get(row).position + FRAME_HEADER_BYTES as u64;
-    let first_bytes = Chunk::unchecked(segment, payload_at, RELOCATION_HEAD_BYTES_MAX)?;
+    let first_bytes = ChunkReader::read_unchecked(segment, payload_at, RELOCATION_HEAD_BYTES_MAX)?;
     let Some((Relocation { rows, bytes_before, .. }, head_bytes)) = Relocation::decode_head(&first_bytes) else {
         return Ok(None);
     };
@@ -112,12 +117,12 @@ fn read_part(
     let end = later.iter().find(is_far).map_or(body_bytes, |(_, position)| body_bytes.min(*position as usize));
 
     let part_at = payload_at + (head_bytes + start.min(end)) as u64;
-    let part = Chunk::unchecked(segment, part_at, end.saturating_sub(start))?;
+    let part = ChunkReader::read_unchecked(segment, part_at, end.saturating_sub(start))?;
     Ok(Some((bytes_before.saturating_add(start as i64), part)))
 }
 
-/// The frames of `bytes` that have the first of `offsets`, and their position. They end before a
-/// damaged frame. `None` if no sound frame has the first offset.
+/// Decodes the frames for `offsets` from `bytes`, stopping at a damaged frame. Returns `None` if no sound frame holds
+/// the first offset.
 fn frames_of(
     mut bytes: Bytes,
     mut bytes_before: BytePosition,

@@ -1,48 +1,50 @@
-//! Where the limits of a topic cut a partition, and which segments no partition needs. Only entries that appended
-//! records count: a refused batch evicts nothing.
+//! Translates a topic's size and age limits into trim points, and finds the segments that can then be purged. Only
+//! entries that appended records count towards a limit, so a refused batch evicts nothing.
 //!
 //! The callers pass the state after a committed entry, and the index of this entry. Later segments do not count,
 //! because a truncation may remove them.
 
 use crate::error::ReadError;
-use crate::offset_table::row::End;
+use crate::offset_table::row::PartitionEnd;
 use crate::reader::Reader;
-use crate::segments::first_without;
+use crate::segments::try_partition_point;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::cleaner::Location;
+use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::{BytePosition, PartitionState, Topics};
 use std::ops::Range;
 
-/// A place where a size limit can cut a partition.
+/// An offset to which a size limit can trim a partition, with its byte position.
 #[derive(Clone, Copy)]
-struct Cut {
+struct TrimCandidate {
     offset: u64,
     position: BytePosition,
 }
 
-impl Cut {
-    /// The cut at the partition's `end` before a segment. An offset table still counts the bytes that compaction has
-    /// removed, so among compacted records the end of the extents takes its place.
-    fn of(end: End, partition: &PartitionState, location: &Location) -> Cut {
+impl TrimCandidate {
+    /// The candidate at a segment boundary, where the partition ended at `end`. If that offset may have been compacted,
+    /// uses the end of the extents instead, because offset tables still count the bytes that compaction has removed.
+    fn of(end: PartitionEnd, partition: &PartitionState, location: &PartitionLocation) -> TrimCandidate {
         let may_be_compacted = partition.compaction.revision > 0;
         match location.relocated(end.next_offset) {
-            Some(extents) if may_be_compacted => Cut { offset: extents.end_offset, position: extents.end_bytes },
-            _ => Cut { offset: end.next_offset, position: end.appended_bytes.cast_signed() },
+            Some(extents) if may_be_compacted => {
+                TrimCandidate { offset: extents.end_offset, position: extents.end_bytes }
+            }
+            _ => TrimCandidate { offset: end.next_offset, position: end.appended_bytes.cast_signed() },
         }
     }
 }
 
 impl Reader {
-    /// The offset up to which a size limit trims the partition. It is the start of a segment or an extent: the oldest
-    /// one that leaves at most `bytes_max` bytes. If that leaves less than half of them, it is the one before, so that
-    /// the newest records are not deleted when their segment closes. Deleted records do not count.
+    /// Returns the offset to which a size limit trims the partition: the oldest start of a segment or extent that
+    /// leaves at most `bytes_max` bytes of live records. If that would leave less than half of the limit, returns the
+    /// previous such start, so that the newest records are not deleted as soon as their segment closes.
     ///
     /// # Errors
     /// If an offset table can neither be read nor computed, or if the partition's first record is needed and damaged.
-    pub fn size_point(
+    pub fn trim_point_by_size(
         &self,
         partition: &PartitionState,
-        location: &Location,
+        location: &PartitionLocation,
         index: u64,
         bytes_max: u64,
     ) -> Result<u64, ReadError> {
@@ -54,10 +56,11 @@ impl Reader {
         let by_extents = last_evicted.map_or(0..0, |span| span.offsets);
 
         let by_segments = self.segments.with_table(|table| {
-            let begun = table.begun_by(index);
-            let end_before =
-                |at| self.segments.end_before(table, at, partition.id).map(|end| Cut::of(end, partition, location));
-            let too_large = first_without(0..begun, 0, |at| Ok(after(end_before(at)?.position) > bytes_max))?;
+            let begun = table.count_begun_by(index);
+            let end_before = |at| {
+                self.segments.end_before(table, at, partition.id).map(|end| TrimCandidate::of(end, partition, location))
+            };
+            let too_large = try_partition_point(0..begun, 0, |at| Ok(after(end_before(at)?.position) > bytes_max))?;
             if too_large == 0 {
                 return Ok(0..0);
             }
@@ -83,10 +86,10 @@ impl Reader {
     ///
     /// # Errors
     /// If the segment of this entry, or a later one, is damaged. Damage in older segments does not stop the retention.
-    pub fn age_point(
+    pub fn trim_point_by_age(
         &self,
         partition: &PartitionState,
-        location: &Location,
+        location: &PartitionLocation,
         aged_index: u64,
     ) -> Result<u64, ReadError> {
         let before_segment = self.segments.with_table(|table| match table.find(aged_index) {
@@ -100,8 +103,8 @@ impl Reader {
     /// The index of the entry that appended the record at `offset`.
     ///
     /// # Errors
-    /// As [`Reader::batches`].
-    pub fn index_of(&self, location: &Location, offset: u64) -> Result<u64, ReadError> {
+    /// The same as for [`Reader::batches`].
+    pub fn index_of(&self, location: &PartitionLocation, offset: u64) -> Result<u64, ReadError> {
         Ok(self.header_of(location, offset)?.id.index)
     }
 
@@ -112,19 +115,19 @@ impl Reader {
     /// If a checkpoint can neither be read nor computed from the entries before it.
     pub fn checkpoint_for_trim(&self, topics: &Topics, committed_index: u64) -> Result<Option<Checkpoint>, ReadError> {
         let upto_index =
-            topics.oldest_extent().map_or(committed_index, |index| committed_index.min(index.saturating_sub(1)));
+            topics.oldest_extent_index().map_or(committed_index, |index| committed_index.min(index.saturating_sub(1)));
 
         self.segments.with_table(|table| {
             let can_begin = |at| {
                 for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
                     let end = self.segments.end_before(table, at, partition.id)?;
-                    if topics.first_in_place(partition) < end.next_offset {
+                    if topics.first_unrelocated_offset(partition) < end.next_offset {
                         return Ok(false);
                     }
                 }
                 Ok(true)
             };
-            let starts = first_without(0..table.begun_by(upto_index), 1, can_begin)?;
+            let starts = try_partition_point(0..table.count_begun_by(upto_index), 1, can_begin)?;
             if starts <= 1 {
                 return Ok(None);
             }
@@ -135,6 +138,6 @@ impl Reader {
     /// The first index of the newest segment before which there are only entries up to `index`. Reads no file.
     pub fn last_boundary(&self, index: u64) -> Option<u64> {
         let table = self.segments.table();
-        table.segments[..table.begun_by(index)].last().map(|segment| segment.first_index)
+        table.segments[..table.count_begun_by(index)].last().map(|segment| segment.first_index)
     }
 }

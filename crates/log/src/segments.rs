@@ -1,16 +1,19 @@
-//! The table of the log's segments. A closed segment takes less than a hundred bytes of memory. A read opens the files
-//! of a closed segment, and only a bounded number of closed segments stays open.
+//! The list of the log's segments, shared by the writer and all readers.
+//!
+//! The [`SegmentTable`] is copied on write, so a reader works with a snapshot and retries if a purge, truncation or
+//! repair has made it stale. The number of a segment (`at`) is its position in that snapshot. Closed segments are
+//! opened on demand, and only the most recently used ones stay open.
 
 use crate::config::Config;
 use crate::deferred::DeferredWrite;
 use crate::error::{Damage, ReadError, WriteError};
-use crate::offset_table::lookup::{Key, OffsetTables};
-use crate::offset_table::row::{End, OffsetTable};
+use crate::offset_table::lookup::{OffsetTables, SegmentKey};
+use crate::offset_table::row::{OffsetTable, PartitionEnd};
 use crate::segment::files::{Segment, read_state};
 use crate::segment::index::ROW_BYTES;
 use crate::segment::name::path;
-use crate::segment::scan::{Scan, scan_file};
-use crate::segment::window::Unreadable;
+use crate::segment::scan::{StoreScan, scan_file};
+use crate::segment::window::FailedRead;
 use seedlog_runtime::disk::{Disk, OpenMode};
 use seedlog_runtime::{Mutex, RwLock};
 use seedlog_state::checkpoint::Checkpoint;
@@ -37,8 +40,8 @@ impl SegmentInfo {
         SegmentInfo { first_index, salt, bytes, version: 0 }
     }
 
-    fn key(&self) -> Key {
-        Key { first_index: self.first_index, version: self.version }
+    fn key(&self) -> SegmentKey {
+        SegmentKey { first_index: self.first_index, version: self.version }
     }
 
     /// The segment that starts after `before`.
@@ -48,18 +51,18 @@ impl SegmentInfo {
 }
 
 #[derive(Clone)]
-pub(crate) struct Table {
+pub(crate) struct SegmentTable {
     /// The segments in log order, without gaps. There is always at least one. The writer appends to the last one.
     pub segments: Vec<SegmentInfo>,
     pub active: Arc<Segment>,
     /// The checkpoint before the log's first entry.
     pub first: Checkpoint,
-    versions: u64,
+    last_version: u64,
 }
 
-impl Table {
-    pub fn new(first: Checkpoint, segments: Vec<SegmentInfo>, active: Arc<Segment>) -> Table {
-        Table { segments, active, first, versions: 0 }
+impl SegmentTable {
+    pub fn new(first: Checkpoint, segments: Vec<SegmentInfo>, active: Arc<Segment>) -> SegmentTable {
+        SegmentTable { segments, active, first, last_version: 0 }
     }
 
     pub fn first_index(&self) -> u64 {
@@ -81,8 +84,9 @@ impl Table {
         self.segments.partition_point(|segment| segment.first_index <= index).checked_sub(1)
     }
 
-    /// The number of segments before which there are only entries up to `index`.
-    pub fn begun_by(&self, index: u64) -> usize {
+    /// Counts the segments that begin at or before the entry `index + 1`. Their checkpoints depend only on the entries
+    /// up to `index`.
+    pub fn count_begun_by(&self, index: u64) -> usize {
         self.find(index.saturating_add(1)).map_or(0, |at| at + 1)
     }
 
@@ -93,7 +97,7 @@ impl Table {
     }
 
     /// Replaces the segment with the number `at` and all later ones.
-    pub fn continue_with(&mut self, at: usize, segment: SegmentInfo, active: &Arc<Segment>) {
+    pub fn replace_from(&mut self, at: usize, segment: SegmentInfo, active: &Arc<Segment>) {
         let first_index = segment.first_index;
         assert_eq!(first_index, active.first_index, "the open files belong to another segment");
         let previous = self.segments[..at].last().map(|previous| previous.first_index);
@@ -101,14 +105,14 @@ impl Table {
 
         self.segments.truncate(at);
         self.segments.push(segment);
-        self.renew(at);
+        self.bump_version(at);
         self.active = active.clone();
     }
 
     /// Notes that the files of a segment have changed, so that no read uses the files that were open before.
-    pub fn renew(&mut self, at: usize) {
-        self.versions += 1;
-        self.segments[at].version = self.versions;
+    pub fn bump_version(&mut self, at: usize) {
+        self.last_version += 1;
+        self.segments[at].version = self.last_version;
     }
 }
 
@@ -116,17 +120,17 @@ impl Table {
 pub(crate) struct Segments {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    table: RwLock<Arc<Table>>,
+    table: RwLock<Arc<SegmentTable>>,
     /// Closed segments with open files. The last one was used last.
     open: Mutex<Vec<(SegmentInfo, Arc<Segment>)>>,
     open_max: usize,
-    /// The limit for the indexes of these segments.
+    /// The limit for the total size of the open segments' indexes.
     open_bytes_max: u64,
     /// Held while the files of a closed segment are opened, replaced or removed. A read that opened them meanwhile
     /// could combine old and new files, or create an index for a segment that is gone.
     files: Mutex<()>,
     /// The newest checkpoint that was chosen for a purge.
-    for_purge: Mutex<Option<Checkpoint>>,
+    purge_checkpoint: Mutex<Option<Checkpoint>>,
     offset_tables: OffsetTables,
     newest_state: Mutex<NewestState>,
     pub checkpoint_size: Arc<CheckpointSize>,
@@ -139,12 +143,12 @@ struct NewestState {
     write: DeferredWrite,
 }
 
-/// About how large the next checkpoint will be.
+/// The approximate size of the next checkpoint.
 #[derive(Default)]
 pub(crate) struct CheckpointSize {
     /// The length of the last `.state` file that the writer has written.
     pub written: AtomicU64,
-    /// The state can grow much within one segment.
+    /// An estimate from the current state, which may have grown considerably since that file was written.
     pub estimated: AtomicU64,
 }
 
@@ -155,7 +159,7 @@ impl CheckpointSize {
 }
 
 impl Segments {
-    pub fn new(disk: Arc<dyn Disk>, dir: &Path, config: &Config, table: Table) -> Segments {
+    pub fn new(disk: Arc<dyn Disk>, dir: &Path, config: &Config, table: SegmentTable) -> Segments {
         Segments {
             disk,
             dir: dir.to_owned(),
@@ -163,7 +167,7 @@ impl Segments {
             open: Mutex::default(),
             open_max: config.open_segments_max,
             files: Mutex::default(),
-            for_purge: Mutex::default(),
+            purge_checkpoint: Mutex::default(),
             open_bytes_max: config.memory_bytes / 16,
             offset_tables: OffsetTables::new(config.memory_bytes),
             newest_state: Mutex::default(),
@@ -172,13 +176,13 @@ impl Segments {
     }
 
     /// The current table. The call copies a pointer and not the table, because every read needs it.
-    pub fn table(&self) -> Arc<Table> {
+    pub fn table(&self) -> Arc<SegmentTable> {
         self.table.read().clone()
     }
 
     /// Changes the table, and closes the files of segments that are not in it any more. A read that uses such files
     /// keeps them open until it is done.
-    pub fn change(&self, change: impl FnOnce(&mut Table)) {
+    pub fn change(&self, change: impl FnOnce(&mut SegmentTable)) {
         let mut current = self.table.write();
         change(Arc::make_mut(&mut current));
         drop(current);
@@ -199,7 +203,7 @@ impl Segments {
         self.change(|table| {
             let last = table.segments.len();
             table.segments[last - 1].bytes = bytes;
-            table.continue_with(last, SegmentInfo::new(first_index, active.salt, 0), active);
+            table.replace_from(last, SegmentInfo::new(first_index, active.salt, 0), active);
             self.offset_tables.set_newest(table.segments[last].key(), offsets);
         });
 
@@ -213,7 +217,7 @@ impl Segments {
         newest.write.finish()
     }
 
-    /// After this call, a missing `.state` file of this segment is damage.
+    /// Waits for a deferred write of this segment's `.state` file. If the file is missing afterwards, it was lost.
     pub fn wait_for_state(&self, first_index: u64) {
         let newest = self.newest_state.lock().clone();
         if newest.first_index == first_index {
@@ -247,12 +251,12 @@ impl Segments {
 
     /// Returns `None` if the log does not have these files of the segment any more.
     fn open_closed(&self, segment: &SegmentInfo, end: u64) -> Result<Option<Arc<Segment>>, ReadError> {
-        if let Some(open) = self.if_open(segment) {
+        if let Some(open) = self.get_if_open(segment) {
             return Ok(Some(open));
         }
 
         let _files = self.lock_files();
-        if let Some(open) = self.if_open(segment) {
+        if let Some(open) = self.get_if_open(segment) {
             return Ok(Some(open));
         }
         let is_there = || self.table().position(segment).is_some();
@@ -278,7 +282,7 @@ impl Segments {
     }
 
     /// The segment, if its files are open.
-    pub fn if_open(&self, segment: &SegmentInfo) -> Option<Arc<Segment>> {
+    pub fn get_if_open(&self, segment: &SegmentInfo) -> Option<Arc<Segment>> {
         let mut open = self.open();
         let at = open.iter().rposition(|(candidate, _)| candidate.key() == segment.key())?;
         open[at..].rotate_left(1);
@@ -316,21 +320,21 @@ impl Segments {
     /// # Errors
     /// [`ReadError::Purged`] if the log does not have the segment any more. Other errors name the file of an earlier
     /// segment that cannot be read.
-    pub fn checkpoint(&self, table: &Table, at: usize) -> Result<Checkpoint, ReadError> {
+    pub fn checkpoint(&self, table: &SegmentTable, at: usize) -> Result<Checkpoint, ReadError> {
         self.wait_for_state(table.segments[at].first_index);
 
         let (from, mut checkpoint) = self.last_readable_checkpoint(table, at);
         for before in from..at {
             match self.scan(&table.segments[before], &checkpoint, table.end_of(before)) {
                 Ok(scan) => checkpoint = scan.after,
-                Err(error) => return Err(self.purged(&table.segments[at]).unwrap_or(error)),
+                Err(error) => return Err(self.purged_error(&table.segments[at]).unwrap_or(error)),
             }
         }
         Ok(checkpoint)
     }
 
     /// The number of the last segment up to `upto` whose checkpoint can be read, and this checkpoint.
-    fn last_readable_checkpoint(&self, table: &Table, upto: usize) -> (usize, Checkpoint) {
+    fn last_readable_checkpoint(&self, table: &SegmentTable, upto: usize) -> (usize, Checkpoint) {
         for at in (1..=upto).rev() {
             if let Ok(Some(checkpoint)) = read_state(&*self.disk, &self.dir, table.segments[at].first_index) {
                 return (at, checkpoint);
@@ -342,8 +346,13 @@ impl Segments {
     /// The end of a partition before the segment with the number `at`.
     ///
     /// # Errors
-    /// As [`Segments::checkpoint`].
-    pub fn end_before(&self, table: &Table, at: usize, partition: PartitionId) -> Result<End, ReadError> {
+    /// The same as for [`Segments::checkpoint`].
+    pub fn end_before(
+        &self,
+        table: &SegmentTable,
+        at: usize,
+        partition: PartitionId,
+    ) -> Result<PartitionEnd, ReadError> {
         if at == 0 {
             return Ok(OffsetTable::of(&table.first.state.topics).end(partition));
         }
@@ -359,28 +368,28 @@ impl Segments {
         Ok(computed.end(partition))
     }
 
-    /// Runs `read` again if it fails after a purge, a truncation or a repair has changed the table.
-    pub fn with_table<T>(&self, read: impl Fn(&Table) -> Result<T, ReadError>) -> Result<T, ReadError> {
+    /// Runs `read` with the current table. Retries if it fails and a purge, truncation or repair has changed the table.
+    pub fn with_table<T>(&self, read: impl Fn(&SegmentTable) -> Result<T, ReadError>) -> Result<T, ReadError> {
         loop {
             let table = self.table();
             let result = read(&table);
-            if result.is_ok() || table.segments.iter().all(|segment| self.purged(segment).is_none()) {
+            if result.is_ok() || table.segments.iter().all(|segment| self.purged_error(segment).is_none()) {
                 return result;
             }
         }
     }
 
     /// The error for a segment that the log does not have any more. `None` if it is still there.
-    fn purged(&self, segment: &SegmentInfo) -> Option<ReadError> {
+    fn purged_error(&self, segment: &SegmentInfo) -> Option<ReadError> {
         let table = self.table();
         let gone = table.position(segment).is_none();
         gone.then(|| ReadError::Purged { index: segment.first_index, first_index: table.first_index() })
     }
 
-    /// As [`Segments::checkpoint`], for a purge of the segments before. The purge that follows a trim asks again and
-    /// gets the same result, whatever happens to the files.
-    pub fn checkpoint_for_purge(&self, table: &Table, at: usize) -> Result<Checkpoint, ReadError> {
-        let mut chosen = self.for_purge.lock();
+    /// Like [`Segments::checkpoint`], but caches the result. The purge that follows a trim requests the same
+    /// checkpoint, and must get it even if the files have been damaged in between.
+    pub fn checkpoint_for_purge(&self, table: &SegmentTable, at: usize) -> Result<Checkpoint, ReadError> {
+        let mut chosen = self.purge_checkpoint.lock();
         if let Some(chosen) = &*chosen
             && chosen.next_index() == table.segments[at].first_index
         {
@@ -396,10 +405,10 @@ impl Segments {
     ///
     /// # Errors
     /// If one of them is damaged or cannot be read.
-    pub fn scan(&self, segment: &SegmentInfo, before: &Checkpoint, end: u64) -> Result<Scan, ReadError> {
+    pub fn scan(&self, segment: &SegmentInfo, before: &Checkpoint, end: u64) -> Result<StoreScan, ReadError> {
         let store = path(&self.dir, segment.first_index, "store");
         let file =
-            self.disk.open(&store, OpenMode::Read).map_err(|error| Unreadable { position: 0, error }.at(&store))?;
+            self.disk.open(&store, OpenMode::Read).map_err(|error| FailedRead { position: 0, error }.at(&store))?;
         let entries = end - segment.first_index;
         let scan =
             scan_file(&*file, segment.salt, before, Some(entries)).map_err(|unreadable| unreadable.at(&store))?;
@@ -429,22 +438,22 @@ impl Segments {
 
         let before = self.checkpoint(&table, at)?;
         let scan = segment.scan(&before).map_err(|unreadable| unreadable.at(&segment.store_path))?;
-        let readable = scan.rows.len().min(segment.written() as usize);
+        let readable = scan.rows.len().min(segment.entry_count() as usize);
         segment.correct_rows(&scan.rows[..readable]);
         Ok(scan.damage(&segment.store_path, Some(segment.next_index())))
     }
 }
 
-/// The first of the segment `numbers` for which `holds` is false, or their end. If it holds for a segment, it must hold
-/// for all earlier ones. The search begins at `guess`. While `holds` is true from there, the steps double, so a result
-/// soon after `guess` takes few lookups.
+/// Returns the first of the segment `numbers` for which `predicate` is false, like `slice::partition_point` with a
+/// fallible predicate. The search starts at `guess` and advances in doubling steps, so a result shortly after `guess`
+/// takes few lookups.
 ///
 /// # Errors
-/// Those of `holds`.
-pub(crate) fn first_without(
+/// Those of `predicate`.
+pub(crate) fn try_partition_point(
     numbers: Range<usize>,
     guess: usize,
-    holds: impl Fn(usize) -> Result<bool, ReadError>,
+    predicate: impl Fn(usize) -> Result<bool, ReadError>,
 ) -> Result<usize, ReadError> {
     let Range { start: mut low, end: mut high } = numbers;
     let mut at = guess.min(high.saturating_sub(1)).max(low);
@@ -452,8 +461,8 @@ pub(crate) fn first_without(
     while low < high {
         let mut others = (at + 1..high).chain((low..at).rev());
         let is_before = loop {
-            match holds(at) {
-                // Any other segment narrows the search, too. So damage hides no records of a distant segment.
+            match predicate(at) {
+                // Probe another segment instead, so that damage does not hide the records of unrelated segments.
                 Err(damage @ ReadError::Damaged(_)) => at = others.next().ok_or(damage)?,
                 found => break found?,
             }

@@ -9,7 +9,7 @@ pub fn state_limits(budget: Budget) -> StateLimits {
         topics: budget.per_gib(1000),
         partitions: budget.per_gib(10_000),
         producer_bytes: budget.for_state() / 64,
-        // 15 minutes, and the first time count after the batch, which may have begun before it.
+        // 15 minutes, plus one time count (about a minute), which may have begun before the producer's last batch.
         producer_idle_ms: 15 * 60_000 + 61_000,
         groups: budget.per_gib(2000),
         group_bytes: budget.for_state() / 128,

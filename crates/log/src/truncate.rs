@@ -1,10 +1,10 @@
-//! Removes uncommitted entries from the end of the log.
+//! Removes uncommitted entries from the end of the log, as Raft requires when they conflict with a new leader's log.
 
 use crate::error::WriteError;
 use crate::repair::synced_to;
 use crate::segment::files::{Segment, unmark_closed};
 use crate::segment::name::path;
-use crate::writer::{Writer, io_at};
+use crate::writer::{Writer, io_error_at};
 use std::sync::Arc;
 
 impl Writer {
@@ -16,10 +16,10 @@ impl Writer {
     /// # Panics
     /// If the last batch is not synced: a batch never spans a truncation.
     pub fn truncate_from(&mut self, index: u64) -> Result<(), WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
         assert!(!self.dirty, "truncated before the batch was synced");
 
-        self.guard(|writer| writer.truncate(index))?;
+        self.run_guarded(|writer| writer.truncate(index))?;
         self.note_synced();
         Ok(())
     }
@@ -45,27 +45,27 @@ impl Writer {
         assert_eq!(scan.rows.len(), entries as usize, "entries of segment {} before index {index}", info.first_index);
 
         self.synced_to = None;
-        synced_to::clear(&*self.disk, &self.dir).map_err(io_at("remove the file `synced_to` in", &self.dir))?;
+        synced_to::clear(&*self.disk, &self.dir).map_err(io_error_at("remove the file `synced_to` in", &self.dir))?;
 
         let _files = segments.lock_files();
         // The index of a closed segment is only as long as needed. Open the segment with a longer one.
         let rows = self.config.index_rows_max.max(entries + 1);
         let store = path(&self.dir, info.first_index, "store");
         let active = Segment::open(&*self.disk, &self.dir, info.first_index, info.salt, rows);
-        let active = Arc::new(active.map_err(io_at("reopen", &store))?);
+        let active = Arc::new(active.map_err(io_error_at("reopen", &store))?);
         active.correct_rows(&scan.rows);
         active.publish(entries);
 
         // Hide the entries from readers before they are removed.
         let is_active = last + 1 == table.segments.len();
-        let in_use = if is_active { Some(table.active.clone()) } else { segments.if_open(&info) };
+        let in_use = if is_active { Some(table.active.clone()) } else { segments.get_if_open(&info) };
         if let Some(open) = in_use {
             open.publish(entries);
         }
-        segments.change(|table| table.continue_with(last, info, &active));
+        segments.change(|table| table.replace_from(last, info, &active));
         if !is_active {
             let closed = table.segments[last..].iter().map(|segment| segment.first_index);
-            unmark_closed(&*self.disk, &self.dir, closed).map_err(io_at("reopen", &store))?;
+            unmark_closed(&*self.disk, &self.dir, closed).map_err(io_error_at("reopen", &store))?;
         }
 
         // Remove the newest segment first, and make each step durable, so that a crash leaves no gap. Remove the state
@@ -77,8 +77,8 @@ impl Writer {
 
         // The last batch header may now announce more frames than there are. A scan accepts this if the next batch
         // starts here.
-        active.file.set_len(scan.end).map_err(io_at("truncate", &store))?;
-        active.file.sync_data().map_err(io_at("sync", &store))?;
+        active.file.set_len(scan.end).map_err(io_error_at("truncate", &store))?;
+        active.file.sync_data().map_err(io_error_at("sync", &store))?;
 
         self.active = active;
         self.end = scan.end;
@@ -86,7 +86,7 @@ impl Writer {
         self.timestamps = scan.timestamps;
         self.checkpoint = scan.after;
         self.synced = self.checkpoint.last.map(|last| last.index);
-        self.unsealed = true;
+        self.needs_seal = true;
         assert_eq!(self.checkpoint.next_index(), index, "the log does not end where it was truncated");
         Ok(())
     }
@@ -95,8 +95,8 @@ impl Writer {
     fn remove(&self, first_index: u64, extensions: &[&str]) -> Result<(), WriteError> {
         for extension in extensions {
             let file = path(&self.dir, first_index, extension);
-            self.disk.remove_if_exists(&file).map_err(io_at("remove", &file))?;
+            self.disk.remove_if_exists(&file).map_err(io_error_at("remove", &file))?;
         }
-        self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))
+        self.disk.sync_dir(&self.dir).map_err(io_error_at("sync", &self.dir))
     }
 }

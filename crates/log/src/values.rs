@@ -2,11 +2,11 @@
 
 use crate::{ReadError, Reader, StoredBatch};
 use bytes::Bytes;
-use seedlog_state::cleaner::Location;
+use seedlog_state::cleaner::PartitionLocation;
 
 /// The value of a record, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Value {
+pub struct StoredValue {
     pub offset: u64,
     pub term: u64,
     pub append_time_ms: u64,
@@ -14,13 +14,18 @@ pub struct Value {
 }
 
 /// The values of the batches from the offset `from` on. Records that do not decode are missing.
-pub fn values(batches: &[StoredBatch], from: u64) -> Vec<Value> {
+pub fn values(batches: &[StoredBatch], from: u64) -> Vec<StoredValue> {
     let mut values = Vec::new();
     for stored @ &StoredBatch { first_offset, term, append_time_ms, .. } in batches {
         let Ok(records) = stored.batch.records(crate::segment::format::PAYLOAD_BYTES_MAX) else { continue };
-        for record in records.from(stored.before(from)).flatten() {
+        for record in records.iter_from(stored.before(from)).flatten() {
             let bytes = records.bytes().slice_ref(record.value.unwrap_or_default());
-            values.push(Value { offset: first_offset + u64::from(record.offset_delta), term, append_time_ms, bytes });
+            values.push(StoredValue {
+                offset: first_offset + u64::from(record.offset_delta),
+                term,
+                append_time_ms,
+                bytes,
+            });
         }
     }
     values
@@ -30,15 +35,15 @@ impl Reader {
     /// At most `count_max` values of `from..end`.
     ///
     /// # Errors
-    /// As [`Reader::batches`].
+    /// The same as for [`Reader::batches`].
     pub fn values(
         &self,
-        location: impl Into<Location>,
+        location: impl Into<PartitionLocation>,
         from: u64,
         end: u64,
         count_max: usize,
         bytes_max: usize,
-    ) -> Result<Vec<Value>, ReadError> {
+    ) -> Result<Vec<StoredValue>, ReadError> {
         let end = end.min(from.saturating_add(count_max as u64));
         Ok(values(&self.batches(location, from, end, bytes_max)?, from)
             .into_iter()

@@ -1,8 +1,8 @@
 //! Checks every byte of a log that no process uses, with the same checks as recovery. Changes nothing.
 
 use crate::atomic_file;
-use crate::check::{CheckedLog, LogFiles, SegmentFiles, Torn};
-use crate::data_dir::{self, DataDir, IdentityFile, Notes};
+use crate::check::{CheckedLog, LogFiles, SegmentFiles, TornTail};
+use crate::data_dir::{self, DataDir, DirectoryFlags, IdentityFile};
 use crate::error::{Damage, OpenError};
 use crate::segment::files::read_store_header;
 use crate::segment::name::path;
@@ -15,14 +15,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Report {
+pub struct VerifyReport {
     pub segments: Vec<SegmentReport>,
     /// All damage, in log order.
     pub damage: Vec<Damage>,
     /// Files that do not decode, each with the reason.
     pub damaged_files: Vec<(PathBuf, &'static str)>,
     /// The torn tail that the next start will cut off. This is not damage.
-    pub torn: Option<Torn>,
+    pub torn: Option<TornTail>,
     /// `None` if the log is damaged or missing.
     pub end: Option<LogEnd>,
 }
@@ -60,12 +60,12 @@ pub struct SegmentReport {
     pub bytes: u64,
 }
 
-impl Report {
+impl VerifyReport {
     pub fn is_sound(&self) -> bool {
         self.damage.is_empty() && self.damaged_files.is_empty()
     }
 
-    fn note(&mut self, path: PathBuf, what: &'static str) {
+    fn add_damaged_file(&mut self, path: PathBuf, what: &'static str) {
         if !self.damaged_files.iter().any(|(noted, _)| *noted == path) {
             self.damaged_files.push((path, what));
         }
@@ -76,8 +76,8 @@ impl Report {
 ///
 /// # Errors
 /// [`OpenError::Io`] if a file cannot be read.
-pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
-    let mut report = Report::default();
+pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<VerifyReport, OpenError> {
+    let mut report = VerifyReport::default();
     for path in atomic_files(disk, dir)? {
         disk.forget_cached(&path);
         match atomic_file::check(disk, &path) {
@@ -88,7 +88,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
 
     let mut files = match LogFiles::read(disk, dir) {
         Err(OpenError::DamagedFile { path, what }) => {
-            report.note(path, what);
+            report.add_damaged_file(path, what);
             return Ok(report);
         }
         files => files?,
@@ -98,9 +98,9 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
         for kind in ["store", "state"] {
             disk.forget_cached(&path(dir, segment.first_index(), kind));
         }
-        segment.state_once(disk, dir);
+        segment.state_uncached(disk, dir);
         match segment.take_state_damage() {
-            Some(OpenError::DamagedFile { path, what }) => report.note(path, what),
+            Some(OpenError::DamagedFile { path, what }) => report.add_damaged_file(path, what),
             Some(error) => return Err(error),
             None => {}
         }
@@ -114,7 +114,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
     let mut after = files.before_first(disk, dir).unwrap_or_default();
     for (at, segment) in files.segments.iter().enumerate() {
         // Without a state, the segment starts where the one before ends.
-        let before = match segment.state_once(disk, dir) {
+        let before = match segment.state_uncached(disk, dir) {
             Some(state) => state,
             None if after.next_index() == segment.first_index() => after.clone(),
             None => continue,
@@ -138,29 +138,29 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<Report, OpenError> {
     match files.check(disk, dir, u64::MAX, None) {
         Ok(checked) => {
             if report.is_sound() {
-                report.end = Some(end(disk, dir, &checked)?);
+                report.end = Some(summarize_end(disk, dir, &checked)?);
             }
             report.torn = checked.torn;
         }
         Err(OpenError::Damaged(damage)) if !report.damage.contains(&damage) => report.damage.push(damage),
         Err(OpenError::Damaged(_)) => {}
-        Err(OpenError::DamagedFile { path, what }) => report.note(path, what),
+        Err(OpenError::DamagedFile { path, what }) => report.add_damaged_file(path, what),
         Err(other) => return Err(other),
     }
     Ok(report)
 }
 
-/// All segments of `checked` were scanned.
-fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
+/// Describes the end of a sound log. All segments of `checked` must have been scanned.
+fn summarize_end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, OpenError> {
     let first = checked.segments[0].before.as_ref().expect("it was scanned");
     let after = &checked.tail().after;
-    // A recovery aborts them before it trims.
+    // Recovering a cluster from this log would abort the open transactions before it trims, so do the same here.
     let mut state = after.state.clone();
     state.reset_transactions();
     let open_transactions = after.state.transactions.open().count();
     let mut topics = (*state.topics).clone();
     let mut lacking = BTreeMap::new();
-    for (id, first_offset) in after.lacking(first) {
+    for (id, first_offset) in after.missing_records(first) {
         if let Some(partition) = topics.partition(id)
             && let Some(topic) = topics.get(partition.topic)
         {
@@ -169,7 +169,7 @@ fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, Open
         _ = topics.trim(id, first_offset);
     }
 
-    let segment = &checked.segments[checked.replay_starts_at()];
+    let segment = &checked.segments[checked.replay_start_segment()];
     let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
     let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
     let before = segment.before.as_ref().expect("it was scanned");
@@ -192,13 +192,13 @@ fn end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<LogEnd, Open
 /// as damage if the identity says that there was one.
 ///
 /// # Errors
-/// As [`verify`] and [`DataDir::read_identity`]. Damaged files are not errors, but part of the report.
-pub fn verify_data_dir(disk: &dyn Disk, root: &Path) -> Result<Report, OpenError> {
+/// The same as for [`verify`] and [`DataDir::read_identity`]. Damaged files are not errors, but part of the report.
+pub fn verify_data_dir(disk: &dyn Disk, root: &Path) -> Result<VerifyReport, OpenError> {
     let dir = DataDir::raft_dir_of(root);
     let io = |error| OpenError::Io { what: "look for", path: dir.clone(), error };
-    let mut report = if disk.exists(&dir).map_err(io)? { verify(disk, &dir)? } else { Report::default() };
+    let mut report = if disk.exists(&dir).map_err(io)? { verify(disk, &dir)? } else { VerifyReport::default() };
     match data_dir::read(disk, root) {
-        Ok(Some(IdentityFile { notes: Notes { has_log: true, .. }, .. }))
+        Ok(Some(IdentityFile { flags: DirectoryFlags { has_log: true, .. }, .. }))
             if report.is_sound() && report.segments.is_empty() =>
         {
             report.damaged_files.push((dir, "it contained a log, but its files are missing"));

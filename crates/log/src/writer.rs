@@ -6,8 +6,8 @@
 use crate::config::Config;
 use crate::deferred::DeferredWrite;
 use crate::error::WriteError;
-use crate::offset_table::row::{OffsetTable, Timestamps};
-use crate::segment::encode::{self, Encoded, Place};
+use crate::offset_table::row::{OffsetTable, SegmentTimestamps};
+use crate::segment::encode::{self, BatchContext, EncodedBatch};
 use crate::segment::files::{Segment, mark_closed, state_body, write_state_body};
 use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, STORE_HEADER_BYTES, padded};
 use crate::segments::Segments;
@@ -34,7 +34,7 @@ pub struct Writer {
     /// The state after the last entry written. It provides the offsets, record counts and append times of new entries.
     pub(crate) checkpoint: Checkpoint,
     /// The largest timestamps in the active segment.
-    pub(crate) timestamps: Timestamps,
+    pub(crate) timestamps: SegmentTimestamps,
     /// The write of the newest `.state` file, until the caller takes it.
     pub(crate) deferred: Option<DeferredWrite>,
     /// The write of the file `start` for the last purge.
@@ -49,7 +49,7 @@ pub struct Writer {
     /// The last batch is not synced yet.
     pub(crate) dirty: bool,
     /// The last batch with entries has no batch after it, so damage in it would look like a torn tail.
-    pub(crate) unsealed: bool,
+    pub(crate) needs_seal: bool,
     pub(crate) failed: Option<WriteError>,
 }
 
@@ -68,13 +68,13 @@ impl Writer {
     /// # Panics
     /// If the previous batch is not synced.
     pub fn write(&mut self, entries: &[Entry]) -> Result<(), WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
         assert!(!self.dirty, "batch {} issued before the one before it was synced", self.next_batch);
         if entries.is_empty() {
             return Ok(());
         }
 
-        self.guard(|writer| {
+        self.run_guarded(|writer| {
             writer.roll_unless_fits(entries)?;
             writer.write_batch(entries)
         })
@@ -85,8 +85,8 @@ impl Writer {
     /// # Errors
     /// See [`Writer`]. A failed sync is final: a second sync could succeed although the disk has lost the bytes.
     pub fn sync(&mut self) -> Result<(), WriteError> {
-        self.guard(|writer| {
-            writer.active.file.sync_data().map_err(io_at("sync", &writer.active.store_path))?;
+        self.run_guarded(|writer| {
+            writer.active.file.sync_data().map_err(io_error_at("sync", &writer.active.store_path))?;
             writer.check_store_is_in_place()?;
 
             writer.dirty = false;
@@ -96,15 +96,16 @@ impl Writer {
         })
     }
 
-    /// Writes to a removed file succeed, but they are lost at the next restart.
+    /// Checks that the active store has not been removed or replaced. Writes to it would still succeed, but would be
+    /// lost at the next restart.
     pub(crate) fn check_store_is_in_place(&self) -> Result<(), WriteError> {
         let Segment { file, store_path, .. } = &*self.active;
-        if file.is_at(store_path).map_err(io_at("find", store_path))? {
+        if file.is_at(store_path).map_err(io_error_at("find", store_path))? {
             return Ok(());
         }
 
         let gone = io::Error::new(io::ErrorKind::NotFound, "another program has removed or replaced the file");
-        Err(io_at("find", store_path)(gone))
+        Err(io_error_at("find", store_path)(gone))
     }
 
     /// Writes and syncs an empty batch. After this, damage in the batch before it can be told from a torn tail.
@@ -112,18 +113,18 @@ impl Writer {
     /// # Errors
     /// See [`Writer`].
     pub fn seal(&mut self) -> Result<(), WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
         assert!(!self.dirty, "sealed before the batch was synced");
 
-        self.guard(|writer| writer.write_batch(&[]))?;
+        self.run_guarded(|writer| writer.write_batch(&[]))?;
         self.sync()?;
-        self.unsealed = false;
+        self.needs_seal = false;
         Ok(())
     }
 
     /// Whether the last batch with entries still lacks its seal.
-    pub fn unsealed(&self) -> bool {
-        self.unsealed
+    pub fn needs_seal(&self) -> bool {
+        self.needs_seal
     }
 
     /// Records the committed index. The next batch header contains it, or the last synced index if that one is lower.
@@ -141,14 +142,14 @@ impl Writer {
         &self.checkpoint.state
     }
 
-    /// See [`Checkpoint::reset_of_transactions`].
-    pub fn reset_of_transactions(&self) -> Option<Entry> {
-        self.checkpoint.reset_of_transactions()
+    /// See [`Checkpoint::reset_transactions_entry`].
+    pub fn reset_transactions_entry(&self) -> Option<Entry> {
+        self.checkpoint.reset_transactions_entry()
     }
 
-    /// See [`Checkpoint::trim_of_lacking`].
-    pub fn trim_of_lacking(&self) -> Option<Entry> {
-        self.checkpoint.trim_of_lacking(&self.segments.table().first)
+    /// See [`Checkpoint::trim_missing_records_entry`].
+    pub fn trim_missing_records_entry(&self) -> Option<Entry> {
+        self.checkpoint.trim_missing_records_entry(&self.segments.table().first)
     }
 
     /// Index of the last durable entry.
@@ -175,7 +176,7 @@ impl Writer {
         self.segments.checkpoint_size.bytes() >= self.config.deferred_checkpoint_bytes_min
     }
 
-    /// Call this after each change of the state.
+    /// Updates the estimated size of the next checkpoint. Must be called after each change of the state.
     pub(crate) fn estimate_checkpoint(&self) {
         self.segments.checkpoint_size.estimated.store(self.checkpoint.state.estimated_bytes(), Ordering::Relaxed);
     }
@@ -184,7 +185,7 @@ impl Writer {
         self.config.segment_bytes(self.segments.checkpoint_size.bytes())
     }
 
-    pub(crate) fn check(&self) -> Result<(), WriteError> {
+    pub(crate) fn check_not_failed(&self) -> Result<(), WriteError> {
         match &self.failed {
             Some(error) => Err(error.clone()),
             None => Ok(()),
@@ -193,11 +194,11 @@ impl Writer {
 
     /// Runs `step`, unless an earlier step failed. The writer keeps the first error and returns it from all later
     /// calls.
-    pub(crate) fn guard<R>(
+    pub(crate) fn run_guarded<R>(
         &mut self,
         step: impl FnOnce(&mut Writer) -> Result<R, WriteError>,
     ) -> Result<R, WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
 
         let result = step(self);
         match &result {
@@ -226,7 +227,7 @@ impl Writer {
     fn roll_unless_fits(&mut self, entries: &[Entry]) -> Result<(), WriteError> {
         let frames: usize = entries.iter().map(|entry| FRAME_HEADER_BYTES + padded(entry.payload.len())).sum();
         let end = self.end + (BATCH_HEADER_BYTES + frames) as u64;
-        let rows = self.active.written() as usize + entries.len();
+        let rows = self.active.entry_count() as usize + entries.len();
         let may_grow = end <= self.config.grown_bytes(self.segments.checkpoint_size.bytes());
         if may_grow && rows > self.active.index.rows() as usize {
             self.replace_active((rows as u32).saturating_add(self.config.index_rows_max))?;
@@ -235,7 +236,7 @@ impl Writer {
         let index_has_room = rows <= self.active.index.rows() as usize;
         let store_has_room = end <= self.segment_bytes() && !entries[0].begins_segment();
         // An empty segment takes a batch of any size if its index has enough rows.
-        let is_empty = self.active.written() == 0;
+        let is_empty = self.active.entry_count() == 0;
         if index_has_room && (store_has_room || is_empty) {
             return Ok(());
         }
@@ -248,41 +249,42 @@ impl Writer {
         assert!(!self.dirty, "rolled at index {} before the last batch was synced", self.checkpoint.next_index());
 
         let old = self.active.clone();
-        if old.written() == 0 {
+        if old.entry_count() == 0 {
             // The segment is empty, but its index is too short: open the same segment again with a longer index.
             return self.replace_active(rows);
         }
 
         // Remove the zeros written ahead. The new length need not be durable.
-        old.file.set_len(self.end).map_err(io_at("truncate", &old.store_path))?;
-        // At most one `.state` file is missing after a crash.
+        old.file.set_len(self.end).map_err(io_error_at("truncate", &old.store_path))?;
+        // Finish the previous `.state` file first, so that at most one is missing after a crash.
         self.segments.finish_state()?;
 
         let first_index = self.checkpoint.next_index();
-        Segment::create_store(&*self.disk, &self.dir, first_index, &self.config).map_err(io_at(CREATE, &self.dir))?;
-        mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_at("close", &old.store_path))?;
+        Segment::create_store(&*self.disk, &self.dir, first_index, &self.config)
+            .map_err(io_error_at(CREATE, &self.dir))?;
+        mark_closed(&*self.disk, &self.dir, old.first_index).map_err(io_error_at("close", &old.store_path))?;
 
         // Both branches sync the directory, so the mark is durable before the new segment has an entry.
-        let timestamps = std::mem::replace(&mut self.timestamps, Timestamps::from_index(first_index));
+        let timestamps = std::mem::replace(&mut self.timestamps, SegmentTimestamps::from_index(first_index));
         let preceding = Arc::new(timestamps);
         let state = self.state_write(preceding.clone());
         if self.defers_checkpoints() {
-            self.disk.sync_dir(&self.dir).map_err(io_at("sync", &self.dir))?;
+            self.disk.sync_dir(&self.dir).map_err(io_error_at("sync", &self.dir))?;
             self.deferred = Some(state.clone());
         } else {
             state.finish()?;
         }
 
         let segment = Segment::open(&*self.disk, &self.dir, first_index, self.config.salt, rows);
-        let active = Arc::new(segment.map_err(io_at(CREATE, &self.dir))?);
+        let active = Arc::new(segment.map_err(io_error_at(CREATE, &self.dir))?);
         let offsets = OffsetTable { topics: self.checkpoint.state.topics.clone(), preceding: Some(preceding) };
         self.segments.begin(&active, offsets, state, self.end);
         self.activate_empty(active);
         Ok(())
     }
 
-    /// Flushes the index of the active segment, and writes the `.state` file of the segment after it.
-    fn state_write(&self, preceding: Arc<Timestamps>) -> DeferredWrite {
+    /// Returns a deferred write that flushes the active segment's index and writes the next segment's `.state` file.
+    fn state_write(&self, preceding: Arc<SegmentTimestamps>) -> DeferredWrite {
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         let closed = self.active.clone();
@@ -290,10 +292,10 @@ impl Writer {
         let size = self.segments.checkpoint_size.clone();
 
         DeferredWrite::new(move || {
-            closed.index.flush().map_err(io_at("flush the index of", &closed.store_path))?;
+            closed.index.flush().map_err(io_error_at("flush the index of", &closed.store_path))?;
             let body = state_body(&checkpoint, Some(preceding));
             size.written.store(body.len() as u64, Ordering::Relaxed);
-            write_state_body(&*disk, &dir, checkpoint.next_index(), &body).map_err(io_at(CREATE, &dir))
+            write_state_body(&*disk, &dir, checkpoint.next_index(), &body).map_err(io_error_at(CREATE, &dir))
         })
     }
 
@@ -301,9 +303,9 @@ impl Writer {
     fn replace_active(&mut self, rows: u32) -> Result<(), WriteError> {
         let Segment { first_index, salt, ref store_path, .. } = *self.active;
         let segment = Segment::open(&*self.disk, &self.dir, first_index, salt, rows);
-        let active = Arc::new(segment.map_err(io_at("reopen", store_path))?);
+        let active = Arc::new(segment.map_err(io_error_at("reopen", store_path))?);
 
-        active.publish(self.active.written());
+        active.publish(self.active.entry_count());
         self.segments.change(|table| table.active = active.clone());
         self.active = active;
         Ok(())
@@ -313,31 +315,31 @@ impl Writer {
     pub(crate) fn activate_empty(&mut self, active: Arc<Segment>) {
         self.end = STORE_HEADER_BYTES;
         self.allocated = self.end;
-        self.timestamps = Timestamps::from_index(active.first_index);
+        self.timestamps = SegmentTimestamps::from_index(active.first_index);
         self.active = active;
     }
 
     fn write_batch(&mut self, entries: &[Entry]) -> Result<(), WriteError> {
-        let place = Place {
+        let context = BatchContext {
             salt: self.active.salt,
             position: self.end,
             number: self.next_batch,
             committed: self.committed.min(self.synced),
         };
         // After an error, the state includes a part of the batch. This is harmless, because the writer then stops.
-        let Encoded { parts, length, rows } = encode::batch(&place, &mut self.checkpoint, entries)?;
+        let EncodedBatch { parts, length, rows } = encode::batch(&context, &mut self.checkpoint, entries)?;
 
         let end = self.end + length as u64;
         if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX {
             self.preallocate(end)?;
         }
         let store = &self.active;
-        store.file.write_all_parts_at(&parts, self.end).map_err(io_at("write", &store.store_path))?;
+        store.file.write_all_parts_at(&parts, self.end).map_err(io_error_at("write", &store.store_path))?;
 
-        let written = store.written();
+        let written = store.entry_count();
         for (at, row) in rows.iter().enumerate() {
             store.index.put(written + at as u32, *row);
-            self.timestamps.note(row.partition, &entries[at].payload);
+            self.timestamps.observe(row.partition, &entries[at].payload);
         }
         store.publish(written + rows.len() as u32);
 
@@ -345,7 +347,7 @@ impl Writer {
         self.allocated = self.allocated.max(end);
         self.next_batch += 1;
         self.dirty = true;
-        self.unsealed |= !entries.is_empty();
+        self.needs_seal |= !entries.is_empty();
         self.estimate_checkpoint();
         Ok(())
     }
@@ -358,12 +360,12 @@ impl Writer {
             Ok(()) => self.allocated = length,
             // Writing ahead only saves time. If the batch itself does not fit on the disk, its own write fails.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
-            Err(error) => return Err(io_at("write zeros to", &self.active.store_path)(error)),
+            Err(error) => return Err(io_error_at("write zeros to", &self.active.store_path)(error)),
         }
         Ok(())
     }
 }
 
-pub(crate) fn io_at(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
+pub(crate) fn io_error_at(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> WriteError {
     move |error| WriteError::Io { what, path: path.to_owned(), error: Arc::new(error) }
 }

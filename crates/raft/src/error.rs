@@ -1,10 +1,13 @@
+//! The errors of starting a node, proposing entries, reading the log and changing the membership.
+
 use crate::stop::StopReason;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::OpenError;
-use seedlog_state::entry::Unreadable;
+use seedlog_state::entry::UnreadablePayload;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{FeatureLevel, Outcome};
 
+/// Why a node could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
@@ -28,10 +31,9 @@ pub struct LeaderHint {
     pub rpc_addr: String,
 }
 
-/// Why a produce call failed. Every variant except [`ProduceError::Unknown`] guarantees that the records were not
-/// appended.
+/// Why a proposal failed. Every variant except [`ProposeError::Unknown`] guarantees that it has had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ProduceError {
+pub enum ProposeError {
     #[error("the call contains no records")]
     Empty,
     #[error("the records total {bytes} bytes; the limit is {max}")]
@@ -58,19 +60,20 @@ pub enum ProduceError {
     Stopped(StopReason),
 }
 
-impl From<Unreadable> for ProduceError {
-    fn from(unreadable: Unreadable) -> ProduceError {
-        ProduceError::Unreadable { reason: unreadable.to_string() }
+impl From<UnreadablePayload> for ProposeError {
+    fn from(unreadable: UnreadablePayload) -> ProposeError {
+        ProposeError::Unreadable { reason: unreadable.to_string() }
     }
 }
 
-impl ProduceError {
-    /// The leader responded with the outcome of another kind of entry.
-    pub fn unexpected(outcome: &Outcome) -> ProduceError {
-        ProduceError::Unknown { reason: format!("the entry was applied as {outcome:?}") }
+impl ProposeError {
+    /// The error for an outcome that does not match the kind of entry that was proposed.
+    pub fn unexpected(outcome: &Outcome) -> ProposeError {
+        ProposeError::Unknown { reason: format!("the entry was applied as {outcome:?}") }
     }
 }
 
+/// Why a read of the log or of the state failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReadError {
     #[error("the topic was deleted")]
@@ -91,9 +94,10 @@ pub enum ReadError {
     Stopped(StopReason),
 }
 
+/// The node stopped while a caller was waiting for it to become ready.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct NotReady(pub StopReason);
+pub struct StoppedBeforeReady(pub StopReason);
 
 /// Why a membership change or a transfer of the leadership failed. The voters have not changed, except perhaps after
 /// [`ChangeError::Unknown`]. After a refused replacement, the new node may be a learner.
@@ -139,6 +143,7 @@ pub enum ChangeError {
 }
 
 impl ChangeError {
+    /// Encodes the error for the follower that forwarded the change.
     pub(crate) fn to_failure(&self) -> v1::Failure {
         let kind = match self {
             ChangeError::Unknown { .. } => v1::FailureKind::Unspecified,
@@ -149,6 +154,7 @@ impl ChangeError {
         v1::Failure { kind: kind.into(), reason: self.to_string(), ..v1::Failure::default() }
     }
 
+    /// Decodes the leader's error. A stopped leader is reported as `NotLeader`, so that the caller tries the next one.
     pub(crate) fn from_failure(failure: v1::Failure) -> ChangeError {
         match failure.kind() {
             v1::FailureKind::NotLeader | v1::FailureKind::Stopped => ChangeError::NotLeader { leader: None },

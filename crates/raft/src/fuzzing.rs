@@ -1,5 +1,5 @@
-//! Checks that hold for any content of a node's small files, and panics if they do not. The fuzz target in
-//! `crates/fuzz` and a property test call the same functions.
+//! Feeds arbitrary bytes to the readers of the files `vote` and `identity`, and panics if they misbehave. The fuzz
+//! target in `crates/fuzz` and a property test call the same functions.
 
 use crate::storage::vote::VoteFile;
 use crate::types::Vote;
@@ -14,11 +14,11 @@ const IDENTITY: [u8; 8] = *b"SLIDENT1";
 /// Reads `bytes` as a vote file and as an identity file, with and without a matching checksum. Each read either fails
 /// and names the file, or a rewritten file reads back the same.
 pub fn atomic_files(bytes: &[u8]) {
-    vote(bytes);
-    identity(bytes);
+    check_vote_file(bytes);
+    check_identity_file(bytes);
 }
 
-fn vote(bytes: &[u8]) {
+fn check_vote_file(bytes: &[u8]) {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
     let dir = Path::new("/data");
     disk.create_dir_all(dir).expect("an empty disk");
@@ -66,7 +66,7 @@ fn vote(bytes: &[u8]) {
     changed_bytes_are_noticed(&*disk, &path, bytes.len());
 }
 
-/// Changes one byte of the file. Its position depends on the length.
+/// Flips one bit of the file, at a position derived from `length`, and asserts that the checksum detects it.
 fn changed_bytes_are_noticed(disk: &dyn Disk, path: &Path, length: usize) {
     let file = disk.open(path, OpenMode::ReadWrite).expect("it is there");
     let position = (length * 31) as u64 % file.len().expect("no fault is injected");
@@ -76,7 +76,7 @@ fn changed_bytes_are_noticed(disk: &dyn Disk, path: &Path, length: usize) {
     assert!(atomic_file::check(disk, path).is_err(), "byte {position}");
 }
 
-fn identity(bytes: &[u8]) {
+fn check_identity_file(bytes: &[u8]) {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
     let root = Path::new("/data");
     disk.create_dir_all(root).expect("an empty disk");

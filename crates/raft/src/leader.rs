@@ -1,4 +1,6 @@
-//! The leader that this node knows of. This is a hint: only the response of a majority proves who leads.
+//! Finds the current leader, and retries calls across leader changes.
+//!
+//! What a node knows about the leader is only a hint. Only a response from a majority proves who leads.
 
 use crate::error::LeaderHint;
 use crate::monitor::Monitor;
@@ -12,7 +14,7 @@ use seedlog_runtime::select;
 
 /// The node that leads, as far as this node knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Leading {
+pub enum KnownLeader {
     ThisNode,
     OtherNode(LeaderHint),
     Unknown,
@@ -27,114 +29,115 @@ pub enum AttemptError<E> {
 
 impl Node {
     /// Runs `attempt` with one leader after another until it succeeds. If no leader is known at `deadline`, or the node
-    /// has stopped, `attempt` gets [`Leading::Unknown`].
+    /// has stopped, `attempt` gets [`KnownLeader::Unknown`].
     ///
     /// # Errors
     /// The first final error, or the last retriable one once `deadline` has passed.
-    pub async fn call_leader<T, E, F>(&self, deadline: Instant, attempt: impl Fn(Leading) -> F) -> Result<T, E>
+    pub async fn call_leader<T, E, F>(&self, deadline: Instant, attempt: impl Fn(KnownLeader) -> F) -> Result<T, E>
     where
         F: Future<Output = Result<T, AttemptError<E>>>,
     {
         let mut tried = None;
         loop {
-            let leading = self.next_leader(tried.as_ref(), deadline).await;
-            match attempt(leading.clone()).await {
+            let known_leader = self.next_leader(tried.as_ref(), deadline).await;
+            match attempt(known_leader.clone()).await {
                 Ok(value) => return Ok(value),
-                Err(AttemptError::Retriable(_)) if clock::now() < deadline => tried = Some(leading),
+                Err(AttemptError::Retriable(_)) if clock::now() < deadline => tried = Some(known_leader),
                 Err(AttemptError::Retriable(error) | AttemptError::Final(error)) => return Err(error),
             }
         }
     }
 
-    pub fn leader_now(&self) -> Leading {
-        let seen = self.server_metrics().borrow_watched();
-        match seen.current_leader {
-            None => Leading::Unknown,
-            Some(leader) if leader == self.config().node_id => match seen.state {
-                ServerState::Leader => Leading::ThisNode,
+    /// Returns the leader as far as this node knows, without waiting or contacting another node.
+    pub fn known_leader(&self) -> KnownLeader {
+        let metrics = self.server_metrics().borrow_watched();
+        match metrics.current_leader {
+            None => KnownLeader::Unknown,
+            Some(leader) if leader == self.config().node_id => match metrics.state {
+                ServerState::Leader => KnownLeader::ThisNode,
                 // It led before it started, or before the cluster removed it.
-                _ => Leading::Unknown,
+                _ => KnownLeader::Unknown,
             },
             Some(leader) => {
-                let known = seen.membership_config.membership().get_node(&leader);
+                let known = metrics.membership_config.membership().get_node(&leader);
                 let known = known.map_or("", |peer| peer.rpc_addr.as_str());
-                let rpc_addr = self.addresses().of(leader, known);
+                let rpc_addr = self.addresses().latest_or(leader, known);
                 // This node cannot call a leader without an address.
                 if rpc_addr.is_empty() {
-                    return Leading::Unknown;
+                    return KnownLeader::Unknown;
                 }
-                Leading::OtherNode(LeaderHint { node_id: leader, rpc_addr })
+                KnownLeader::OtherNode(LeaderHint { node_id: leader, rpc_addr })
             }
         }
     }
 
-    /// Returns when this node has learnt of another leader than `leading`, or knows none.
-    pub async fn leader_differs(&self, leading: &Leading) {
-        let mut seen = self.raft().server_metrics();
-        while self.leader_now() == *leading && seen.changed().await.is_ok() {}
+    /// Waits until [`Node::known_leader`] returns something other than `known_leader`, or openraft has ended.
+    pub async fn wait_for_leader_change(&self, known_leader: &KnownLeader) {
+        let mut metrics = self.raft().server_metrics();
+        while self.known_leader() == *known_leader && metrics.changed().await.is_ok() {}
     }
 
-    /// The name and the id of a member, for people.
+    /// Formats the name and the id of a member for log messages.
     pub(crate) fn name_of(&self, node_id: u64) -> String {
-        let seen = self.server_metrics().borrow_watched();
-        let peer = seen.membership_config.membership().get_node(&node_id);
+        let metrics = self.server_metrics().borrow_watched();
+        let peer = metrics.membership_config.membership().get_node(&node_id);
         format!("{} ({node_id:016x})", peer.map_or("", |peer| peer.name.as_str()))
     }
 
     /// Waits for a leader until `deadline`.
-    pub(crate) async fn leader(&self, deadline: Instant) -> Leading {
+    pub(crate) async fn wait_for_leader(&self, deadline: Instant) -> KnownLeader {
         self.next_leader(None, deadline).await
     }
 
     /// Waits for another leader than `tried`, which refused the call. After a heartbeat, returns the same leader again:
     /// a new leader refuses calls until a majority has confirmed it.
-    async fn next_leader(&self, tried: Option<&Leading>, deadline: Instant) -> Leading {
+    async fn next_leader(&self, tried: Option<&KnownLeader>, deadline: Instant) -> KnownLeader {
         if tried.is_none()
-            && let now @ (Leading::ThisNode | Leading::OtherNode(_)) = self.leader_now()
+            && let now @ (KnownLeader::ThisNode | KnownLeader::OtherNode(_)) = self.known_leader()
         {
             return now;
         }
 
-        let mut seen = self.raft().server_metrics();
-        let again = clock::now() + self.config().heartbeat;
+        let mut metrics = self.raft().server_metrics();
+        let retry_same_at = clock::now() + self.config().heartbeat;
         let known = async {
             loop {
-                let now = self.leader_now();
-                let same = Some(&now) == tried && clock::now() < again;
-                if now != Leading::Unknown && !same {
+                let now = self.known_leader();
+                let is_same_leader = Some(&now) == tried && clock::now() < retry_same_at;
+                if now != KnownLeader::Unknown && !is_same_leader {
                     return now;
                 }
 
                 select! {
                     // openraft is shutting down, and `stopped` below returns soon. A response here would make the
                     // caller try again without end.
-                    changed = seen.changed() => if changed.is_err() {
+                    changed = metrics.changed() => if changed.is_err() {
                         return std::future::pending().await;
                     },
-                    () = clock::sleep_until(again), if same => {}
+                    () = clock::sleep_until(retry_same_at), if is_same_leader => {}
                 }
             }
         };
 
         select! {
             now = known => now,
-            _ = self.stopped() => Leading::Unknown,
-            () = clock::sleep_until(deadline) => Leading::Unknown,
+            _ = self.stopped() => KnownLeader::Unknown,
+            () = clock::sleep_until(deadline) => KnownLeader::Unknown,
         }
     }
 }
 
 impl Monitor {
-    /// Returns when this node has led, and then knows another leader.
+    /// Waits until this node has been the leader and another node has taken over.
     pub async fn leadership_moved(&self) {
-        let mut seen = self.node.raft().server_metrics();
+        let mut metrics = self.node.raft().server_metrics();
         let mut has_led = false;
         loop {
-            has_led |= self.node.leader_now() == Leading::ThisNode;
+            has_led |= self.node.known_leader() == KnownLeader::ThisNode;
             if has_led && self.leader_elsewhere().is_some() {
                 return;
             }
-            if seen.changed().await.is_err() {
+            if metrics.changed().await.is_err() {
                 return std::future::pending().await;
             }
         }
@@ -142,14 +145,15 @@ impl Monitor {
 
     /// The leader, if it is another node.
     pub fn leader_elsewhere(&self) -> Option<LeaderHint> {
-        match self.node.leader_now() {
-            Leading::OtherNode(leader) => Some(leader),
-            Leading::ThisNode | Leading::Unknown => None,
+        match self.node.known_leader() {
+            KnownLeader::OtherNode(leader) => Some(leader),
+            KnownLeader::ThisNode | KnownLeader::Unknown => None,
         }
     }
 }
 
-pub fn hint(forward: ForwardToLeader<TypeConfig>) -> Option<LeaderHint> {
+/// Extracts the leader from openraft's error, if it names one.
+pub fn leader_hint(forward: ForwardToLeader<TypeConfig>) -> Option<LeaderHint> {
     let peer = forward.leader_node?;
     Some(LeaderHint { node_id: forward.leader_id?, rpc_addr: peer.rpc_addr })
 }

@@ -1,21 +1,22 @@
-//! [`Node`]: the log, openraft, and everything that the node's tasks share. `start.rs` creates it.
+//! [`Node`], the handle to a running Raft node, with its accessors and its shutdown. `startup/` creates it, and most
+//! other modules of this crate add methods to it.
 
 use crate::membership::MembershipState;
 use crate::peer::Peers;
 use crate::peer::addresses::{Addresses, peer_addresses};
-use crate::process::Process;
+use crate::process::ProcessState;
 use crate::propose::proposer::Proposer;
-use crate::readiness::Readiness;
-use crate::repair::tail_lost::TailLost;
+use crate::readiness::ReadinessFlags;
+use crate::repair::tail_lost::TailLostMarker;
 use crate::settings::NodeConfig;
 use crate::stop::StopReason;
-use crate::storage::applied::Progress;
+use crate::storage::applied::ApplyProgress;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log_store::LogStore;
 use crate::storage::shared::SharedState;
 use crate::storage::state_machine::Raft;
-use crate::storage::writer::{Queue, Request};
-use crate::telemetry::journal::Journal;
+use crate::storage::writer::{WriterQueue, WriterRequest};
+use crate::telemetry::trace_events::TraceEventBuffer;
 use crate::types::TypeConfig;
 use openraft::errors::Fatal;
 use openraft::type_config::alias::WatchReceiverOf;
@@ -32,8 +33,9 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
 /// How long a shutdown waits for the open produce calls.
-const DRAIN_MAX: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A handle to a running node. Clones are cheap and refer to the same node.
 #[derive(Clone)]
 pub struct Node {
     pub(crate) group: Arc<RaftGroup>,
@@ -55,27 +57,27 @@ fn fields_are_send_and_sync(Node { group, request_received_at }: Node) -> impl S
 
 /// This node's part of the Raft group.
 pub(crate) struct RaftGroup {
-    pub process: Process,
+    pub process: ProcessState,
     pub raft: Raft,
     pub server_metrics: ServerMetrics,
     pub peers: Peers,
     pub log_store: LogStore,
     pub repairer: SegmentRepairer,
-    pub queue: Queue,
-    pub progress: Progress,
+    pub queue: WriterQueue,
+    pub progress: ApplyProgress,
     pub state: SharedState,
-    /// The node has freed what the commands before this index allow.
+    /// See [`Node::watch_freed`].
     pub freed: watch::Sender<u64>,
-    pub tail_lost: TailLost,
-    pub repaired: Option<usize>,
+    pub tail_lost: TailLostMarker,
+    pub startup_repaired_entries: Option<usize>,
     // The state of the modules `propose`, `membership` and `readiness`.
     pub proposer: Proposer,
     pub membership: MembershipState,
-    pub readiness: Readiness,
+    pub readiness: ReadinessFlags,
 }
 
 impl Node {
-    /// Returns the first reason to stop, when the node has stopped.
+    /// Waits until the node has stopped, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
         self.group.process.stop.stopped().await
     }
@@ -85,7 +87,8 @@ impl Node {
         self.group.process.stop.spawn_until_stopped(task);
     }
 
-    /// Follows the purges: this node has freed the disk space that the commands before the watched index allow.
+    /// Subscribes to the progress of purging. The value is an entry index: the purge task has processed all deletions
+    /// and relocations before it.
     pub fn watch_freed(&self) -> watch::Receiver<u64> {
         self.group.freed.subscribe()
     }
@@ -108,7 +111,7 @@ impl Node {
     pub async fn shutdown(&self) {
         let proposer = &self.group.proposer;
         select! {
-            _ = clock::timeout(DRAIN_MAX, proposer.drained()) => {}
+            _ = clock::timeout(DRAIN_TIMEOUT, proposer.drained()) => {}
             _ = self.stopped() => {}
         }
         proposer.close();
@@ -116,7 +119,7 @@ impl Node {
         // An error here adds nothing: `stop` already has the first reason.
         let _ = self.raft().shutdown().await;
         let (done, ended) = oneshot::channel();
-        if self.group.queue.send(Request::Shutdown { done }).is_ok() {
+        if self.group.queue.send(WriterRequest::Shutdown { done }).is_ok() {
             // The writer drops `done` when it has ended.
             let _ = ended.await;
         }
@@ -126,6 +129,7 @@ impl Node {
         self.group.process.stop.shutdown();
     }
 
+    /// The configuration with which the node was started.
     pub fn config(&self) -> &NodeConfig {
         &self.group.process.config
     }
@@ -151,15 +155,17 @@ impl Node {
         &self.group.log_store
     }
 
-    pub(crate) fn journal(&self) -> &Journal {
-        &self.log_store().shared().journal
+    pub(crate) fn trace_events(&self) -> &TraceEventBuffer {
+        &self.log_store().shared().trace_events
     }
 
-    pub fn progress(&self) -> &Progress {
+    /// Returns the handle for reading how far the log is applied, and for waiting for further entries.
+    pub fn progress(&self) -> &ApplyProgress {
         &self.group.progress
     }
 
-    /// The state at the last applied entry. The state machine waits while a task holds it.
+    /// Locks and returns the state after the last applied entry. The state machine is blocked until the guard is
+    /// dropped, so hold it only briefly.
     pub fn applied(&self) -> impl Deref<Target = Checkpoint> {
         self.group.state.lock()
     }
@@ -168,12 +174,12 @@ impl Node {
         &self.group.process.disk_space
     }
 
-    /// Stops the node because of a failure.
+    /// Stops the node because of an unrecoverable error, and logs `reason`. Has no effect if it has already stopped.
     pub fn fail(&self, reason: impl std::fmt::Display) {
         self.group.process.stop.fail(reason);
     }
 
-    pub(crate) fn tail_lost(&self) -> &TailLost {
+    pub(crate) fn tail_lost(&self) -> &TailLostMarker {
         &self.group.tail_lost
     }
 
@@ -209,13 +215,14 @@ impl Node {
         self.group.process.stop.reason()
     }
 
-    /// The first reason to stop, or else what openraft reports.
+    /// Returns the stop reason to report for a fatal error of openraft. A reason that is already recorded takes
+    /// precedence.
     pub(crate) fn stopped_by(&self, fatal: &Fatal<TypeConfig>) -> StopReason {
-        self.stop_reason().unwrap_or_else(|| reason_of(fatal))
+        self.stop_reason().unwrap_or_else(|| stop_reason_of(fatal))
     }
 }
 
-pub(crate) fn reason_of(fatal: &Fatal<TypeConfig>) -> StopReason {
+pub(crate) fn stop_reason_of(fatal: &Fatal<TypeConfig>) -> StopReason {
     match fatal {
         Fatal::Stopped => StopReason::Shutdown,
         Fatal::Panicked => StopReason::Failed("Raft panicked".into()),

@@ -5,7 +5,7 @@
 //! cannot identify these requests, because a follower can pause without an election. So each request carries the time
 //! at which the node received it.
 
-use crate::error::{ChangeError, ProduceError};
+use crate::error::{ChangeError, ProposeError};
 use crate::monitor::Monitor;
 use crate::node::Node;
 use seedlog_runtime::Mutex;
@@ -19,15 +19,16 @@ pub struct StaleRequest {
     paused_for: Duration,
 }
 
-pub(crate) const TICK: Duration = Duration::from_millis(250);
+pub(crate) const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// A longer gap between two ticks is a pause.
-const GAP_MAX: Duration = Duration::from_secs(1);
+const TICK_GAP_MAX: Duration = Duration::from_secs(1);
 /// How long the node may need after a pause to accept the waiting connections and read their requests.
 pub(crate) const BACKLOG_READ_MAX: Duration = Duration::from_secs(1);
 
-pub(crate) struct PauseDetector(Mutex<Ticks>);
+/// Detects pauses of the process as gaps between the ticks of a periodic task.
+pub(crate) struct PauseDetector(Mutex<TickHistory>);
 
-struct Ticks {
+struct TickHistory {
     last_at: Instant,
     last_pause: Option<Pause>,
 }
@@ -40,9 +41,10 @@ pub(crate) struct Pause {
 
 impl PauseDetector {
     pub fn new() -> PauseDetector {
-        PauseDetector(Mutex::new(Ticks { last_at: clock::now(), last_pause: None }))
+        PauseDetector(Mutex::new(TickHistory { last_at: clock::now(), last_pause: None }))
     }
 
+    /// Returns the last pause, if a request received at `received_at` may have been waiting during it.
     pub fn pause_affecting(&self, received_at: Instant) -> Option<Pause> {
         // After a pause, the request's task may run before the one that ticks.
         self.tick().filter(|pause| received_at < pause.ended_at + BACKLOG_READ_MAX)
@@ -53,7 +55,7 @@ impl PauseDetector {
         let mut ticks = self.0.lock();
         let now = clock::now();
         let gap = now - std::mem::replace(&mut ticks.last_at, now);
-        if gap > GAP_MAX {
+        if gap > TICK_GAP_MAX {
             ticks.last_pause = Some(Pause { ended_at: now, length: gap });
             tracing::warn!("this process was paused for {gap:.1?}; clients must repeat the commands that were waiting");
         }
@@ -61,10 +63,10 @@ impl PauseDetector {
     }
 }
 
-impl From<StaleRequest> for ProduceError {
+impl From<StaleRequest> for ProposeError {
     /// Only the client knows whether it still wants the command, so this must be an error that no node retries.
-    fn from(stale: StaleRequest) -> ProduceError {
-        ProduceError::Busy { reason: stale.to_string() }
+    fn from(stale: StaleRequest) -> ProposeError {
+        ProposeError::Busy { reason: stale.to_string() }
     }
 }
 
@@ -74,10 +76,10 @@ impl From<StaleRequest> for ChangeError {
     }
 }
 
-/// The caller drops this future when the node stops.
+/// Ticks the pause detector periodically. The caller drops this future when the node stops.
 pub(crate) async fn detect(node: Node) {
     loop {
-        clock::sleep(TICK).await;
+        clock::sleep(TICK_INTERVAL).await;
         node.group.process.pauses.tick();
     }
 }
@@ -90,7 +92,11 @@ impl Node {
         Node { group: self.group.clone(), request_received_at: Some(received_at) }
     }
 
-    /// Call this after names and relative offsets are resolved, right before a command is appended or forwarded.
+    /// Checks that the request of this handle (see [`Node::for_request`]) has not waited through a pause. Call this
+    /// after names and relative offsets are resolved, right before a command is appended or forwarded.
+    ///
+    /// # Errors
+    /// [`StaleRequest`] if it may have.
     pub fn check_request_is_fresh(&self) -> Result<(), StaleRequest> {
         let Some(received_at) = self.request_received_at else { return Ok(()) };
         let pause = self.group.process.pauses.pause_affecting(received_at);

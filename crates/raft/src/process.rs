@@ -1,29 +1,33 @@
-//! [`Process`]: the parts of a node that do not belong to its Raft group. Several groups would share them.
+//! The parts of a node that exist once per process. They are kept apart from the state of the Raft group in `node.rs`,
+//! because several groups would share them. At present, a node has only one group.
 
 use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
 use crate::repair::counters::RepairCounters;
 use crate::settings::NodeConfig;
-use crate::stop::Stop;
+use crate::stop::StopSignal;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::sync_latency::SyncLatency;
-use crate::telemetry::EndedCalls;
+use crate::telemetry::EndedCallQueue;
 use seedlog_runtime::watch;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-pub(crate) struct Process {
+pub(crate) struct ProcessState {
     pub config: NodeConfig,
     pub addresses: Addresses,
     pub disk_space: Arc<DiskSpace>,
-    /// Has a permit for each read of a client that may use the disk now.
+    /// Limits the number of concurrent disk reads for clients.
     pub reads: Arc<Semaphore>,
-    /// Held while a thread measures the log for a client or for the metrics. These do not wait for the reads.
+    /// Allows one measurement of the disk usage at a time. It is separate from `reads`, so that status calls and
+    /// metrics do not wait behind consumers.
     pub measuring: Arc<tokio::sync::Mutex<()>>,
     pub pauses: PauseDetector,
+    /// Set to `true` during a shutdown, to end the streams that other nodes have open to this one.
     pub peer_streams_end: watch::Sender<bool>,
-    pub stop: Stop,
+    pub stop: StopSignal,
+    /// The sync latency that was measured at start-up.
     pub sync_latency: SyncLatency,
     pub counters: RepairCounters,
-    pub ended_calls: EndedCalls,
+    pub ended_calls: EndedCallQueue,
 }

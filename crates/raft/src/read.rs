@@ -1,11 +1,12 @@
-//! What a read needs from Raft: a state that the leader has confirmed, durable entries, and an undamaged log.
+//! The building blocks of a consistent read. [`Node::linearize`] waits until the applied state is up to date,
+//! [`Node::wait_until_durable`] until the entries are on this node's disk, and [`Node::read_log`] reads them.
 
 use crate::error::ReadError;
-use crate::leader::{AttemptError, Leading, hint};
+use crate::leader::{AttemptError, KnownLeader, leader_hint};
 use crate::node::Node;
 use crate::peer::status_reason;
 use crate::stop::StopReason;
-use crate::storage::applied::Applied;
+use crate::storage::applied::AppliedSummary;
 use crate::types::LogId;
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -14,7 +15,7 @@ use seedlog_runtime::{clock, select};
 use seedlog_state::entry::EntryId;
 
 impl Node {
-    /// Reads the durable entries. Its methods block; clients use [`Node::read_log`].
+    /// Returns the reader of the entries on the disk. Its reads block, so use [`Node::read_log`] to serve clients.
     pub fn log_reader(&self) -> &Reader {
         self.log_store().reader()
     }
@@ -38,12 +39,12 @@ impl Node {
                 Err(error) => error,
             };
 
-            if error.index_at().is_none() {
+            if error.damaged_index().is_none() {
                 return Err(error.into());
             }
             select! {
                 reason = self.stopped() => return Err(ReadError::Stopped(reason)),
-                again = self.log_store().wait_for_repair(&error, &mut repairs) => if again.is_err() {
+                repaired = self.log_store().wait_for_repair(&error, &mut repairs) => if repaired.is_err() {
                     return Err(error.into());
                 },
                 () = clock::sleep_until(deadline) => return Err(ReadError::BeingRepaired(error)),
@@ -53,7 +54,7 @@ impl Node {
 
     /// If `error` is damage, waits for its repair for up to `leader_wait_max`. The repair logs why it fails.
     pub async fn wait_for_repair(&self, error: &log::ReadError) {
-        if error.index_at().is_some() {
+        if error.damaged_index().is_some() {
             let _ =
                 clock::timeout(self.config().leader_wait_max, self.log_store().wait_for_repair(error, &mut 0)).await;
         }
@@ -64,10 +65,10 @@ impl Node {
     ///
     /// # Errors
     /// If the disk needs longer than `leader_wait_max`, or the node stops.
-    pub async fn durable(&self, last: Option<EntryId>) -> Result<(), ReadError> {
+    pub async fn wait_until_durable(&self, last: Option<EntryId>) -> Result<(), ReadError> {
         let Some(last) = last else { return Ok(()) };
         select! {
-            () = self.log_store().durable(last.index) => Ok(()),
+            () = self.log_store().wait_until_durable(last.index) => Ok(()),
             reason = self.stopped() => Err(ReadError::Stopped(reason)),
             () = clock::sleep(self.config().leader_wait_max) => {
                 Err(ReadError::NoQuorum { reason: format!("this node's disk did not finish writing entry {last} in time") })
@@ -75,8 +76,12 @@ impl Node {
         }
     }
 
-    /// Returns the applied state when it includes all entries that were committed before this call.
-    pub async fn linearize(&self) -> Result<Applied, ReadError> {
+    /// Waits until this node has applied all entries that were committed before this call, using Raft's ReadIndex
+    /// protocol. A subsequent read of the state is linearizable.
+    ///
+    /// # Errors
+    /// If no leader confirms the read or this node does not catch up within `leader_wait_max`, or if the node stops.
+    pub async fn linearize(&self) -> Result<AppliedSummary, ReadError> {
         let deadline = clock::now() + self.config().leader_wait_max;
         let index = self.read_index(deadline).await?;
 
@@ -97,14 +102,14 @@ impl Node {
     async fn read_index(&self, deadline: clock::Instant) -> Result<u64, ReadError> {
         let check_running = || self.stop_reason().map_or(Ok(()), |reason| Err(ReadError::Stopped(reason)));
         check_running()?;
-        self.call_leader(deadline, |leading| async move {
-            let read = match &leading {
-                Leading::ThisNode => self.read_log_id_here().await,
-                Leading::OtherNode(leader) => {
+        self.call_leader(deadline, |known_leader| async move {
+            let read = match &known_leader {
+                KnownLeader::ThisNode => self.confirm_leadership().await,
+                KnownLeader::OtherNode(leader) => {
                     let read = self.peers().read_index(leader).await;
                     read.map_err(|status| ReadError::NoQuorum { reason: status_reason(&status) })
                 }
-                Leading::Unknown => Err(ReadError::NotLeader { leader: None }),
+                KnownLeader::Unknown => Err(ReadError::NotLeader { leader: None }),
             };
             match read {
                 Ok(read) => Ok(read.index),
@@ -118,17 +123,21 @@ impl Node {
         .await
     }
 
-    /// Asks a majority of the voters whether this node still leads. A lease would not do, because clocks drift.
-    pub async fn read_log_id_here(&self) -> Result<LogId, ReadError> {
-        let longest = self.config().patience();
+    /// Confirms with a majority of the voters that this node still leads, and returns the entry that must be applied
+    /// before a read. A lease would not be safe, because clocks drift.
+    ///
+    /// # Errors
+    /// If this node does not lead, no majority responds in time, or the node stops.
+    pub async fn confirm_leadership(&self) -> Result<LogId, ReadError> {
+        let timeout = self.config().peer_timeout();
         let read = select! {
             reason = self.stopped() => return Err(ReadError::Stopped(reason)),
-            read = clock::timeout(longest, self.raft().get_read_log_id(ReadPolicy::ReadIndex)) => read,
+            read = clock::timeout(timeout, self.raft().get_read_log_id(ReadPolicy::ReadIndex)) => read,
         };
         match read {
             Ok(Ok((read, _))) => Ok(*read.log_id()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-                Err(ReadError::NotLeader { leader: hint(forward) })
+                Err(ReadError::NotLeader { leader: leader_hint(forward) })
             }
             Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(missing)))) => {
                 Err(ReadError::NoQuorum { reason: missing.to_string() })

@@ -13,9 +13,10 @@ use std::time::Duration;
 pub const HEARTBEAT_MS: RangeInclusive<u64> = 10..=10_000;
 /// A follower stands for election after this many heartbeat intervals without a heartbeat.
 const ELECTION_HEARTBEATS: Range<u64> = 4..8;
-/// Disks that work need up to a second or two for a sync now and then.
-const DISK_OPERATION_LEAST: Duration = Duration::from_secs(3);
+/// The lower bound of the timeout for disk operations. Even healthy disks occasionally need a second or two for a sync.
+const DISK_STALL_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 
+/// The configuration of a [`Node`](crate::Node). [`NodeConfig::new`] sets the defaults.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     pub node_id: u64,
@@ -95,26 +96,28 @@ impl NodeConfig {
     }
 
     /// How long this node waits for a peer's response: the longest time that a follower waits for a heartbeat.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn peer_timeout(&self) -> Duration {
         self.heartbeat * ELECTION_HEARTBEATS.end as u32
     }
 
     /// How long a voter may be silent and still count as reachable. A leader that has heard no majority for half of
     /// this time accepts no more writes.
     pub(crate) fn silence_max(&self) -> Duration {
-        2 * self.patience()
+        2 * self.peer_timeout()
     }
 
-    /// After this time, a majority that hears each other has a leader, also if some elections had no winner.
+    /// The time within which a connected majority is expected to elect a leader, allowing for a few split votes.
     pub(crate) fn election_max(&self) -> Duration {
-        5 * self.patience()
+        5 * self.peer_timeout()
     }
 
     /// How long a disk operation of the writer may take. After that, the disk counts as stalled.
     pub(crate) fn disk_operation_max(&self) -> Duration {
-        self.silence_max().max(DISK_OPERATION_LEAST)
+        self.silence_max().max(DISK_STALL_TIMEOUT_MIN)
     }
 
+    /// Derives openraft's configuration from these settings.
+    ///
     /// # Errors
     /// If the heartbeat is out of range.
     pub(crate) fn openraft(&self) -> Result<openraft::Config, String> {

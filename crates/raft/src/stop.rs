@@ -1,4 +1,5 @@
-//! Records why the node stopped. The first reason stays.
+//! The signal that stops a node. Any task can raise it, for a shutdown or a failure, and the background tasks end when
+//! they see it. Only the first reason is kept, because later errors are usually its consequences.
 
 use seedlog_runtime::{select, spawn, watch};
 use std::fmt;
@@ -14,11 +15,12 @@ pub enum StopReason {
 }
 
 #[derive(Clone, Default)]
-pub struct Stop {
+pub struct StopSignal {
     reason: watch::Sender<Option<StopReason>>,
 }
 
-impl Stop {
+impl StopSignal {
+    /// Runs `task` in the background, and drops it when the node stops.
     pub fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.clone();
         drop(spawn(async move {
@@ -39,6 +41,7 @@ impl Stop {
         self.set(StopReason::Shutdown);
     }
 
+    /// Records `reason` unless the node has already stopped. Returns whether it was recorded.
     fn set(&self, reason: StopReason) -> bool {
         self.reason.send_if_modified(|current| {
             let first = current.is_none();
@@ -65,7 +68,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_reason_stays() {
-        let stop = Stop::default();
+        let stop = StopSignal::default();
         assert_eq!(stop.reason(), None);
         stop.fail("sync a: gone");
         stop.shutdown();

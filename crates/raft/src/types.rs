@@ -1,18 +1,19 @@
 //! The types of openraft as seedlog uses them, and their conversion to and from entries of the log.
 
-use crate::rt::Rt;
-use crate::storage::reserved::Reserved;
+use crate::rt::NodeRuntime;
+use crate::storage::entry_reservation::EntryReservation;
 use bytes::Bytes;
 use derive_more::Display;
 use openraft::entry::RaftEntry as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{BadPayload, CheckedBytes, Entry, EntryId, Kind};
+use seedlog_state::entry::{BadPayload, CheckedBytes, Entry, EntryId, EntryKind};
 use seedlog_state::{FeatureLevel, Outcome};
 use serde::{Deserialize, Serialize};
 
-/// Standard Raft: a log id is (term, index), so that at most one leader exists per term.
+/// Selects the types that openraft uses. As in standard Raft, a log id is (term, index), and a term has at most one
+/// leader.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypeConfig;
 
@@ -28,7 +29,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type MembershipEdit = openraft::ChangeMembers<u64, Peer>;
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as openraft::vote::RaftLeaderId>::Committed, Self::Payload>;
-    type AsyncRuntime = Rt;
+    type AsyncRuntime = NodeRuntime;
     type Responder<T: Send + 'static> = crate::propose::responder::Responder<T>;
     type Batch<T: Send + 'static> = openraft::impls::InlineBatch<T>;
     type ErrorSource = openraft::impls::BoxedErrorSource;
@@ -60,6 +61,7 @@ pub struct Peer {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[display("{:?} of {} bytes", self.kind(), payload.len())]
 pub struct Proposal {
+    /// Whether the payload is a command rather than records.
     pub command: bool,
     /// The append time that the proposing leader chose, in milliseconds since 1970.
     pub time_ms: u64,
@@ -67,17 +69,17 @@ pub struct Proposal {
     pub payload: CheckedBytes,
     /// What this node reserved for the entry. Other nodes do not get this field.
     #[serde(skip)]
-    pub reserved: Reserved,
+    pub reserved: EntryReservation,
 }
 
 impl Proposal {
     /// A proposal for which nothing is reserved.
     pub fn new(command: bool, time_ms: u64, payload: CheckedBytes) -> Proposal {
-        Proposal { command, time_ms, payload, reserved: Reserved::default() }
+        Proposal { command, time_ms, payload, reserved: EntryReservation::default() }
     }
 
-    pub(crate) fn kind(&self) -> Kind {
-        if self.command { Kind::Command } else { Kind::Records }
+    pub(crate) fn kind(&self) -> EntryKind {
+        if self.command { EntryKind::Command } else { EntryKind::Records }
     }
 }
 
@@ -101,12 +103,13 @@ pub fn entry_id(id: &LogId) -> EntryId {
     EntryId { term: id.leader_id.term, index: id.index }
 }
 
+/// Converts openraft's entry to the form that the log stores. [`from_log`] is the inverse.
 pub fn to_log(entry: &RaftEntry) -> Entry {
     let (kind, time_ms, payload) = match &entry.payload {
-        Payload::Blank => (Kind::Blank, 0, CheckedBytes::default()),
+        Payload::Blank => (EntryKind::Blank, 0, CheckedBytes::default()),
         Payload::Normal(proposal) => (proposal.kind(), proposal.time_ms, proposal.payload.clone()),
         // Each node encodes the membership again, so it gets a new checksum.
-        Payload::Membership(membership) => (Kind::Membership, 0, encode_membership(membership).into()),
+        Payload::Membership(membership) => (EntryKind::Membership, 0, encode_membership(membership).into()),
     };
     Entry { id: entry_id(&entry.log_id), kind, time_ms, payload }
 }
@@ -116,9 +119,11 @@ pub fn to_log(entry: &RaftEntry) -> Entry {
 pub fn from_log(entry: Entry) -> Result<RaftEntry, BadPayload> {
     let Entry { id, kind, time_ms, payload } = entry;
     let payload = match kind {
-        Kind::Blank => Payload::Blank,
-        Kind::Membership => Payload::Membership(decode_membership(&payload)?),
-        Kind::Records | Kind::Command => Payload::Normal(Proposal::new(kind == Kind::Command, time_ms, payload)),
+        EntryKind::Blank => Payload::Blank,
+        EntryKind::Membership => Payload::Membership(decode_membership(&payload)?),
+        EntryKind::Records | EntryKind::Command => {
+            Payload::Normal(Proposal::new(kind == EntryKind::Command, time_ms, payload))
+        }
     };
     Ok(RaftEntry::new(log_id(id), payload))
 }
@@ -182,7 +187,7 @@ mod tests {
     fn a_membership_that_does_not_decode_is_an_error_not_a_panic() {
         let entry = Entry {
             id: EntryId::default(),
-            kind: Kind::Membership,
+            kind: EntryKind::Membership,
             time_ms: 0,
             payload: Bytes::from_static(b"{").into(),
         };

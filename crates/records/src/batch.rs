@@ -1,4 +1,5 @@
-//! [`Batch`]: a header and its records. All numbers of the header are big endian.
+//! [`Batch`] is Kafka's record batch, kept in its encoded form. All header fields are big endian, and the constants
+//! below give their byte positions.
 //!
 //! ```text
 //!  0  base offset       i64     21  attributes         u16     43  producer id     i64
@@ -36,10 +37,10 @@ const CONTROL: u8 = 32;
 pub struct Batch(pub(crate) Bytes);
 
 impl Batch {
-    /// Checks only the header.
+    /// Wraps `bytes` after checking only the header. [`Batch::check`] verifies the checksum and the records.
     ///
     /// # Errors
-    /// As [`Batch::span_of`].
+    /// The same as for [`Batch::span_of`].
     pub fn parse(bytes: Bytes) -> Result<Batch, BadBatch> {
         Batch::span_of(&bytes)?;
         Ok(Batch(bytes))
@@ -55,14 +56,14 @@ impl Batch {
             return Err(BadBatch::Short { bytes: bytes.len() });
         }
 
-        let number = |at| i32::from_be_bytes(get(bytes, at));
-        expect("magic byte", bytes[MAGIC].into(), 2)?;
-        expect("length", number(LENGTH).into(), (bytes.len() - LEADER_EPOCH) as i64)?;
+        let number = |at| i32::from_be_bytes(get_field(bytes, at));
+        expect_field("magic byte", bytes[MAGIC].into(), 2)?;
+        expect_field("length", number(LENGTH).into(), (bytes.len() - LEADER_EPOCH) as i64)?;
         let count = u32::try_from(number(COUNT)).map_err(|_| BadBatch::Count { found: number(COUNT) })?;
         let last_delta = i64::from(number(LAST_OFFSET_DELTA));
         let has_gaps = count > 0 && last_delta >= i64::from(count);
         if !has_gaps {
-            expect("last offset delta", last_delta, i64::from(count) - 1)?;
+            expect_field("last offset delta", last_delta, i64::from(count) - 1)?;
         }
         Ok((last_delta + 1) as u32)
     }
@@ -82,7 +83,7 @@ impl Batch {
         let mut bytes = Vec::from(builder.finish(Compression::None).0);
         bytes[ATTRIBUTES + 1] = TRANSACTIONAL | CONTROL;
         bytes[PRODUCER_ID..BASE_SEQUENCE].fill(0);
-        Batch(sealed(bytes))
+        Batch(finalize(bytes))
     }
 
     pub fn bytes(&self) -> &Bytes {
@@ -92,18 +93,18 @@ impl Batch {
     /// The number of offsets from the base offset through the last record.
     #[inline]
     pub fn span(&self) -> u32 {
-        u32::from_be_bytes(get(&self.0, LAST_OFFSET_DELTA)).wrapping_add(1)
+        u32::from_be_bytes(get_field(&self.0, LAST_OFFSET_DELTA)).wrapping_add(1)
     }
 
     /// The checksum in the header.
     pub fn checksum(&self) -> u32 {
-        u32::from_be_bytes(get(&self.0, CRC))
+        u32::from_be_bytes(get_field(&self.0, CRC))
     }
 
     /// The number of records.
     #[inline]
     pub fn count(&self) -> u32 {
-        u32::from_be_bytes(get(&self.0, COUNT))
+        u32::from_be_bytes(get_field(&self.0, COUNT))
     }
 
     #[inline]
@@ -116,21 +117,21 @@ impl Batch {
     pub fn producer_of(bytes: &[u8]) -> Option<ProducerSequence> {
         let header = bytes.get(..HEADER_BYTES)?;
         Some(ProducerSequence {
-            id: i64::from_be_bytes(get(header, PRODUCER_ID)).try_into().ok()?,
-            epoch: u16::from_be_bytes(get(header, PRODUCER_EPOCH)),
-            sequence: u32::from_be_bytes(get(header, BASE_SEQUENCE)),
+            id: i64::from_be_bytes(get_field(header, PRODUCER_ID)).try_into().ok()?,
+            epoch: u16::from_be_bytes(get_field(header, PRODUCER_EPOCH)),
+            sequence: u32::from_be_bytes(get_field(header, BASE_SEQUENCE)),
         })
     }
 
     /// Whether the batch belongs to a transaction of its producer.
     #[inline]
     pub fn is_transactional(&self) -> bool {
-        Batch::is_transactional_of(&self.0)
+        Batch::has_transactional_flag(&self.0)
     }
 
     /// As [`Batch::is_transactional`]. False if the header is not complete.
     #[inline]
-    pub fn is_transactional_of(bytes: &[u8]) -> bool {
+    pub fn has_transactional_flag(bytes: &[u8]) -> bool {
         bytes.get(..HEADER_BYTES).is_some_and(|header| header[ATTRIBUTES + 1] & TRANSACTIONAL != 0)
     }
 
@@ -142,7 +143,7 @@ impl Batch {
     /// The largest timestamp according to the header, in milliseconds since 1970. -1 if the header is not complete.
     #[inline]
     pub fn timestamp_ms_max_of(bytes: &[u8]) -> i64 {
-        bytes.get(..HEADER_BYTES).map_or(-1, |header| i64::from_be_bytes(get(header, MAX_TIMESTAMP)))
+        bytes.get(..HEADER_BYTES).map_or(-1, |header| i64::from_be_bytes(get_field(header, MAX_TIMESTAMP)))
     }
 
     /// A copy in which Kafka clients see `time_ms` as the timestamp of each record ("LogAppendTime"). A log does not
@@ -150,8 +151,8 @@ impl Batch {
     pub fn with_append_time(&self, time_ms: i64) -> Batch {
         let mut bytes = self.0.to_vec();
         bytes[ATTRIBUTES + 1] |= APPEND_TIME;
-        set(&mut bytes, MAX_TIMESTAMP, &time_ms.to_be_bytes());
-        Batch(sealed(bytes))
+        set_field(&mut bytes, MAX_TIMESTAMP, &time_ms.to_be_bytes());
+        Batch(finalize(bytes))
     }
 
     /// The same records from another producer and outside a transaction, with a new checksum. Copies the bytes only if
@@ -164,24 +165,24 @@ impl Batch {
         bytes[ATTRIBUTES + 1] &= !TRANSACTIONAL;
         bytes[PRODUCER_ID..COUNT].fill(0xff);
         if let Some(ProducerSequence { id, epoch, sequence }) = producer {
-            set(&mut bytes, PRODUCER_ID, &id.to_be_bytes());
-            set(&mut bytes, PRODUCER_EPOCH, &epoch.to_be_bytes());
-            set(&mut bytes, BASE_SEQUENCE, &sequence.to_be_bytes());
+            set_field(&mut bytes, PRODUCER_ID, &id.to_be_bytes());
+            set_field(&mut bytes, PRODUCER_EPOCH, &epoch.to_be_bytes());
+            set_field(&mut bytes, BASE_SEQUENCE, &sequence.to_be_bytes());
         }
-        Batch(sealed(bytes))
+        Batch(finalize(bytes))
     }
 
     /// The same records in a transaction of `producer`.
     pub fn in_transaction(self, producer: ProducerSequence) -> Batch {
         let mut bytes = Vec::from(self.with_producer(Some(producer)).0);
         bytes[ATTRIBUTES + 1] |= TRANSACTIONAL;
-        Batch(sealed(bytes))
+        Batch(finalize(bytes))
     }
 
     /// # Errors
     /// If the attributes have anything but a known codec and the transactional bit.
     pub fn compression(&self) -> Result<Compression, BadBatch> {
-        let found = u16::from_be_bytes(get(&self.0, ATTRIBUTES));
+        let found = u16::from_be_bytes(get_field(&self.0, ATTRIBUTES));
         let codec = found & !u16::from(TRANSACTIONAL);
         Compression::ALL.get(usize::from(codec)).copied().ok_or(BadBatch::Attributes { found })
     }
@@ -192,11 +193,11 @@ impl Batch {
     /// If the records do not decompress, or have more than `bytes_max` bytes then.
     pub fn records(&self, bytes_max: usize) -> Result<Records, BadBatch> {
         let bytes = self.compression()?.decompress(self.0.slice(HEADER_BYTES..), bytes_max)?;
-        Ok(Records { bytes, base_timestamp_ms: i64::from_be_bytes(get(&self.0, BASE_TIMESTAMP)) })
+        Ok(Records { bytes, base_timestamp_ms: i64::from_be_bytes(get_field(&self.0, BASE_TIMESTAMP)) })
     }
 
-    /// Checks all bytes, and shows each record to `visit`. Returns the batch as a log stores it: with 0 as base offset
-    /// and leader epoch, and with the right maximum timestamp, which some clients leave out.
+    /// Validates the whole batch, and calls `visit` for each record. Returns the batch as the log stores it: with 0 as
+    /// base offset and leader epoch, and with the correct maximum timestamp, which some clients omit.
     ///
     /// # Errors
     /// The first fault of the batch, or the first error of `visit`. `bytes_max` is that of [`Batch::records`].
@@ -205,14 +206,14 @@ impl Batch {
         bytes_max: usize,
         visit: impl FnMut(&Record<'_>) -> Result<(), E>,
     ) -> Result<Batch, E> {
-        expect("last offset delta", i64::from(self.span()) - 1, i64::from(self.count()) - 1)?;
+        expect_field("last offset delta", i64::from(self.span()) - 1, i64::from(self.count()) - 1)?;
         self.check_with_gaps(bytes_max, visit)
     }
 
     /// As [`Batch::check`], but the offsets of the records need not be consecutive.
     ///
     /// # Errors
-    /// As [`Batch::check`].
+    /// The same as for [`Batch::check`].
     pub fn check_with_gaps<E: From<BadBatch>>(
         self,
         bytes_max: usize,
@@ -230,14 +231,14 @@ impl Batch {
         let mut count = 0;
         let mut span = 0;
         let mut newest = None;
-        for record in self.records(bytes_max)?.from(0) {
+        for record in self.records(bytes_max)?.iter_from(0) {
             let record = record?;
             count += 1;
             span = record.offset_delta + 1;
             newest = newest.max(Some(record.timestamp_ms));
             visit(&record)?;
         }
-        expect("record count", self.count().into(), count)?;
+        expect_field("record count", self.count().into(), count)?;
         let newest = newest.ok_or(BadBatch::Count { found: 0 })?.to_be_bytes();
         if span != self.span() {
             return Err(BadBatch::Record { index: self.count() - 1, field: "offset delta" }.into());
@@ -250,9 +251,9 @@ impl Batch {
 
         let mut bytes = Vec::from(self.0);
         for (at, field) in &stored {
-            set(&mut bytes, *at, field);
+            set_field(&mut bytes, *at, field);
         }
-        Ok(Batch(sealed(bytes)))
+        Ok(Batch(finalize(bytes)))
     }
 
     /// The batch with only the records for which `keep` is true. They keep their offset deltas, and the batch ends with
@@ -267,7 +268,7 @@ impl Batch {
         let mut last_delta = 0;
         let mut newest = i64::MIN;
         let mut position = 0;
-        for record in records.from(0) {
+        for record in records.iter_from(0) {
             let record = record?;
             if keep(&record) {
                 kept.extend_from_slice(&records.bytes[position..position + record.bytes]);
@@ -284,24 +285,24 @@ impl Batch {
         if count == 0 {
             return Ok(Batch::empty());
         }
-        set(&mut kept, COUNT, &count.to_be_bytes());
-        set(&mut kept, LAST_OFFSET_DELTA, &last_delta.to_be_bytes());
-        set(&mut kept, MAX_TIMESTAMP, &newest.to_be_bytes());
-        Ok(Batch(sealed(compressed(kept, self.compression()?))))
+        set_field(&mut kept, COUNT, &count.to_be_bytes());
+        set_field(&mut kept, LAST_OFFSET_DELTA, &last_delta.to_be_bytes());
+        set_field(&mut kept, MAX_TIMESTAMP, &newest.to_be_bytes());
+        Ok(Batch(finalize(compress_if_smaller(kept, self.compression()?))))
     }
 }
 
 #[inline]
-fn expect(field: &'static str, found: i64, expected: i64) -> Result<(), BadBatch> {
+fn expect_field(field: &'static str, found: i64, expected: i64) -> Result<(), BadBatch> {
     if found == expected { Ok(()) } else { Err(BadBatch::Field { field, found, expected }) }
 }
 
 #[inline]
-fn get<const N: usize>(batch: &[u8], at: usize) -> [u8; N] {
+fn get_field<const N: usize>(batch: &[u8], at: usize) -> [u8; N] {
     *batch[at..].first_chunk().expect("the header is complete")
 }
 
-pub(crate) fn set(batch: &mut [u8], at: usize, field: &[u8]) {
+pub(crate) fn set_field(batch: &mut [u8], at: usize, field: &[u8]) {
     batch[at..at + field.len()].copy_from_slice(field);
 }
 
@@ -310,22 +311,22 @@ fn checksum(batch: &[u8]) -> u32 {
 }
 
 /// Compresses the records of `batch` if that makes it smaller, and sets its attributes.
-pub(crate) fn compressed(mut batch: Vec<u8>, mut codec: Compression) -> Vec<u8> {
+pub(crate) fn compress_if_smaller(mut batch: Vec<u8>, mut codec: Compression) -> Vec<u8> {
     match codec.compress(&batch[HEADER_BYTES..]) {
         Some(records) if HEADER_BYTES + records.len() < batch.len() => {
             batch = [&batch[..HEADER_BYTES], &records].concat()
         }
         _ => codec = Compression::None,
     }
-    set(&mut batch, ATTRIBUTES, &(codec as u16).to_be_bytes());
+    set_field(&mut batch, ATTRIBUTES, &(codec as u16).to_be_bytes());
     batch
 }
 
 /// Fills in the length and the checksum.
-pub(crate) fn sealed(mut batch: Vec<u8>) -> Bytes {
+pub(crate) fn finalize(mut batch: Vec<u8>) -> Bytes {
     let length = (batch.len() - LEADER_EPOCH) as u32;
     let crc = checksum(&batch);
-    set(&mut batch, LENGTH, &length.to_be_bytes());
-    set(&mut batch, CRC, &crc.to_be_bytes());
+    set_field(&mut batch, LENGTH, &length.to_be_bytes());
+    set_field(&mut batch, CRC, &crc.to_be_bytes());
     batch.into()
 }

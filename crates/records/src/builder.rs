@@ -1,6 +1,6 @@
 //! Encodes records as a batch.
 
-use crate::batch::{self, HEADER_BYTES, compressed, sealed, set};
+use crate::batch::{self, HEADER_BYTES, compress_if_smaller, finalize, set_field};
 use crate::varint::{bytes_len, len, put, put_bytes};
 use crate::{Batch, Compression, Header};
 
@@ -64,17 +64,17 @@ impl Builder {
     /// Uses the codec only if it makes the batch smaller.
     pub fn finish(self, codec: Compression) -> Batch {
         let Builder { bytes, count, next_delta, timestamps } = self;
-        let mut bytes = compressed(bytes, codec);
+        let mut bytes = compress_if_smaller(bytes, codec);
 
         let (first, largest) = timestamps.unwrap_or((-1, -1));
         bytes[batch::MAGIC] = 2;
-        set(&mut bytes, batch::LAST_OFFSET_DELTA, &next_delta.wrapping_sub(1).to_be_bytes());
-        set(&mut bytes, batch::BASE_TIMESTAMP, &first.to_be_bytes());
-        set(&mut bytes, batch::MAX_TIMESTAMP, &largest.to_be_bytes());
+        set_field(&mut bytes, batch::LAST_OFFSET_DELTA, &next_delta.wrapping_sub(1).to_be_bytes());
+        set_field(&mut bytes, batch::BASE_TIMESTAMP, &first.to_be_bytes());
+        set_field(&mut bytes, batch::MAX_TIMESTAMP, &largest.to_be_bytes());
         // Producer id, epoch and sequence are -1.
         bytes[batch::PRODUCER_ID..batch::COUNT].fill(0xff);
-        set(&mut bytes, batch::COUNT, &count.to_be_bytes());
-        Batch(sealed(bytes))
+        set_field(&mut bytes, batch::COUNT, &count.to_be_bytes());
+        Batch(finalize(bytes))
     }
 }
 

@@ -1,14 +1,14 @@
 //! Checks that hold for any input bytes. The fuzz target `records` and the tests call them.
 
-use crate::batch::sealed;
+use crate::batch::finalize;
 use crate::{BadBatch, Batch, Builder, Compression, HEADER_BYTES, Record};
 
 const BYTES_MAX: usize = 1 << 20;
 
-/// Gives the input its right length and checksum. If the check accepts it, its records must survive each codec, and
-/// compaction.
+/// Treats the input as a batch, after correcting its length and checksum. If the batch is valid, its records must
+/// survive recompression and compaction.
 pub fn records(input: &[u8]) {
-    let bytes = if input.len() < HEADER_BYTES { input.to_vec().into() } else { sealed(input.to_vec()) };
+    let bytes = if input.len() < HEADER_BYTES { input.to_vec().into() } else { finalize(input.to_vec()) };
     let Ok(batch) = Batch::parse(bytes) else { return };
     // The first byte belongs to the base offset, which a log ignores.
     compact(batch.clone(), input[0]);
@@ -20,8 +20,8 @@ pub fn records(input: &[u8]) {
     assert_eq!(recode(compressed.clone(), Compression::None), Ok((compressed, plain)));
 }
 
-/// Removes records from a batch that may have gaps. Each bit of `removed` stands for every eighth offset. The other
-/// records must not change, and a mirror's destination must accept the result as it is.
+/// Removes the records whose offset delta, modulo 8, selects a set bit of `removed`. The other records must not change,
+/// and the result must pass the check that a mirror's destination applies.
 fn compact(batch: Batch, removed: u8) {
     let check = |batch: Batch| batch.check_with_gaps(BYTES_MAX, |_| Ok::<_, BadBatch>(()));
     let Ok(stored) = check(batch) else { return };
@@ -39,7 +39,7 @@ fn rebuilt(batch: &Batch, keep: impl Fn(&Record<'_>) -> bool) -> Batch {
     let records = batch.records(BYTES_MAX).expect("the batch is valid");
     let mut builder = Builder::with_capacity(0);
     let mut next_delta = 0;
-    for record in records.from(0).map(|record| record.expect("the batch is valid")).filter(keep) {
+    for record in records.iter_from(0).map(|record| record.expect("the batch is valid")).filter(keep) {
         builder.skip(record.offset_delta.checked_sub(next_delta).expect("the offsets ascend"));
         builder.push(record.timestamp_ms, record.key, record.value, record.headers);
         next_delta = record.offset_delta + 1;

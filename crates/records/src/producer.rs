@@ -1,4 +1,4 @@
-//! [`ProducerSequence`]: the fields of a batch by which a log appends it only once.
+//! [`ProducerSequence`] holds the header fields of an idempotent producer, by which the log recognizes a retried batch.
 
 use crate::BadBatch;
 
@@ -9,7 +9,7 @@ pub const IN_FLIGHT_MAX: usize = 5;
 pub struct ProducerSequence {
     /// The id that the cluster registered, below 2^63.
     pub id: u64,
-    /// Belongs to one partition. A higher epoch begins with sequence 0, and ends all lower ones.
+    /// The producer's epoch in this partition. A higher epoch restarts at sequence 0, and fences all lower ones.
     pub epoch: u16,
     /// The number of the batch's first record among those of this producer, partition and epoch.
     pub sequence: u32,
@@ -17,7 +17,7 @@ pub struct ProducerSequence {
 
 impl ProducerSequence {
     pub const EPOCH_MAX: u16 = i16::MAX as u16;
-    /// The sequence after this one is 0.
+    /// The largest sequence number, after which the sequence wraps to 0.
     pub const SEQUENCE_MAX: u32 = i32::MAX as u32;
 
     /// # Errors

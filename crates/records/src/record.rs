@@ -9,7 +9,8 @@ use crate::BadBatch;
 use crate::varint::{take, take_bytes};
 use bytes::Bytes;
 
-/// A few compressed bytes can hold millions of headers. A node has a lower limit.
+/// The hard limit on headers per record, needed because a few compressed bytes can expand to millions of them. Nodes
+/// apply a lower limit of their own.
 const HEADERS_MAX: i64 = 4096;
 
 /// The decompressed records of a batch. Cheap to clone.
@@ -57,9 +58,9 @@ impl Records {
     }
 
     /// The records with an offset delta of at least `first_delta`. An error is the last item.
-    pub fn from(&self, first_delta: u32) -> impl Iterator<Item = Result<Record<'_>, BadBatch>> {
+    pub fn iter_from(&self, first_delta: u32) -> impl Iterator<Item = Result<Record<'_>, BadBatch>> {
         let mut cursor =
-            Cursor { rest: &self.bytes, base_timestamp_ms: self.base_timestamp_ms, index: 0, delta_min: 0 };
+            RecordCursor { rest: &self.bytes, base_timestamp_ms: self.base_timestamp_ms, index: 0, delta_min: 0 };
         std::iter::from_fn(move || {
             while !cursor.rest.is_empty() {
                 match cursor.decode(first_delta) {
@@ -76,16 +77,16 @@ impl Records {
     }
 }
 
-struct Cursor<'a> {
+struct RecordCursor<'a> {
     rest: &'a [u8],
     base_timestamp_ms: i64,
     /// The position of the next record in the batch.
     index: u32,
-    /// Offset deltas increase.
+    /// The lowest valid offset delta for the next record, since deltas must increase.
     delta_min: u32,
 }
 
-impl<'a> Cursor<'a> {
+impl<'a> RecordCursor<'a> {
     /// Moves past the next record. Returns it unless it comes before `first_delta`.
     #[inline(always)]
     fn decode(&mut self, first_delta: u32) -> Result<Option<Record<'a>>, BadBatch> {

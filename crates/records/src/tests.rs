@@ -1,4 +1,4 @@
-use crate::batch::{self, sealed, set};
+use crate::batch::{self, finalize, set_field};
 use crate::fuzzing::{self, recode};
 use crate::{Batch, Builder, Compression};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -82,9 +82,9 @@ fn the_kept_inputs_still_pass() {
 fn changed(edits: &[(usize, u8)]) -> Vec<u8> {
     let mut bytes = ours(Compression::None).bytes().to_vec();
     for (at, byte) in edits {
-        set(&mut bytes, *at, &[*byte]);
+        set_field(&mut bytes, *at, &[*byte]);
     }
-    sealed(bytes).to_vec()
+    finalize(bytes).to_vec()
 }
 
 #[test]
@@ -110,15 +110,16 @@ fn each_error_names_the_value_and_what_was_expected() {
         (changed(&[(65, 2)]), "record 1 of the batch has an invalid offset delta"),
         (changed(&[(batch::LAST_OFFSET_DELTA + 3, 9)]), "last offset delta of the batch is 9, expected 2"),
     ];
-    let with = |codec, records: &[u8]| sealed([&ours(codec).bytes()[..crate::HEADER_BYTES], records].concat()).to_vec();
+    let with =
+        |codec, records: &[u8]| finalize([&ours(codec).bytes()[..crate::HEADER_BYTES], records].concat()).to_vec();
     cases.push((with(Compression::Snappy, b"\x82SNAPPY\0\0\0\0\x02\0\0\0\x02"), "unsupported header versions"));
     cases.push((with(Compression::Lz4, &[0x04, 0x22, 0x4d, 0x18, 0x40]), "linked blocks"));
     for codec in &Compression::ALL[1..] {
         let whole = ours(*codec).bytes().clone();
-        cases.push((sealed(whole[..whole.len() - 4].to_vec()).to_vec(), "cannot decompress"));
+        cases.push((finalize(whole[..whole.len() - 4].to_vec()).to_vec(), "cannot decompress"));
         let bomb = recode(Batch::from_iter([vec![0; 1 << 20]]), *codec).unwrap().1;
         cases.push((bomb.bytes().to_vec(), "decompress to more than the limit of 1048576 bytes"));
-        cases.push((sealed([ours(*codec).bytes(), &b"more"[..]].concat()).to_vec(), "cannot decompress"));
+        cases.push((finalize([ours(*codec).bytes(), &b"more"[..]].concat()).to_vec(), "cannot decompress"));
     }
     for (bytes, said) in cases {
         let error = Batch::parse(bytes.into()).and_then(|batch| recode(batch, Compression::None)).unwrap_err();
@@ -153,7 +154,7 @@ proptest! {
             builder.push(*time, None, None, [].into_iter());
         }
         let records = builder.finish(Compression::None).records(0).unwrap();
-        let read: Vec<i64> = records.from(first as u32).map(|record| record.unwrap().timestamp_ms).collect();
+        let read: Vec<i64> = records.iter_from(first as u32).map(|record| record.unwrap().timestamp_ms).collect();
         prop_assert_eq!(read, &times[first..]);
     }
 }

@@ -4,7 +4,7 @@
 pub const DEFAULT_TOPIC: &str = "default";
 
 const NAME_BYTES_MAX: usize = 249;
-/// Applications build transactional ids from several names.
+/// Higher than the limit for other names, because applications build transactional ids by joining several names.
 const TRANSACTIONAL_ID_BYTES_MAX: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

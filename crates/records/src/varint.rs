@@ -1,10 +1,12 @@
-//! Signed numbers of variable length, as the type `sint64` of Protocol Buffers, and bytes with such a length.
+//! The variable-length integers of Kafka's record format (zigzag-encoded, like `sint64` in Protocol Buffers), and
+//! nullable byte strings that are prefixed with such a length.
 
 #[inline]
 fn zigzag(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
 }
 
+/// The encoded length of `number`, in bytes.
 #[inline]
 pub fn len(number: i64) -> usize {
     (zigzag(number) | 1).ilog2() as usize / 7 + 1
@@ -20,7 +22,8 @@ pub fn put(out: &mut Vec<u8>, number: i64) {
     out.push(rest as u8);
 }
 
-/// Takes a number of at most `BITS` bits. Kafka clients fail at a longer form.
+/// Decodes a number and advances `bytes`. Returns `None` if it is truncated, or if it has more than `BITS` bits, which
+/// Kafka clients reject.
 #[inline(always)]
 pub fn take<const BITS: u32>(bytes: &mut &[u8]) -> Option<i64> {
     let mut number = 0;
@@ -43,14 +46,14 @@ pub fn bytes_len(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| len(bytes.len() as i64) + bytes.len())
 }
 
-/// Null has the length -1.
+/// Appends a byte string with its length. Null is encoded as the length -1.
 #[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     put(out, bytes.map_or(-1, |bytes| bytes.len() as i64));
     out.extend_from_slice(bytes.unwrap_or_default());
 }
 
-/// `Some(None)` is null.
+/// Decodes a byte string and advances `bytes`. Returns `Some(None)` for null, and `None` for invalid input.
 #[inline(always)]
 pub fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take::<32>(bytes)? {

@@ -21,23 +21,23 @@ pub const FIRST_REQUEST_DEADLINE: Duration = Duration::from_secs(30);
 /// The buffers of an idle connection.
 const CONNECTION_BYTES: usize = 96 << 10;
 /// Connections leave a quarter of the file descriptors free, plus this number.
-const FILES_KEPT: u64 = 24;
+const RESERVED_DESCRIPTORS: u64 = 24;
 /// The kernel accepts no more bytes from the node while this many are unsent. Socket buffers count toward a container's
 /// memory limit.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 /// The pause after a failed accept. The cause, such as a lack of file descriptors, does not end at once.
-const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The shortest time between two warnings with the same reason.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-static OPEN: AtomicU64 = AtomicU64::new(0);
-static ENDED: Notify = Notify::const_new();
-static REFUSED: AtomicU64 = AtomicU64::new(0);
-static SILENT: AtomicU64 = AtomicU64::new(0);
-static FAILED: AtomicU64 = AtomicU64::new(0);
-static FLOODING: AtomicU64 = AtomicU64::new(0);
-static WARNINGS: Warnings = Warnings::new(64);
+static OPEN_CONNECTIONS: AtomicU64 = AtomicU64::new(0);
+static CONNECTION_ENDED: Notify = Notify::const_new();
+static CLOSED_OVER_LIMIT: AtomicU64 = AtomicU64::new(0);
+static CLOSED_AS_SILENT: AtomicU64 = AtomicU64::new(0);
+static ACCEPT_FAILURES: AtomicU64 = AtomicU64::new(0);
+static CLOSED_FOR_FLOODING: AtomicU64 = AtomicU64::new(0);
+static WARNINGS: WarningLimiter = WarningLimiter::new(64);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectionCounts {
@@ -56,12 +56,12 @@ pub struct ConnectionCounts {
 
 pub fn connection_counts() -> ConnectionCounts {
     ConnectionCounts {
-        open: OPEN.load(Ordering::Relaxed),
-        refused: REFUSED.load(Ordering::Relaxed),
-        silent: SILENT.load(Ordering::Relaxed),
-        failed: FAILED.load(Ordering::Relaxed),
-        flooding: FLOODING.load(Ordering::Relaxed),
-        memory: accounts().evicted(),
+        open: OPEN_CONNECTIONS.load(Ordering::Relaxed),
+        refused: CLOSED_OVER_LIMIT.load(Ordering::Relaxed),
+        silent: CLOSED_AS_SILENT.load(Ordering::Relaxed),
+        failed: ACCEPT_FAILURES.load(Ordering::Relaxed),
+        flooding: CLOSED_FOR_FLOODING.load(Ordering::Relaxed),
+        memory: accounts().evicted_count(),
     }
 }
 
@@ -74,7 +74,7 @@ pub struct OpenConnection {
 
 impl OpenConnection {
     pub(crate) fn new(socket: &TcpStream) -> OpenConnection {
-        OPEN.fetch_add(1, Ordering::Relaxed);
+        OPEN_CONNECTIONS.fetch_add(1, Ordering::Relaxed);
         let account = accounts().open();
         OpenConnection {
             buffers: account.charge(CONNECTION_BYTES),
@@ -87,21 +87,21 @@ impl OpenConnection {
     }
 
     /// Notes that the connection is closed because no request came.
-    pub fn was_silent(&self) {
-        SILENT.fetch_add(1, Ordering::Relaxed);
+    pub fn count_as_silent(&self) {
+        CLOSED_AS_SILENT.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Notes that the server closes the connection because the client floods it.
-    pub fn was_flooding(&self) {
-        FLOODING.fetch_add(1, Ordering::Relaxed);
+    pub fn count_as_flooding(&self) {
+        CLOSED_FOR_FLOODING.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.account().close();
-        OPEN.fetch_sub(1, Ordering::Relaxed);
-        ENDED.notify_waiters();
+        OPEN_CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
+        CONNECTION_ENDED.notify_waiters();
     }
 }
 
@@ -109,12 +109,12 @@ impl Drop for OpenConnection {
 pub async fn accept(listener: &TcpListener) -> (TcpStream, OpenConnection) {
     loop {
         let files_max = open_files_max().unwrap_or(u64::MAX);
-        let max = (files_max - files_max / 4).saturating_sub(FILES_KEPT).max(8);
+        let max = (files_max - files_max / 4).saturating_sub(RESERVED_DESCRIPTORS).max(8);
 
-        let ended = ENDED.notified();
-        if OPEN.load(Ordering::Relaxed) > max {
+        let ended = CONNECTION_ENDED.notified();
+        if OPEN_CONNECTIONS.load(Ordering::Relaxed) > max {
             let closed = accounts().limit_connections(max as usize);
-            REFUSED.fetch_add(closed, Ordering::Relaxed);
+            CLOSED_OVER_LIMIT.fetch_add(closed, Ordering::Relaxed);
             warn("too many", &format!("closed connections: the limit of {files_max} open files allows {max}"));
             ended.await;
             continue;
@@ -132,9 +132,9 @@ pub async fn accept(listener: &TcpListener) -> (TcpStream, OpenConnection) {
             // The client has closed the connection already.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
-                FAILED.fetch_add(1, Ordering::Relaxed);
+                ACCEPT_FAILURES.fetch_add(1, Ordering::Relaxed);
                 warn("accept", &format!("cannot accept connections: {error}; trying again"));
-                clock::sleep(ACCEPT_AGAIN_AFTER).await;
+                clock::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -146,18 +146,18 @@ pub(crate) fn warn(reason: &str, what: &str) {
 }
 
 /// Limits the rate of warnings that clients can cause.
-pub(crate) struct Warnings {
+pub(crate) struct WarningLimiter {
     /// The maximum number of lines per minute. A reason can contain text from the client.
     reasons_max: usize,
     last_by_reason: Mutex<BTreeMap<String, Instant>>,
 }
 
-impl Warnings {
-    pub const fn new(reasons_max: usize) -> Warnings {
-        Warnings { reasons_max, last_by_reason: Mutex::new(BTreeMap::new()) }
+impl WarningLimiter {
+    pub const fn new(reasons_max: usize) -> WarningLimiter {
+        WarningLimiter { reasons_max, last_by_reason: Mutex::new(BTreeMap::new()) }
     }
 
-    /// As [`warn`], within this limit.
+    /// Logs `what`, unless the last minute had a warning for the same reason, or `reasons_max` warnings in all.
     pub fn warn(&self, reason: &str, what: &str) {
         let mut warned = self.last_by_reason.lock();
         warned.retain(|_, last| last.elapsed() < WARN_EVERY);

@@ -84,10 +84,10 @@ impl BlockingThread {
         blocking(f).await
     }
 
-    /// Runs two steps on `state`, the second only if the first succeeds. In production both run on one visit to the
-    /// thread, since a second one would cost as much as a short disk write. In the simulation these are two calls of
-    /// [`blocking`], and the node may crash in between.
-    pub async fn run_in_turn<S, E>(
+    /// Runs two steps on `state`, the second only if the first succeeds. In production both are handed to the thread
+    /// together, because a second handover would cost as much as a short disk write. In the simulation they are two
+    /// calls of [`blocking`], and the node may crash in between.
+    pub async fn run_two_steps<S, E>(
         &self,
         mut state: S,
         first: impl FnOnce(&mut S) -> Result<(), E> + Send + 'static,
@@ -136,9 +136,9 @@ mod tests {
             }
         };
         let thread = BlockingThread::start();
-        let both = thread.run_in_turn(vec![], step("first", Ok(())), step("second", Err(2))).await;
+        let both = thread.run_two_steps(vec![], step("first", Ok(())), step("second", Err(2))).await;
         assert_eq!(both, (vec!["first", "second"], Err(2)));
-        let one = thread.run_in_turn(vec![], step("first", Err(1)), step("second", Ok(()))).await;
+        let one = thread.run_two_steps(vec![], step("first", Err(1)), step("second", Ok(()))).await;
         assert_eq!(one, (vec!["first"], Err(1)));
     }
 

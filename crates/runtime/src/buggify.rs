@@ -11,47 +11,49 @@
 pub struct Point {
     pub name: &'static str,
     /// Whether only a cluster of several nodes reaches the point.
-    pub needs_several: bool,
+    pub needs_several_nodes: bool,
     /// The highest chance, in 1/1000. A higher one would hide the usual behaviour.
     pub per_mille_max: u32,
     pub what: &'static str,
 }
 
-const fn alone(name: &'static str, per_mille_max: u32, what: &'static str) -> Point {
-    Point { name, needs_several: false, per_mille_max, what }
+/// Declares a point that even a single node can reach.
+const fn point(name: &'static str, per_mille_max: u32, what: &'static str) -> Point {
+    Point { name, needs_several_nodes: false, per_mille_max, what }
 }
 
+/// Declares a point that only a cluster of several nodes can reach.
 const fn in_a_cluster(name: &'static str, per_mille_max: u32, what: &'static str) -> Point {
-    Point { name, needs_several: true, per_mille_max, what }
+    Point { name, needs_several_nodes: true, per_mille_max, what }
 }
 
 /// All points.
 pub const POINTS: [Point; 25] = [
-    alone("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
-    alone("early_seal", 600, "the writer seals its last batch although the log is busy"),
-    alone("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
-    alone("one_open_segment", 1_000, "a node closes the files of each old segment as soon as it reads another one"),
-    alone("tail_forgotten", 1_000, "entries are read back from the disk although they were just written"),
-    alone("few_records", 600, "a read gives one record although it may give more"),
-    alone("small_scrub_step", 600, "a step of the scrub reads less than most entries have"),
-    alone("late_read", 100, "a read waits for 300 ms after it has looked up the place of its records"),
-    alone("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
-    alone("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),
-    alone("small_relocation", 600, "a relocation entry has only one batch"),
-    alone("small_compaction", 600, "each entry of a compaction pass has only one batch"),
-    alone("late_compaction", 100, "an entry of a compaction pass waits for 400 ms before it is proposed"),
-    alone("stale_compaction", 300, "the leader proposes an earlier compacting entry again, also in a later term"),
-    alone("eager_compaction", 1_000, "a compaction pass that is not urgent begins without a rest"),
-    alone("deferred_checkpoints", 1_000, "a node writes even a small checkpoint after it has begun the next segment"),
-    alone("growing_index", 1_000, "a full index grows while its segment is small compared with a checkpoint"),
-    alone("small_pieces", 1_000, "a checkpoint travels in pieces of 128 bytes"),
+    point("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
+    point("early_seal", 600, "the writer seals its last batch although the log is busy"),
+    point("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
+    point("one_open_segment", 1_000, "a node closes the files of each old segment as soon as it reads another one"),
+    point("tail_forgotten", 1_000, "entries are read back from the disk although they were just written"),
+    point("few_records", 600, "a read gives one record although it may give more"),
+    point("small_scrub_step", 600, "a step of the scrub reads less than most entries have"),
+    point("late_read", 100, "a read waits for 300 ms after it has looked up the place of its records"),
+    point("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
+    point("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),
+    point("small_relocation", 600, "a relocation entry has only one batch"),
+    point("small_compaction", 600, "each entry of a compaction pass has only one batch"),
+    point("late_compaction", 100, "an entry of a compaction pass waits for 400 ms before it is proposed"),
+    point("stale_compaction", 300, "the leader proposes an earlier compacting entry again, also in a later term"),
+    point("eager_compaction", 1_000, "a compaction pass that is not urgent begins without a rest"),
+    point("deferred_checkpoints", 1_000, "a node writes even a small checkpoint after it has begun the next segment"),
+    point("growing_index", 1_000, "a full index grows while its segment is small compared with a checkpoint"),
+    point("small_pieces", 1_000, "a checkpoint travels in pieces of 128 bytes"),
     in_a_cluster("early_redirect", 600, "the leader sends a Kafka consumer to a follower although it is hardly behind"),
     in_a_cluster("few_entries", 600, "a follower is sent one entry at a time"),
     in_a_cluster("append_ended", 30, "a follower ends the stream of appends, and the leader begins another"),
     in_a_cluster("autopilot_hesitates", 600, "the leader leaves a membership change for later"),
     in_a_cluster("short_batch", 600, "a client's producer sends less at a time than it has"),
     in_a_cluster("tail_moves_on", 100, "a client's tail continues at another server, although nothing was wrong"),
-    alone("short_search_step", 600, "a step of a search ends after one read"),
+    point("short_search_step", 600, "a step of a search ends after one read"),
 ];
 
 /// Whether to force the rare behaviour now. A name that is not in [`POINTS`] does not compile.
@@ -71,13 +73,13 @@ pub const fn happens(_point: &'static str) -> bool {
 
 #[cfg(madsim)]
 pub fn happens(point: &'static str) -> bool {
-    crate::sim::buggified(point)
+    crate::sim::point_fires(point)
 }
 
 pub const fn is_declared(point: &str) -> bool {
     let mut nth = 0;
     while nth < POINTS.len() {
-        if is_same(POINTS[nth].name.as_bytes(), point.as_bytes()) {
+        if bytes_equal(POINTS[nth].name.as_bytes(), point.as_bytes()) {
             return true;
         }
         nth += 1;
@@ -85,7 +87,7 @@ pub const fn is_declared(point: &str) -> bool {
     false
 }
 
-const fn is_same(one: &[u8], other: &[u8]) -> bool {
+const fn bytes_equal(one: &[u8], other: &[u8]) -> bool {
     let mut nth = 0;
     while nth < one.len() && nth < other.len() {
         if one[nth] != other[nth] {

@@ -28,8 +28,8 @@ pub fn wall_ms() -> u64 {
     source::wall_nanos() / 1_000_000
 }
 
-/// Prints milliseconds since 1970 as a time such as `2026-11-24T10:00:00.5Z`, or as a number if no date has this time.
-pub fn shown<T: TryInto<i64> + std::fmt::Display + Copy>(since_1970_ms: T) -> String {
+/// Formats milliseconds since 1970 as a time such as `2026-11-24T10:00:00.5Z`, or as a number if it is out of range.
+pub fn format_timestamp<T: TryInto<i64> + std::fmt::Display + Copy>(since_1970_ms: T) -> String {
     let time = since_1970_ms.try_into().ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     time.map_or_else(|| format!("{since_1970_ms} ms"), |time| time.to_string())
 }

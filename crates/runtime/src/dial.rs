@@ -10,15 +10,15 @@ use tokio::net::{TcpStream, lookup_host};
 use tonic::codegen::http::Uri;
 
 /// How long a node waits for the address of another node. A call between nodes has about a second.
-const LOOKUP_MAX: Duration = Duration::from_millis(100);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
 
 pub async fn dial(uri: &Uri) -> io::Result<TcpStream> {
     let address = uri.authority().map_or("", |authority| authority.as_str());
-    let found: Vec<SocketAddr> = match member_ips::of(address) {
+    let found: Vec<SocketAddr> = match member_ips::lookup(address) {
         None => lookup_host(address).await?.collect(),
         Some(ip) => {
             let fallback = SocketAddr::new(ip, uri.port_u16().unwrap_or_default());
-            look_up_briefly(address).await.unwrap_or_else(|| vec![fallback])
+            resolve_with_timeout(address).await.unwrap_or_else(|| vec![fallback])
         }
     };
 
@@ -29,23 +29,23 @@ pub async fn dial(uri: &Uri) -> io::Result<TcpStream> {
 
 /// `None` if the name service fails or is slow. A lookup keeps a thread until it ends, and the disk needs the same
 /// threads. So only one lookup of an address runs at a time.
-async fn look_up_briefly(address: &str) -> Option<Vec<SocketAddr>> {
-    static RUNNING: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+async fn resolve_with_timeout(address: &str) -> Option<Vec<SocketAddr>> {
+    static LOOKUPS_IN_PROGRESS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if let Ok(numeric) = address.parse() {
         return Some(vec![numeric]);
     }
 
     let address = address.to_owned();
-    if !RUNNING.lock().insert(address.clone()) {
+    if !LOOKUPS_IN_PROGRESS.lock().insert(address.clone()) {
         return None;
     }
 
     let lookup = crate::spawn(async move {
         let found = crate::resolve(&address).await;
-        RUNNING.lock().remove(&address);
+        LOOKUPS_IN_PROGRESS.lock().remove(&address);
         found.ok()
     });
-    match clock::timeout(LOOKUP_MAX, lookup).await {
+    match clock::timeout(LOOKUP_TIMEOUT, lookup).await {
         Ok(Ok(found)) => found,
         Ok(Err(_)) | Err(_) => None,
     }

@@ -1,4 +1,5 @@
-//! [`Histogram`]: counts values by size. A value costs a few additions; only one with a trace id takes a lock.
+//! [`Histogram`]: a Prometheus histogram with fixed buckets, for durations or counts. Recording a value takes a few
+//! atomic additions, and takes a lock only if the value comes with a trace id.
 
 use crate::{Mutex, clock};
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ const MILLISECOND: u64 = 1000 * MICROSECOND;
 const SECOND: u64 = 1000 * MILLISECOND;
 
 /// The upper bounds for durations, in nanoseconds.
-static DURATIONS: [u64; 17] = [
+static DURATION_BOUNDS: [u64; 17] = [
     50 * MICROSECOND,
     100 * MICROSECOND,
     250 * MICROSECOND,
@@ -29,12 +30,12 @@ static DURATIONS: [u64; 17] = [
     5 * SECOND,
     10 * SECOND,
 ];
-static COUNTS: [u64; 11] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 10_000];
+static COUNT_BOUNDS: [u64; 11] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 10_000];
 
 pub struct Histogram {
     /// The upper bounds of the buckets. One more bucket has none.
     bounds: &'static [u64],
-    /// How many of a value's units make one unit of a [`Distribution`].
+    /// The divisor that converts recorded values to the unit of a [`Distribution`], such as nanoseconds to seconds.
     scale: f64,
     buckets: Box<[AtomicU64]>,
     sum: AtomicU64,
@@ -62,11 +63,11 @@ pub struct Exemplar {
 
 impl Histogram {
     pub fn of_durations() -> Histogram {
-        Histogram::new(&DURATIONS, SECOND as f64)
+        Histogram::new(&DURATION_BOUNDS, SECOND as f64)
     }
 
     pub fn of_counts() -> Histogram {
-        Histogram::new(&COUNTS, 1.0)
+        Histogram::new(&COUNT_BOUNDS, 1.0)
     }
 
     fn new(bounds: &'static [u64], scale: f64) -> Histogram {
@@ -74,6 +75,7 @@ impl Histogram {
         Histogram { bounds, scale, buckets, sum: AtomicU64::new(0), exemplars: Mutex::default() }
     }
 
+    /// Records a value in a histogram of counts.
     pub fn count(&self, value: usize) {
         self.add(value as u64);
     }
@@ -82,16 +84,16 @@ impl Histogram {
     pub fn time<R>(&self, f: impl FnOnce() -> R) -> R {
         let began = clock::now();
         let result = f();
-        self.took(began.elapsed());
+        self.record_duration(began.elapsed());
         result
     }
 
-    pub fn took(&self, duration: Duration) {
+    pub fn record_duration(&self, duration: Duration) {
         self.add(nanos(duration));
     }
 
-    /// Counts the duration of something that a trace describes, if there is a trace.
-    pub fn took_in(&self, duration: Duration, trace_id: Option<u128>) {
+    /// Records a duration. With a trace id, it also becomes its bucket's exemplar.
+    pub fn record_traced_duration(&self, duration: Duration, trace_id: Option<u128>) {
         let bucket = self.add(nanos(duration));
         if let Some(trace_id) = trace_id {
             let exemplar = Exemplar { trace_id, value: duration.as_secs_f64(), at_ms: clock::wall_ms() };
@@ -107,7 +109,7 @@ impl Histogram {
         bucket
     }
 
-    /// The numbers are read one after the other, not at the same instant.
+    /// Returns the current distribution. The buckets are read one after the other, not atomically.
     pub fn now(&self) -> Distribution {
         let bounds = self.bounds.iter().map(|bound| *bound as f64 / self.scale).chain([f64::INFINITY]);
         Distribution {
@@ -151,9 +153,9 @@ mod tests {
     async fn durations_are_shown_in_seconds_and_keep_the_last_trace_of_each_bucket() {
         let durations = Histogram::of_durations();
         let ms = Duration::from_millis;
-        durations.took(ms(1));
+        durations.record_duration(ms(1));
         for (duration, trace_id) in [(ms(2), Some(7)), (ms(2), Some(8)), (ms(2), None), (ms(30_000), Some(9))] {
-            durations.took_in(duration, trace_id);
+            durations.record_traced_duration(duration, trace_id);
         }
         let now = durations.now();
         assert_eq!(filled(&now), [(0.001, 1), (0.0025, 3), (f64::INFINITY, 1)]);

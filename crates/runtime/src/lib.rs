@@ -11,13 +11,13 @@
 #[cfg(not(madsim))]
 pub mod accept;
 mod blocking;
+mod blocking_limit;
 pub mod buggify;
 pub mod clock;
 #[cfg(not(madsim))]
 mod dial;
 pub mod disk;
 pub mod histogram;
-mod in_turn;
 mod lock;
 pub mod member_ips;
 pub mod memory;
@@ -38,7 +38,7 @@ pub mod watch;
 pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
-pub use in_turn::in_turn;
+pub use blocking_limit::blocking_with_permit;
 pub use lock::{Mutex, RwLock};
 pub use probe::probe;
 pub use rng::rng;

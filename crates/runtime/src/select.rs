@@ -1,3 +1,5 @@
+//! A deterministic replacement for `tokio::select!`.
+
 /// `tokio::select!` that polls its branches in the order in which they are written.
 ///
 /// tokio draws the order from a generator that the seed does not control, so a simulated run could not be repeated.

@@ -1,3 +1,5 @@
+//! Starts asynchronous tasks: detached with [`spawn`], or tied to an owner with [`Task`].
+
 use futures_util::future::BoxFuture;
 use std::future::Future;
 use std::pin::Pin;
@@ -12,7 +14,7 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
-    // The runtime's code for a task is large, and is compiled again for each type of future.
+    // Boxing keeps the runtime's large task code from being compiled again for each type of future.
     let future: BoxFuture<'static, F::Output> = Box::pin(future);
     tokio::spawn(future)
 }

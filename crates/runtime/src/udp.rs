@@ -30,9 +30,9 @@ impl Socket {
         #[cfg(not(madsim))]
         self.socket.send_to(bytes, to).await?;
         #[cfg(madsim)]
-        crate::sim::datagram(to, bytes);
+        crate::sim::report_datagram(to, bytes);
         #[cfg(madsim)]
-        for _ in 0..crate::sim::udp_copies_here() {
+        for _ in 0..crate::sim::draw_datagram_copy_count() {
             self.socket.send_to(to, bytes).await?;
         }
         Ok(())

@@ -8,18 +8,19 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 
 pub fn channel<T>(value: T) -> (Sender<T>, Receiver<T>) {
-    let slot = Slot { value, version: 0, closed: false };
-    let shared = Arc::new(Shared { slot: RwLock::new(slot), changed: Notify::new(), senders: AtomicUsize::new(1) });
+    let slot = VersionedValue { value, version: 0, closed: false };
+    let shared =
+        Arc::new(ChannelState { slot: RwLock::new(slot), changed: Notify::new(), senders: AtomicUsize::new(1) });
     (Sender { shared: shared.clone() }, Receiver { shared, seen: 0 })
 }
 
-struct Shared<T> {
-    slot: RwLock<Slot<T>>,
+struct ChannelState<T> {
+    slot: RwLock<VersionedValue<T>>,
     changed: Notify,
     senders: AtomicUsize,
 }
 
-struct Slot<T> {
+struct VersionedValue<T> {
     value: T,
     /// Counts the changes. A receiver remembers the last one that it has seen.
     version: u64,
@@ -27,8 +28,8 @@ struct Slot<T> {
     closed: bool,
 }
 
-impl<T> Shared<T> {
-    fn read(&self) -> RwLockReadGuard<'_, Slot<T>> {
+impl<T> ChannelState<T> {
+    fn read(&self) -> RwLockReadGuard<'_, VersionedValue<T>> {
         #[cfg(madsim)]
         self.assert_not_borrowed();
         self.slot.read().unwrap_or_else(PoisonError::into_inner)
@@ -41,7 +42,7 @@ impl<T> Shared<T> {
         assert!(!is_borrowed, "this code borrows a watched value twice; if a sender came in between, both would hang");
     }
 
-    fn write(&self, change: impl FnOnce(&mut Slot<T>) -> bool) -> bool {
+    fn write(&self, change: impl FnOnce(&mut VersionedValue<T>) -> bool) -> bool {
         let changed = change(&mut self.slot.write().unwrap_or_else(PoisonError::into_inner));
         if changed {
             self.changed.notify_waiters();
@@ -53,7 +54,7 @@ impl<T> Shared<T> {
 /// The value, locked for reading while this guard lives. Drop it soon. A thread that borrows the value again
 /// before that may hang: the second guard waits for a sender, and the sender waits for the first guard.
 pub struct Ref<'a, T> {
-    slot: RwLockReadGuard<'a, Slot<T>>,
+    slot: RwLockReadGuard<'a, VersionedValue<T>>,
 }
 
 impl<T> Deref for Ref<'_, T> {
@@ -72,10 +73,10 @@ impl<T: fmt::Debug> fmt::Debug for Ref<'_, T> {
 /// All senders are gone, and the receiver has seen the last value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the watched value will not change any more")]
-pub struct Closed;
+pub struct ChannelClosed;
 
 pub struct Sender<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<ChannelState<T>>,
 }
 
 impl<T> Sender<T> {
@@ -136,7 +137,7 @@ impl<T> Drop for Sender<T> {
 }
 
 pub struct Receiver<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<ChannelState<T>>,
     seen: u64,
 }
 
@@ -153,7 +154,7 @@ impl<T> Receiver<T> {
     }
 
     /// Returns when there is a new value, and marks it as seen. Can be cancelled and called again.
-    pub async fn changed(&mut self) -> Result<(), Closed> {
+    pub async fn changed(&mut self) -> Result<(), ChannelClosed> {
         loop {
             // It notices a change from now on, even before it is polled.
             let notified = self.shared.changed.notified();
@@ -164,7 +165,7 @@ impl<T> Receiver<T> {
                     return Ok(());
                 }
                 if slot.closed {
-                    return Err(Closed);
+                    return Err(ChannelClosed);
                 }
             }
             notified.await;
@@ -172,7 +173,7 @@ impl<T> Receiver<T> {
     }
 
     /// Returns the first value for which `want` is true. This may be the current one.
-    pub async fn wait_for(&mut self, mut want: impl FnMut(&T) -> bool) -> Result<Ref<'_, T>, Closed> {
+    pub async fn wait_for(&mut self, mut want: impl FnMut(&T) -> bool) -> Result<Ref<'_, T>, ChannelClosed> {
         loop {
             let wanted = {
                 let slot = self.shared.read();
@@ -232,9 +233,9 @@ mod tests {
         second.send(1);
         drop(second);
         assert_eq!(receiver.changed().await, Ok(()));
-        assert_eq!(receiver.changed().await, Err(Closed));
+        assert_eq!(receiver.changed().await, Err(ChannelClosed));
         assert_eq!(receiver.wait_for(|value| *value == 1).await.map(|value| *value), Ok(1));
-        assert_eq!(receiver.wait_for(|value| *value == 2).await.map(|value| *value), Err(Closed));
+        assert_eq!(receiver.wait_for(|value| *value == 2).await.map(|value| *value), Err(ChannelClosed));
     }
 
     #[tokio::test]

@@ -13,14 +13,14 @@ use std::time::Duration;
 /// changes a symbolic link to the directory, other tools rename a file or write into it.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// A change counts when the files have had the same contents for this long. Otherwise a half-written file would count.
-const SETTLED: Duration = Duration::from_millis(100);
+const SETTLE_TIME: Duration = Duration::from_millis(100);
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-static REJECTED: Mutex<BTreeMap<Arc<[PathBuf]>, String>> = Mutex::new(BTreeMap::new());
+static REJECTION_REASONS: Mutex<BTreeMap<Arc<[PathBuf]>, String>> = Mutex::new(BTreeMap::new());
 
-/// Why this process does not use the current contents of some followed files. Each reason names its file.
-pub fn rejected() -> Vec<String> {
-    REJECTED.lock().values().cloned().collect()
+/// Why this process does not use the current contents of some watched files. Each reason names its file.
+pub fn rejection_reasons() -> Vec<String> {
+    REJECTION_REASONS.lock().values().cloned().collect()
 }
 
 /// Files that are read together, and again after each change.
@@ -31,11 +31,11 @@ pub struct WatchedFiles {
 }
 
 /// The bytes of each file, in the order of the paths.
-type Contents = Result<Vec<Vec<u8>>, Unreadable>;
+type Contents = Result<Vec<Vec<u8>>, UnreadableFile>;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read {}: {why}", path.display())]
-pub struct Unreadable {
+pub struct UnreadableFile {
     pub path: PathBuf,
     pub why: String,
 }
@@ -45,7 +45,10 @@ impl WatchedFiles {
     ///
     /// # Errors
     /// If one of them cannot be read, or is larger than 1 MiB.
-    pub async fn open(disk: Arc<dyn Disk>, paths: Vec<PathBuf>) -> Result<(WatchedFiles, Vec<Vec<u8>>), Unreadable> {
+    pub async fn open(
+        disk: Arc<dyn Disk>,
+        paths: Vec<PathBuf>,
+    ) -> Result<(WatchedFiles, Vec<Vec<u8>>), UnreadableFile> {
         let mut files = WatchedFiles { disk, paths: paths.into(), last: Ok(Vec::new()) };
         files.last = files.read().await;
         let contents = files.last.clone()?;
@@ -57,12 +60,12 @@ impl WatchedFiles {
     ///
     /// # Errors
     /// When a file can no longer be read. The next call waits until this changes.
-    pub async fn changed(&mut self) -> Result<Vec<Vec<u8>>, Unreadable> {
+    pub async fn changed(&mut self) -> Result<Vec<Vec<u8>>, UnreadableFile> {
         loop {
             clock::sleep(POLL_EVERY).await;
             let mut read = self.read().await;
             while read != self.last {
-                clock::sleep(SETTLED).await;
+                clock::sleep(SETTLE_TIME).await;
                 let again = self.read().await;
                 if read == again {
                     self.last = again;
@@ -73,12 +76,12 @@ impl WatchedFiles {
         }
     }
 
-    /// Notes for [`rejected`] why the newest contents are not used; `None` if they are.
+    /// Notes for [`rejection_reasons`] why the newest contents are not used; `None` if they are.
     pub fn note_rejection(&self, why: Option<impl ToString>) {
-        let mut rejected = REJECTED.lock();
+        let mut rejection_reasons = REJECTION_REASONS.lock();
         match why {
-            Some(why) => rejected.insert(self.paths.clone(), why.to_string()),
-            None => rejected.remove(&self.paths),
+            Some(why) => rejection_reasons.insert(self.paths.clone(), why.to_string()),
+            None => rejection_reasons.remove(&self.paths),
         };
     }
 
@@ -89,8 +92,8 @@ impl WatchedFiles {
     }
 }
 
-fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, Unreadable> {
-    let unreadable = |why| Unreadable { path: path.to_owned(), why };
+fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, UnreadableFile> {
+    let unreadable = |why| UnreadableFile { path: path.to_owned(), why };
     let read = || {
         let file = disk.open(path, OpenMode::Read)?;
         let len = file.len()?;
@@ -106,8 +109,8 @@ fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, Unreadable> {
 
 /// The error without the path, which the disk adds.
 fn cause(error: &io::Error) -> String {
-    let named = error.get_ref().and_then(|error| error.downcast_ref::<crate::disk::DiskError>());
-    named.map_or_else(|| error.to_string(), |named| named.cause.to_string())
+    let disk_error = error.get_ref().and_then(|error| error.downcast_ref::<crate::disk::DiskError>());
+    disk_error.map_or_else(|| error.to_string(), |disk_error| disk_error.cause.to_string())
 }
 
 #[cfg(test)]

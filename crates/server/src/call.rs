@@ -1,10 +1,11 @@
-//! [`Call`]: one call of a client, over gRPC, HTTP or the Kafka protocol. Calls are counted and timed only here.
+//! Metrics, traces and the request log for client calls, over gRPC, HTTP or the Kafka protocol. Each call is
+//! represented by a [`Call`], which records itself when it is dropped.
 //!
 //! A call begins when its request arrives, and ends with the response. Each request of a produce stream is one call. A
 //! tail, scrub or backup is one call until its stream ends. A call that is dropped without a response was cancelled.
 //!
-//! When a call ends, the tracer decides whether it keeps the call. A kept call gets a span here, and the node adds the
-//! spans of its entry.
+//! When a call ends, the tracer decides whether to keep its trace. If so, this module exports the span of the call, and
+//! the `raft` crate adds the spans of any entry that the call proposed.
 
 use futures_util::Stream;
 use seedlog_api::ApiError;
@@ -15,7 +16,7 @@ use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::histogram::Distribution;
 use seedlog_runtime::histogram::Histogram;
 use seedlog_runtime::rpc::Caller;
-use seedlog_trace::{self as trace, Context, Kind, TRACEPARENT, TRACESTATE, Tracer};
+use seedlog_trace::{self as trace, Context, SpanKind, TRACEPARENT, TRACESTATE, Tracer};
 use std::array;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -26,10 +27,10 @@ use std::task::{self, Poll};
 use tonic::Code;
 
 /// The target of the request log, which has a line for each call. `--log info,requests=debug` switches it on.
-const REQUESTS: &str = "requests";
+const REQUEST_LOG_TARGET: &str = "requests";
 
 /// The names of the gRPC codes, by number.
-const CODES: [&str; 17] = [
+const CODE_NAMES: [&str; 17] = [
     "OK",
     "CANCELLED",
     "UNKNOWN",
@@ -50,7 +51,7 @@ const CODES: [&str; 17] = [
 ];
 
 pub fn code_name(code: Code) -> &'static str {
-    CODES[code as usize]
+    CODE_NAMES[code as usize]
 }
 
 macro_rules! methods {
@@ -116,7 +117,7 @@ methods!(
 
 impl Method {
     /// The method of `log.v1` at this path, `/SERVICE/METHOD`.
-    pub fn at(path: &str) -> Option<Method> {
+    pub fn from_path(path: &str) -> Option<Method> {
         let (_, name) = path.strip_prefix("/log.v1.")?.split_once('/')?;
         GRPC_METHODS.iter().copied().find(|method| method.name() == name)
     }
@@ -125,69 +126,70 @@ impl Method {
         GRPC_METHODS.iter().copied().chain(Api::ALL.iter().copied().map(Method::Kafka))
     }
 
-    /// Whether a response ends only when its client wants no more.
-    fn is_endless(self) -> bool {
+    /// Whether the response is a long stream, whose duration says nothing about the node's latency.
+    fn is_long_running_stream(self) -> bool {
         matches!(self, Method::ConsumeStream | Method::Scrub | Method::Backup)
     }
 }
 
-/// The finished calls of one node.
-pub struct Calls {
-    methods: [Finished; GRPC_METHODS.len() + Api::ALL.len()],
+/// Counts and durations of the calls that this node has completed.
+pub struct CallMetrics {
+    methods: [MethodCounters; GRPC_METHODS.len() + Api::ALL.len()],
     /// How many calls failed, by the reason in their errors.
-    refused: Mutex<BTreeMap<Cow<'static, str>, u64>>,
+    failures_by_reason: Mutex<BTreeMap<Cow<'static, str>, u64>>,
     tracer: Tracer,
 }
 
-struct Finished {
-    by_code: [AtomicU64; CODES.len()],
+struct MethodCounters {
+    by_code: [AtomicU64; CODE_NAMES.len()],
     durations: Histogram,
 }
 
-/// The finished calls of one method.
+/// A snapshot of the counters of one method, for `/metrics`.
 #[cfg(feature = "http")]
 pub struct MethodCounts {
     pub method: &'static str,
     /// How many calls ended with each code. Codes without a call are left out, except OK.
     pub by_code: Vec<(&'static str, u64)>,
-    /// Without the calls that wait.
+    /// Excludes the calls that were [marked as waiting](Call::mark_as_waiting).
     pub durations: Distribution,
 }
 
-impl Calls {
-    pub fn new(tracer: Tracer) -> Calls {
-        let none =
-            |_| Finished { by_code: array::from_fn(|_| AtomicU64::new(0)), durations: Histogram::of_durations() };
-        Calls { methods: array::from_fn(none), refused: Mutex::default(), tracer }
+impl CallMetrics {
+    pub fn new(tracer: Tracer) -> CallMetrics {
+        let new_counters =
+            |_| MethodCounters { by_code: array::from_fn(|_| AtomicU64::new(0)), durations: Histogram::of_durations() };
+        CallMetrics { methods: array::from_fn(new_counters), failures_by_reason: Mutex::default(), tracer }
     }
 }
 
 #[cfg(feature = "http")]
-impl Calls {
+impl CallMetrics {
     pub fn by_method(&self) -> impl Iterator<Item = MethodCounts> {
-        self.methods.iter().zip(Method::all().map(Method::name)).map(|(finished, method)| {
-            let by_code = CODES.into_iter().zip(finished.by_code.iter().map(|count| count.load(Ordering::Relaxed)));
+        self.methods.iter().zip(Method::all().map(Method::name)).map(|(counters, method)| {
+            let by_code =
+                CODE_NAMES.into_iter().zip(counters.by_code.iter().map(|count| count.load(Ordering::Relaxed)));
             MethodCounts {
                 method,
-                by_code: by_code.filter(|(code, count)| *count > 0 || *code == CODES[0]).collect(),
-                durations: finished.durations.now(),
+                by_code: by_code.filter(|(code, count)| *count > 0 || *code == CODE_NAMES[0]).collect(),
+                durations: counters.durations.now(),
             }
         })
     }
 
     /// How many calls failed, by the reason in their errors.
-    pub fn refused(&self) -> BTreeMap<Cow<'static, str>, u64> {
-        self.refused.lock().clone()
+    pub fn failures_by_reason(&self) -> BTreeMap<Cow<'static, str>, u64> {
+        self.failures_by_reason.lock().clone()
     }
 }
 
 /// An error that ends a call.
-pub trait Failed {
+pub trait CallError {
     /// The gRPC code, and the reason as in `docs/reference/errors.md`.
     fn code_and_reason(&self) -> (Code, Cow<'static, str>);
 }
 
-impl Failed for ApiError {
+impl CallError for ApiError {
     fn code_and_reason(&self) -> (Code, Cow<'static, str>) {
         (self.code(), self.reason().into())
     }
@@ -196,7 +198,7 @@ impl Failed for ApiError {
 /// One call, from the arrival of its request on.
 #[must_use = "a call that is dropped counts as cancelled"]
 pub struct Call {
-    calls: Arc<Calls>,
+    calls: Arc<CallMetrics>,
     method: Method,
     began: Instant,
     /// The code, once the call has its response.
@@ -205,27 +207,27 @@ pub struct Call {
     reason: Cow<'static, str>,
     /// `None` if the node does not trace.
     trace: Option<Arc<trace::Call>>,
-    waits: bool,
+    is_waiting: bool,
     /// The caller and the trace id, if the request log is on.
-    logged: Option<Box<(Caller, Option<u128>)>>,
+    log_fields: Option<Box<(Caller, Option<u128>)>>,
 }
 
 impl Call {
-    /// `header` gives the headers of W3C Trace Context that came with the request.
+    /// Starts timing a call. `header` looks up a request header by name, and is used for the W3C Trace Context.
     pub fn begin<'a>(
-        calls: Arc<Calls>,
+        calls: Arc<CallMetrics>,
         caller: &Caller,
         method: Method,
         header: impl Fn(&'static str) -> Option<&'a str>,
     ) -> Call {
         let began = clock::now();
-        let is_logged = tracing::enabled!(target: REQUESTS, tracing::Level::DEBUG);
+        let is_logged = tracing::enabled!(target: REQUEST_LOG_TARGET, tracing::Level::DEBUG);
         let parent = header(TRACEPARENT).filter(|_| calls.tracer.is_on() || is_logged);
         let parent = parent.and_then(|parent| Context::parse(parent, header(TRACESTATE).unwrap_or_default()));
         let given_id = parent.as_ref().map(|parent| parent.trace_id);
         let trace = calls.tracer.begin(parent, began).map(Arc::new);
         let trace_id = trace.as_ref().map(|call| call.context.trace_id).or(given_id);
-        let logged = is_logged.then(|| Box::new((caller.clone(), trace_id)));
+        let log_fields = is_logged.then(|| Box::new((caller.clone(), trace_id)));
         let mut call = Call {
             calls,
             method,
@@ -233,18 +235,18 @@ impl Call {
             code: Code::Cancelled,
             reason: "CANCELLED".into(),
             trace,
-            waits: false,
-            logged,
+            is_waiting: false,
+            log_fields,
         };
-        if method.is_endless() {
-            call.waits();
+        if method.is_long_running_stream() {
+            call.mark_as_waiting();
         }
         call
     }
 
-    /// The client asked the node to wait for something, so the duration says nothing about the node.
-    pub fn waits(&mut self) {
-        self.waits = true;
+    /// Excludes the call from the latency histogram, because the client has asked the node to wait, as in a long poll.
+    pub fn mark_as_waiting(&mut self) {
+        self.is_waiting = true;
         self.trace = self.trace.take().map(|call| Arc::new(Arc::unwrap_or_clone(call).waiting()));
     }
 
@@ -252,7 +254,8 @@ impl Call {
         self.trace.as_ref()
     }
 
-    /// Gives the node's log lines about this call its trace id. Empty if it is not certain that the trace is kept.
+    /// Returns a span that adds the trace id to the log lines of this call. The span is disabled unless the trace is
+    /// sampled, because the id might otherwise refer to a trace that is never exported.
     pub fn log_span(&self) -> tracing::Span {
         let sampled = self.trace.as_ref().filter(|call| call.context.sampled);
         sampled.map_or_else(tracing::Span::none, |call| {
@@ -260,14 +263,14 @@ impl Call {
         })
     }
 
-    /// Ends the call with its response, which is an error or not.
-    pub fn end(mut self, error: Option<&impl Failed>) {
+    /// Ends the call, as failed if there is an `error` and as successful otherwise.
+    pub fn end(mut self, error: Option<&impl CallError>) {
         self.code = match error {
             None => Code::Ok,
             Some(error) => {
                 let (code, reason) = error.code_and_reason();
                 self.reason = reason.clone();
-                *self.calls.refused.lock().entry(reason).or_default() += 1;
+                *self.calls.failures_by_reason.lock().entry(reason).or_default() += 1;
                 code
             }
         };
@@ -276,18 +279,18 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let Calls { methods, tracer, .. } = &*self.calls;
+        let CallMetrics { methods, tracer, .. } = &*self.calls;
         let ended = clock::now();
         let kept = self.trace.as_ref().and_then(|call| tracer.end(call, ended));
-        let finished = &methods[Method::all().take_while(|method| *method != self.method).count()];
-        finished.by_code[self.code as usize].fetch_add(1, Ordering::Relaxed);
-        if !self.waits {
+        let counters = &methods[Method::all().take_while(|method| *method != self.method).count()];
+        counters.by_code[self.code as usize].fetch_add(1, Ordering::Relaxed);
+        if !self.is_waiting {
             let trace_id = kept.as_ref().map(|kept| kept.call.context.trace_id);
-            finished.durations.took_in(ended - self.began, trace_id);
+            counters.durations.record_traced_duration(ended - self.began, trace_id);
         }
-        if let Some((caller, trace_id)) = self.logged.as_deref() {
+        if let Some((caller, trace_id)) = self.log_fields.as_deref() {
             tracing::debug!(
-                target: REQUESTS,
+                target: REQUEST_LOG_TARGET,
                 method = self.method.name(),
                 caller = caller.identity.as_ref().map(|identity| identity.subject.as_str()),
                 address = caller.address.map(tracing::field::display),
@@ -300,12 +303,12 @@ impl Drop for Call {
         }
         if let Some(kept) = kept {
             let error = (self.code != Code::Ok).then(|| self.reason.to_string());
-            tracer.export(vec![kept.span(self.method.name(), Kind::Server, vec![], error)]);
+            tracer.export(vec![kept.span(self.method.name(), SpanKind::Server, vec![], error)]);
         }
     }
 }
 
-/// The responses of a call that is a stream. Their end, or an error among them, ends the call.
+/// Wraps a stream of responses, and ends its call when the stream ends or yields an error.
 pub struct CallStream<S> {
     responses: Pin<Box<S>>,
     /// `None` once the call has ended.
@@ -318,7 +321,7 @@ impl<S> CallStream<S> {
     }
 }
 
-impl<T, E: Failed, S: Stream<Item = Result<T, E>>> Stream for CallStream<S> {
+impl<T, E: CallError, S: Stream<Item = Result<T, E>>> Stream for CallStream<S> {
     type Item = Result<T, E>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Option<Result<T, E>>> {

@@ -1,5 +1,7 @@
-//! [`ClientAddrs`]: the addresses of the nodes for clients outside the nodes' network, and which clients these are.
-//! docs/guides/kafka.md#addresses has the rule for users.
+//! The external addresses of the nodes, and the rules that decide which clients are given them.
+//!
+//! A client behind a load balancer or a port mapping cannot reach the addresses that the nodes use among themselves, so
+//! it is told the configured [`ClientAddrs`] instead. See docs/guides/kafka.md#addresses.
 
 use seedlog_runtime::network::{is_loopback, is_neighbour};
 use seedlog_runtime::rpc::Caller;
@@ -8,21 +10,21 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-const NAME: &str = "{name}";
+const NAME_PLACEHOLDER: &str = "{name}";
 
 /// Where a client outside the nodes' network reaches each node. All nodes have the same value, so each of them knows
 /// the addresses of the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClientAddrs(Form);
+pub struct ClientAddrs(AddrMapping);
 
-/// Each address is `host:port`, in lower case.
+/// How a node's name is mapped to its address. Each address is `host:port`, in lower case.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Form {
-    /// Leads to any node, as a load balancer does.
+enum AddrMapping {
+    /// One address for all nodes, such as that of a load balancer.
     One(String),
     /// The parts of the address before and after the name of a node.
     Pattern(String, String),
-    /// By the name of the node.
+    /// An explicit address for each node name.
     List(BTreeMap<String, String>),
 }
 
@@ -43,24 +45,26 @@ impl FromStr for ClientAddrs {
                     return Err(BadClientAddrs);
                 }
             }
-            return Ok(ClientAddrs(Form::List(list)));
+            return Ok(ClientAddrs(AddrMapping::List(list)));
         }
-        let Some((before, after)) = given.split_once(NAME) else { return Ok(ClientAddrs(Form::One(address(given)?))) };
+        let Some((before, after)) = given.split_once(NAME_PLACEHOLDER) else {
+            return Ok(ClientAddrs(AddrMapping::One(address(given)?)));
+        };
         // A host that is only a name could not be told apart from an address in the nodes' network.
         let has_domain = host(after).len() > 1 && host(after).contains('.');
         if !has_domain || !is_address(&format!("{before}a{after}")) {
             return Err(BadClientAddrs);
         }
-        Ok(ClientAddrs(Form::Pattern(before.to_ascii_lowercase(), after.to_ascii_lowercase())))
+        Ok(ClientAddrs(AddrMapping::Pattern(before.to_ascii_lowercase(), after.to_ascii_lowercase())))
     }
 }
 
 impl fmt::Display for ClientAddrs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Form::One(address) => f.write_str(address),
-            Form::Pattern(before, after) => write!(f, "{before}{NAME}{after}"),
-            Form::List(list) => {
+            AddrMapping::One(address) => f.write_str(address),
+            AddrMapping::Pattern(before, after) => write!(f, "{before}{NAME_PLACEHOLDER}{after}"),
+            AddrMapping::List(list) => {
                 let entries: Vec<String> = list.iter().map(|(name, address)| format!("{name}={address}")).collect();
                 f.write_str(&entries.join(","))
             }
@@ -69,51 +73,55 @@ impl fmt::Display for ClientAddrs {
 }
 
 impl ClientAddrs {
-    /// The valid texts, for an error message.
+    /// Describes the accepted syntax, for error messages.
     pub const EXPECTED: &'static str = "an address that a client can call, such as log.example.org:8400, a pattern \
         such as {name}.log.example.org:8400, or a list such as a=localhost:8400,b=localhost:8410";
 
     /// The address (`host:port`) of the node with this name. None if the list lacks the name, or if the name cannot be
     /// part of the pattern's host.
-    pub fn of(&self, name: &str) -> Option<String> {
+    pub fn of_node(&self, name: &str) -> Option<String> {
         match &self.0 {
-            Form::One(address) => Some(address.clone()),
-            Form::Pattern(before, after) => is_name(name).then(|| format!("{before}{name}{after}")),
-            Form::List(list) => list.get(name).cloned(),
+            AddrMapping::One(address) => Some(address.clone()),
+            AddrMapping::Pattern(before, after) => is_host_name(name).then(|| format!("{before}{name}{after}")),
+            AddrMapping::List(list) => list.get(name).cloned(),
         }
     }
 
-    /// The address of all nodes, if a client cannot choose its node.
-    pub(crate) fn only(&self) -> Option<&str> {
-        if let Form::One(address) = &self.0 { Some(address) } else { None }
+    /// Returns the address that all nodes share, if there is one. A client then cannot choose its node.
+    pub(crate) fn single_address(&self) -> Option<&str> {
+        if let AddrMapping::One(address) = &self.0 { Some(address) } else { None }
     }
 
-    /// Whether a caller of gRPC gets these addresses: it has called one of their hosts. A command in the node's own
-    /// container calls loopback too, but does not reach the ports that the machine publishes.
+    /// Whether a gRPC client is given these addresses, which is the case if it connected to one of their hosts.
+    ///
+    /// The exception is a connection from loopback to loopback. It may come from a command inside the node's container,
+    /// which cannot reach the ports that the container's host publishes.
     pub(crate) fn are_for_grpc(&self, caller: &Caller) -> bool {
         let is_local = caller.address.is_some_and(|from| from.ip().to_canonical().is_loopback());
-        caller.host.as_ref().is_some_and(|called| self.has(called) && !(is_local && is_loopback(called)))
+        caller.host.as_ref().is_some_and(|called| self.has_host(called) && !(is_local && is_loopback(called)))
     }
 
-    /// Whether a Kafka client gets these addresses. It names the host that it has called only with TLS. Any other
-    /// client gets them, except that loopback addresses would lead a neighbouring container to itself.
+    /// Whether a Kafka client is given these addresses.
+    ///
+    /// With TLS, the client names the host that it connected to, and that host decides. Otherwise every client gets
+    /// them, except that a neighbouring container is not given loopback addresses, which would point at itself.
     pub(crate) fn are_for_kafka(&self, caller: &Caller) -> bool {
         match &caller.host {
-            Some(called) => self.has(called),
-            None => !(self.has("localhost") && caller.address.is_some_and(|from| is_neighbour(from.ip()))),
+            Some(called) => self.has_host(called),
+            None => !(self.has_host("localhost") && caller.address.is_some_and(|from| is_neighbour(from.ip()))),
         }
     }
 
     /// Whether one of the addresses has this host. All loopback hosts count as the same.
-    fn has(&self, called: &str) -> bool {
+    fn has_host(&self, called: &str) -> bool {
         let called = called.to_ascii_lowercase();
         let is_called = |it: &String| host(it) == called || (is_loopback(host(it)) && is_loopback(&called));
         match &self.0 {
-            Form::One(address) => is_called(address),
-            Form::Pattern(before, after) => {
-                called.strip_prefix(before).and_then(|rest| rest.strip_suffix(host(after))).is_some_and(is_name)
+            AddrMapping::One(address) => is_called(address),
+            AddrMapping::Pattern(before, after) => {
+                called.strip_prefix(before).and_then(|rest| rest.strip_suffix(host(after))).is_some_and(is_host_name)
             }
-            Form::List(list) => list.values().any(is_called),
+            AddrMapping::List(list) => list.values().any(is_called),
         }
     }
 }
@@ -127,12 +135,12 @@ fn is_address(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(ip) => ip.parse::<Ipv6Addr>().is_ok_and(|ip| !ip.is_unspecified()),
-        None => is_name(host) && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()),
+        None => is_host_name(host) && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()),
     };
     is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
-fn is_name(text: &str) -> bool {
+fn is_host_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
 }
 
@@ -157,7 +165,7 @@ mod tests {
         ] {
             let addrs: ClientAddrs = given.replace("example", "Example").parse().unwrap();
             assert_eq!(addrs.to_string(), given);
-            assert_eq!((addrs.of("a").as_deref(), addrs.of("a b").as_deref()), (Some(of_a), of_other));
+            assert_eq!((addrs.of_node("a").as_deref(), addrs.of_node("a b").as_deref()), (Some(of_a), of_other));
         }
     }
 

@@ -1,5 +1,7 @@
-//! What the node's ports serve. Before the log is open, the node reports that it is alive and why it does not serve
-//! yet. Then the same ports and connections serve the log.
+//! Switches the node's listeners from startup to normal operation.
+//!
+//! The ports open before the log does, so that a starting node can report that it is alive and why it is not ready.
+//! Once the log is open, the same ports and connections serve the full API.
 
 use crate::guard::{authenticator, guard};
 use crate::service::Service;
@@ -10,26 +12,26 @@ use seedlog_runtime::rpc::Services;
 use seedlog_runtime::watch;
 use std::sync::Arc;
 
-/// What the node can serve at the moment.
+/// Whether the node is still starting or already serves requests.
 #[derive(Clone)]
-pub enum Stage {
+pub enum NodeStage {
     /// The log is not open yet.
     Starting {
         /// The reason why the node does not serve yet, as text for people.
         reason: String,
         rpc_addr: String,
-        /// What the node has counted so far.
+        /// The progress of repairs during startup, for `/metrics`.
         counters: RepairCounters,
     },
     Serving(Service),
 }
 
 #[cfg(feature = "http")]
-impl Stage {
+impl NodeStage {
     pub(crate) fn rpc_addr(&self) -> &str {
         match self {
-            Stage::Starting { rpc_addr, .. } => rpc_addr,
-            Stage::Serving(service) => service.rpc_addr(),
+            NodeStage::Starting { rpc_addr, .. } => rpc_addr,
+            NodeStage::Serving(service) => service.rpc_addr(),
         }
     }
 }
@@ -38,7 +40,7 @@ impl Stage {
 pub struct Endpoints {
     rpc_addr: String,
     counters: RepairCounters,
-    stage: watch::Sender<Stage>,
+    stage: watch::Sender<NodeStage>,
     services: watch::Sender<Services>,
     acl: Option<Acl>,
     /// What `grpc.health.v1` tells its watchers.
@@ -51,7 +53,7 @@ impl Endpoints {
         let reason = reason.to_owned();
         let rpc_addr = rpc_addr.to_owned();
         let counters = RepairCounters::default();
-        let stage = Stage::Starting { reason, rpc_addr: rpc_addr.clone(), counters: counters.clone() };
+        let stage = NodeStage::Starting { reason, rpc_addr: rpc_addr.clone(), counters: counters.clone() };
         let stage = watch::channel(stage).0;
         let healthy = watch::channel(false).0;
         let services = watch::channel(Services::new()).0;
@@ -60,48 +62,51 @@ impl Endpoints {
         endpoints
     }
 
-    /// Until the log is open, serves what `add` adds, and no longer what an earlier call added.
+    /// Sets the gRPC services that are available during startup to those that `add` registers, replacing the previous
+    /// set. Health checks and reflection are always served; all other calls are refused.
     pub fn serve_while_starting(&self, add: impl FnOnce(Services) -> Services) {
-        let seen = self.stage.clone();
-        let refusal = move || match &*seen.borrow() {
-            Stage::Starting { reason, .. } => ApiError::Starting { what: reason.clone() }.into(),
+        let current_stage = self.stage.clone();
+        let refusal = move || match &*current_stage.borrow() {
+            NodeStage::Starting { reason, .. } => ApiError::Starting { what: reason.clone() }.into(),
             // The node has begun to serve since the call arrived: the client tries again.
-            Stage::Serving(_) => ApiError::NoLeader.into(),
+            NodeStage::Serving(_) => ApiError::NoLeader.into(),
         };
-        let services = add(self.guarded(None)).refuse_others(Arc::new(refusal));
-        self.services.send(crate::grpc::add_standard(services, None, self.healthy.subscribe()));
+        let services = add(self.guarded_services(None)).refuse_others(Arc::new(refusal));
+        self.services.send(crate::grpc::add_standard_services(services, None, self.healthy.subscribe()));
     }
 
-    fn guarded(&self, service: Option<Service>) -> Services {
+    /// Returns an empty set of gRPC services with authentication and access control. `service` is `None` during
+    /// startup.
+    fn guarded_services(&self, service: Option<Service>) -> Services {
         Services::new()
             .authenticated_by(service.clone().and_then(authenticator))
             .guarded_by(guard(self.acl.clone(), service))
             .with_single_requests(|path| path.starts_with("/log.v1.") && path != "/log.v1.Log/ProduceStream")
-            .without_memory(|error| ApiError::NotReady { what: error.to_string() }.into())
+            .on_no_memory(|error| ApiError::NotReady { what: error.to_string() }.into())
     }
 
     /// Sets the reason why the node does not serve yet, as text for people.
     pub fn set_starting_reason(&self, reason: String) {
         let rpc_addr = self.rpc_addr.clone();
         let counters = self.counters.clone();
-        self.stage.send(Stage::Starting { reason, rpc_addr, counters });
+        self.stage.send(NodeStage::Starting { reason, rpc_addr, counters });
     }
 
-    /// The counters that the start of the node continues, so that `/metrics` shows them from the beginning.
+    /// The repair counters for the starting node to use, so that `/metrics` also shows repairs during startup.
     pub fn counters(&self) -> &RepairCounters {
         &self.counters
     }
 
-    /// From now on, serves the log and the services that `add` adds.
+    /// Ends the startup stage. From now on, the listeners serve all client APIs and the services that `add` registers.
     pub fn open(self, service: Service, add: impl FnOnce(Services) -> Services) {
-        let serves = crate::add_log(add(self.guarded(Some(service.clone()))), service.clone())
+        let all_services = crate::add_api_services(add(self.guarded_services(Some(service.clone()))), service.clone())
             .with_kafka(crate::kafka::server(service.clone()));
         let Endpoints { stage, services, healthy, .. } = self;
-        services.send(crate::grpc::add_standard(serves, Some(&service), healthy.subscribe()));
-        crate::grpc::spawn_health(service.clone(), healthy);
+        services.send(crate::grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
+        crate::grpc::spawn_health_reporter(service.clone(), healthy);
         #[cfg(feature = "http")]
         drop(seedlog_runtime::spawn(crate::http::sample_activity(service.clone())));
-        stage.send(Stage::Serving(service));
+        stage.send(NodeStage::Serving(service));
     }
 
     /// What a gRPC listener serves.
@@ -110,7 +115,7 @@ impl Endpoints {
     }
 
     /// What an HTTP listener serves.
-    pub fn stage(&self) -> watch::Receiver<Stage> {
+    pub fn stage(&self) -> watch::Receiver<NodeStage> {
         self.stage.subscribe()
     }
 }

@@ -1,34 +1,36 @@
-//! Translates the errors of the node into those of the API.
+//! Translates the errors of the broker, Raft and the state machine into [`ApiError`], which all protocols report.
+//!
+//! The translation preserves whether a change may have taken effect: if so, the result is [`ApiError::OutcomeUnknown`].
 
-use crate::native::servers::shown_id;
+use crate::native::servers::format_node_id;
 use crate::open::name_or_default;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;
 use seedlog_broker::TrimError;
-use seedlog_raft::{ChangeError, ProduceError, ReadError, StopReason};
+use seedlog_raft::{ChangeError, ProposeError, ReadError, StopReason};
 use seedlog_state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 use std::ops::Range;
 
 impl Service {
-    /// Translates the error of a write to `topic`, or to the group of this name. Logs a full disk once, until records
-    /// are accepted again.
-    pub(crate) fn produce_error(&self, error: ProduceError, topic: &str) -> ApiError {
-        if let ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
+    /// Translates the error of a proposal. `topic` is the name of the topic or group for the error message. A full disk
+    /// is logged only once, until records are accepted again.
+    pub(crate) fn propose_error(&self, error: ProposeError, topic: &str) -> ApiError {
+        if let ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
             && self.note_disk_is_full()
         {
             tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
         }
-        if let ProduceError::Refused(refusal) = error
+        if let ProposeError::Refused(refusal) = error
             && refusal.is_producer_limit()
         {
             self.limit_warnings().log_refusal(refusal);
         }
-        self.explained(produce(error, name_or_default(topic)))
+        self.with_unready_reason(from_propose_error(error, name_or_default(topic)))
     }
 
     pub(crate) fn read_error(&self, error: ReadError, topic: &str) -> ApiError {
-        self.explained(read(error, name_or_default(topic), self.bookmark()))
+        self.with_unready_reason(from_read_error(error, name_or_default(topic), self.bookmark()))
     }
 
     /// The error for the offset `asked` of a partition that has the offsets `valid`.
@@ -36,11 +38,11 @@ impl Service {
         ApiError::OffsetOutOfRange { asked, first: valid.start, next: valid.end, bookmark: self.bookmark() }
     }
 
-    /// Says why the node is not ready, if it knows more than that there is no leader.
-    fn explained(&self, error: ApiError) -> ApiError {
+    /// Replaces a generic "no leader" or "not ready" error with the specific reason, if the node knows one.
+    fn with_unready_reason(&self, error: ApiError) -> ApiError {
         let is_vague = matches!(error, ApiError::NoLeader | ApiError::NotReady { .. });
         match self.monitor().why_not_ready() {
-            Some(why) if is_vague && why != seedlog_raft::Unready::NoLeader => {
+            Some(why) if is_vague && why != seedlog_raft::NotReadyReason::NoLeader => {
                 ApiError::NotReady { what: why.to_string() }
             }
             _ => error,
@@ -49,28 +51,30 @@ impl Service {
 
     pub(crate) fn trim_error(&self, error: TrimError, topic: &str) -> ApiError {
         match error {
-            TrimError::Produce(error) => self.produce_error(error, topic),
+            TrimError::Produce(error) => self.propose_error(error, topic),
             // The trim is committed; this node did not free the space yet.
             TrimError::Stopped(_) => ApiError::OutcomeUnknown,
         }
     }
 
+    /// Translates the error of a membership change, a leader transfer or a change of the feature level.
+    ///
     /// `asked` is the node that the request named.
-    pub(crate) fn change_error(&self, error: ChangeError, asked: Option<u64>) -> ApiError {
+    pub(crate) fn membership_error(&self, error: ChangeError, asked: Option<u64>) -> ApiError {
         let status = self.monitor().status();
         let is_member = |node_id| status.members.iter().any(|member| member.node_id == node_id);
-        self.explained(change(error, asked, is_member))
+        self.with_unready_reason(from_change_error(error, asked, is_member))
     }
 }
 
 /// `asked` is the node that the request named.
-fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> bool) -> ApiError {
+fn from_change_error(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> bool) -> ApiError {
     match error {
         ChangeError::NotLeader { .. } => ApiError::NoLeader,
-        ChangeError::NoMember { node_id } => ApiError::UnknownServer { id: shown_id(node_id) },
-        ChangeError::NoVoter { node_id } if is_member(node_id) => ApiError::NotAVoter { id: shown_id(node_id) },
-        ChangeError::NoVoter { node_id } => ApiError::UnknownServer { id: shown_id(node_id) },
-        ChangeError::LastVoter { node_id } => ApiError::LastVoter { id: shown_id(node_id) },
+        ChangeError::NoMember { node_id } => ApiError::UnknownServer { id: format_node_id(node_id) },
+        ChangeError::NoVoter { node_id } if is_member(node_id) => ApiError::NotAVoter { id: format_node_id(node_id) },
+        ChangeError::NoVoter { node_id } => ApiError::UnknownServer { id: format_node_id(node_id) },
+        ChangeError::LastVoter { node_id } => ApiError::LastVoter { id: format_node_id(node_id) },
         ChangeError::InProgress => ApiError::ChangeInProgress,
         ref refused @ (ChangeError::NoPlace { .. }
         | ChangeError::AlreadyVoter { .. }
@@ -82,7 +86,7 @@ fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> boo
         | ChangeError::NoLiveMajority { .. }) => ApiError::ChangeRefused { what: refused.to_string() },
         // The leader is another node, which sends the reason as text.
         ChangeError::Refused { .. } if asked.is_some_and(|asked| !is_member(asked)) => {
-            ApiError::UnknownServer { id: asked.map(shown_id).unwrap_or_default() }
+            ApiError::UnknownServer { id: asked.map(format_node_id).unwrap_or_default() }
         }
         ChangeError::Refused { reason } => ApiError::ChangeRefused { what: reason },
         ChangeError::Unknown { reason } => {
@@ -97,26 +101,26 @@ fn change(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> boo
     }
 }
 
-fn produce(error: ProduceError, topic: &str) -> ApiError {
+fn from_propose_error(error: ProposeError, topic: &str) -> ApiError {
     match error {
-        ProduceError::Empty => ApiError::EmptyRequest,
-        ProduceError::TooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
-        ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
+        ProposeError::Empty => ApiError::EmptyRequest,
+        ProposeError::TooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
+        ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
             ApiError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
         }
-        ProduceError::Refused(refusal) => refused(refusal, topic.to_owned()),
-        ProduceError::Unreadable { reason } => ApiError::Malformed { what: reason },
-        ProduceError::NotLeader { .. } => ApiError::NoLeader,
-        ProduceError::Busy { reason } => ApiError::NotReady { what: reason },
-        ProduceError::Unknown { reason } => {
+        ProposeError::Refused(refusal) => from_refusal(refusal, topic.to_owned()),
+        ProposeError::Unreadable { reason } => ApiError::Malformed { what: reason },
+        ProposeError::NotLeader { .. } => ApiError::NoLeader,
+        ProposeError::Busy { reason } => ApiError::NotReady { what: reason },
+        ProposeError::Unknown { reason } => {
             tracing::warn!(reason, "the outcome of a write is unknown");
             ApiError::OutcomeUnknown
         }
-        ProduceError::Stopped(reason) => stopped(reason),
+        ProposeError::Stopped(reason) => stopped(reason),
     }
 }
 
-fn refused(refusal: Refusal, name: String) -> ApiError {
+fn from_refusal(refusal: Refusal, name: String) -> ApiError {
     match refusal {
         Refusal::ExpectedOffset { expected, next } => ApiError::ExpectedOffset { expected, next },
         Refusal::Fenced { given, current } => ApiError::Fenced { given, current },
@@ -150,13 +154,13 @@ fn refused(refusal: Refusal, name: String) -> ApiError {
             | BadGroup::Rebalancing),
         ) => ApiError::StaleMember { name, what: bad.to_string() },
         Refusal::Group(bad) => ApiError::GroupRefused { name, what: bad.to_string() },
-        Refusal::Transaction(bad) => refused_transaction(bad),
+        Refusal::Transaction(bad) => from_transaction_refusal(bad),
         Refusal::Access(BadAccess::Outdated) => ApiError::NotReady { what: refusal.to_string() },
         Refusal::Access(bad) => ApiError::AccessRefused { what: bad.to_string() },
     }
 }
 
-fn refused_transaction(bad: BadTransaction) -> ApiError {
+fn from_transaction_refusal(bad: BadTransaction) -> ApiError {
     let what = bad.to_string();
     match bad {
         BadTransaction::UnknownProducer => ApiError::UnknownTransaction { what },
@@ -172,7 +176,7 @@ fn refused_transaction(bad: BadTransaction) -> ApiError {
     }
 }
 
-fn read(error: ReadError, topic: &str, bookmark: Option<Bookmark>) -> ApiError {
+fn from_read_error(error: ReadError, topic: &str, bookmark: Option<Bookmark>) -> ApiError {
     match error {
         ReadError::OutOfRange { asked, first, next } => ApiError::OffsetOutOfRange { asked, first, next, bookmark },
         ReadError::Deleted => ApiError::TopicDeleted { name: topic.to_owned() },
@@ -183,11 +187,11 @@ fn read(error: ReadError, topic: &str, bookmark: Option<Bookmark>) -> ApiError {
         }
         ReadError::Stopped(reason) => stopped(reason),
         ReadError::BeingRepaired(error) => ApiError::BeingRepaired { what: error.to_string() },
-        ReadError::Log(error) => unreadable(error),
+        ReadError::Log(error) => from_log_error(error),
     }
 }
 
-fn unreadable(error: seedlog_log::ReadError) -> ApiError {
+fn from_log_error(error: seedlog_log::ReadError) -> ApiError {
     tracing::error!(%error, "the log cannot be read");
     ApiError::Internal { what: error.to_string() }
 }
@@ -196,7 +200,8 @@ pub fn malformed(what: impl ToString) -> ApiError {
     ApiError::Malformed { what: what.to_string() }
 }
 
-/// Nothing was done, so the client may ask another node. A node that failed logs the reason itself.
+/// The error for a request that was rejected because the node has stopped. The client may retry on another node. If the
+/// node has failed, it logs the cause elsewhere.
 pub fn stopped(reason: StopReason) -> ApiError {
     match reason {
         StopReason::Shutdown | StopReason::Failed(_) => ApiError::ShuttingDown,
@@ -209,8 +214,8 @@ mod tests {
 
     #[test]
     fn a_refused_membership_change_names_the_reason_and_the_server() {
-        let converted = |error, asked| change(error, Some(asked), |node_id| node_id < 10);
-        let id = |node_id| shown_id(node_id);
+        let converted = |error, asked| from_change_error(error, Some(asked), |node_id| node_id < 10);
+        let id = |node_id| format_node_id(node_id);
         let no_majority = ChangeError::NoLiveMajority { alive: 1, voters: 2, silent: "node-2".to_owned() };
         let refused = |reason: &str| ChangeError::Refused { reason: reason.to_owned() };
         for (error, asked, wanted) in [

@@ -1,8 +1,24 @@
-//! The API of a node: the services of `log.v1` over gRPC, the Kafka protocol, and with the feature `http`
-//! also HTTP/JSON.
+//! The client-facing side of a node. It serves seedlog's own API, `log.v1`, over gRPC and (with the feature `http`)
+//! HTTP/JSON, and it serves the Kafka protocol.
 //!
-//! All end at the methods of [`Service`], which check a request, ask the node and translate the response. Handlers keep
-//! no state. "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
+//! The handlers of all protocols work on a [`Service`]. They check the request and the caller's permission, call the
+//! broker, and translate its result.
+//!
+//! | folder | contents |
+//! |---|---|
+//! | `grpc/`, `http/` | the two transports of `log.v1`; `http/` also has the metrics and the web UI |
+//! | `native/` | the handlers of `log.v1`, which both transports call |
+//! | `kafka/` | the connections and handlers of the Kafka protocol |
+//! | `guard/` | logins and permission checks |
+//! | `access/` | the administration of users and ACLs |
+//! | `batches/` | validating, decoding and scanning record batches |
+//! | `topics/` | topic settings and automatic topic creation |
+//! | `diagnostics/` | readiness, traffic counters and the findings of `seedlog doctor` |
+//!
+//! The files at the top level are shared by all protocols. Start with `open.rs` (authorization), `write.rs` and
+//! `read.rs` (the paths of a record), and `endpoints.rs` (what the listeners serve).
+//!
+//! "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 
 // An optimised build computes the layout of the deeply nested futures of a read, which exceeds the default of 128.
 #![recursion_limit = "256"]
@@ -33,12 +49,12 @@ mod topics;
 mod write;
 
 pub use client_addrs::{BadClientAddrs, ClientAddrs};
-pub use diagnostics::program::{FILE_DAMAGED, Program, finding};
-pub use endpoints::{Endpoints, Stage};
-pub use grpc::add_log;
-pub use guard::Passwords;
+pub use diagnostics::program::{FILE_DAMAGED, HostProgram, finding};
+pub use endpoints::{Endpoints, NodeStage};
+pub use grpc::add_api_services;
+pub use guard::PasswordSettings;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
-pub use native::servers::{shown_cluster_id, shown_id};
-pub use service::{Gossip, GossipView, Service};
-pub use stopping::Stopping;
+pub use native::servers::{format_cluster_id, format_node_id};
+pub use service::{GossipView, GossipViewSource, Service};
+pub use stopping::StopSignal;
 pub use topics::auto_create::AutoCreate;

@@ -5,18 +5,19 @@ use seedlog_runtime::memory::Budget;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use seedlog_state::settings::WriteLimits;
 
-/// The most records in one response. Each needs at most 64 bytes of framing, so a response with [`READ_BYTES_MAX`] and
-/// one more record stays below [`MESSAGE_BYTES_MAX`].
+/// The maximum number of records in a response. Each needs at most 64 bytes of framing, so a response with
+/// [`READ_BYTES_MAX`] and one more record stays below [`MESSAGE_BYTES_MAX`].
 pub(crate) const READ_RECORDS_MAX: usize = 32 << 10;
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
-/// The most steps of searches that a node runs at a time.
+/// The maximum number of search requests that a node runs concurrently.
 pub(crate) const SEARCHES_MAX: usize = 2;
 
-/// The names of all headers of one record. JSON always shows them as text, which can be six times as long.
+/// The maximum total size of a record's header names. JSON escaping can make them six times as long.
 pub(crate) const HEADER_NAMES_BYTES_MAX: usize = 1 << 20;
 
-/// The largest request without records. Errors repeat parts of a request, in a form that can be six times as long.
+/// The maximum size of a request without records. Error messages quote parts of a request, and escaping can make those
+/// six times as long.
 pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// The configurable limits. They are stricter than those of the transport.
@@ -65,7 +66,7 @@ const RECORD_FRAMING_BYTES: usize = 64;
 
 impl Limits {
     /// The largest record that a topic accepts, however well the record compresses.
-    pub(crate) fn record_ceiling(&self, topic: WriteLimits) -> usize {
+    pub(crate) fn record_bytes_ceiling(&self, topic: WriteLimits) -> usize {
         match topic.message_bytes_max {
             Some(_) => self.batch_bytes_max - RECORD_FRAMING_BYTES,
             None => self.record_bytes_max,
@@ -80,6 +81,8 @@ impl Limits {
         Limits { record_bytes_max, batch_bytes_max, ..self.clone() }
     }
 
+    /// Validates the configured values.
+    ///
     /// # Errors
     /// The first limit that is out of its range.
     pub fn check(&self) -> Result<(), BadLimit> {
@@ -94,12 +97,13 @@ impl Limits {
     }
 }
 
-/// A list of topics or groups ends with the one that passes this size.
-pub const LIST_BYTES: usize = 1 << 20;
+/// A page of topics, groups or transactions ends with the item that takes it past this size.
+pub const LIST_PAGE_BYTES: usize = 1 << 20;
 
-/// The most bytes of a join, or of a commit over gRPC: what one group may have with the memory of this node.
+/// The maximum size of a request to join a group, or to commit offsets over gRPC. It equals the limit on the state of
+/// one group, which depends on the node's memory.
 pub fn group_request_bytes_max() -> usize {
-    seedlog_log::state_limits(Budget::current()).one_group_bytes()
+    seedlog_log::state_limits(Budget::current()).one_group_bytes_max()
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
 //! The read path of all protocols. Every batch that a client gets comes from [`Reader::batches`].
 //!
-//! The protocols choose the limits of a read and encode its result: `consume.rs` and `consume_stream.rs` for gRPC and
-//! HTTP, `kafka/fetch.rs` for Kafka. `scan.rs` and `search/` look for records.
+//! Each protocol chooses the limits of a read and encodes its result: see `native/consume.rs` for gRPC and HTTP, and
+//! `kafka/fetch.rs` for Kafka. The searches in `batches/` and `native/search/` also read through this module.
 
-use crate::open::Target;
+use crate::open::TargetPartition;
 use crate::service::Service;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_api::{ApiError, v1};
 use seedlog_auth::Permission;
-use seedlog_broker::{Partition, Read};
+use seedlog_broker::{Partition, PartitionRead};
 use seedlog_log::StoredBatch;
 use seedlog_raft::ReadError;
 use seedlog_runtime::memory::Charge;
@@ -30,11 +30,12 @@ pub(crate) struct Reader {
     pub partition: Partition,
     /// The number of the partition in its topic.
     pub number: u32,
-    /// What the caller needs for each read. A search for a timestamp needs less than a consumer.
+    /// The permission that is checked on each read. Looking up an offset by time needs a weaker one than consuming.
     pub permission: Permission,
 }
 
-/// The size of one read. A read returns whole batches, so it can exceed both limits. It returns none only in a gap.
+/// The size limits of one read. A read returns whole batches, so it can exceed both. It returns no batch only if it
+/// falls into a gap in the offsets, such as compaction leaves.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadLimits {
     pub records_max: usize,
@@ -42,7 +43,7 @@ pub(crate) struct ReadLimits {
 }
 
 impl ReadLimits {
-    /// A response may always have fewer records than its client allows.
+    /// The limits for a response to a client. The simulation sometimes lowers them, since clients must cope with that.
     pub fn for_response(records_max: usize, bytes_max: usize) -> ReadLimits {
         let records_max = if buggify!("few_records") { 1 } else { records_max };
         ReadLimits { records_max, bytes_max }
@@ -50,12 +51,13 @@ impl ReadLimits {
 }
 
 impl Reader {
-    pub fn new(service: Arc<Service>, topic: &str, target: Target, permission: Permission) -> Reader {
-        let Target { partition, topic_id, number } = target;
+    pub fn new(service: Arc<Service>, topic: &str, target: TargetPartition, permission: Permission) -> Reader {
+        let TargetPartition { partition, topic_id, number } = target;
         Reader { service, topic: topic.to_owned(), topic_id, partition, number, permission }
     }
 
-    /// A new reader gets only committed records.
+    /// Sets the isolation level. By default, a reader sees only the records of committed transactions and plain
+    /// records.
     pub fn with_isolation(self, isolation: Isolation) -> Reader {
         Reader { partition: self.partition.with_isolation(isolation), ..self }
     }
@@ -71,19 +73,20 @@ impl Reader {
         limits: ReadLimits,
         charge: &mut Charge,
         memory_of: impl Fn(usize) -> usize,
-    ) -> Result<Read, ApiError> {
+    ) -> Result<PartitionRead, ApiError> {
         self.check_permission()?;
 
         let read = self.partition.read(from, limits.records_max, limits.bytes_max).await;
         let read = read.map_err(|error| self.api_error(error))?;
 
-        // No await may come between the read and its charge, because other reads would continue meanwhile.
+        // There must be no await between the read and the charge, or other reads could start while this memory is not
+        // yet accounted for.
         let memory: usize = read.batches.iter().map(|stored| memory_of(stored.batch.bytes().len())).sum();
         charge.set(charge.bytes() + memory);
         Ok(read)
     }
 
-    /// The access control list may have changed since the partition was opened.
+    /// Checks the permission again, since it may have been revoked after the partition was opened.
     pub fn check_permission(&self) -> Result<(), ApiError> {
         self.service.open(self.permission, &self.topic)?;
         Ok(())
@@ -148,7 +151,7 @@ impl Reader {
         Ok(())
     }
 
-    /// A batch of this partition, for a client that begins at the offset `from`.
+    /// Converts a batch of this partition to its API message, which tells the client to skip the offsets before `from`.
     pub fn to_message(&self, stored: &StoredBatch, from: u64, shows_append_time: bool) -> v1::StoredBatch {
         v1::StoredBatch {
             partition: self.number,
@@ -166,8 +169,8 @@ impl Reader {
     }
 }
 
-/// The number of records of a batch from `offset` on, for the metrics. Inside a batch with gaps, this is an upper bound.
-pub(crate) fn records_from(stored: &StoredBatch, offset: u64) -> u64 {
+/// Counts the records of a batch from `offset` on, for the metrics. For a batch with gaps, this is an upper bound.
+pub(crate) fn record_count_from(stored: &StoredBatch, offset: u64) -> u64 {
     let offsets = stored.batch.span() - stored.before(offset);
     offsets.min(stored.batch.count()).into()
 }

@@ -1,11 +1,12 @@
-//! Generates the reference of errors and of topic settings.
+//! Tests that generate the tables of `errors.md` and `topic-settings.md` in `docs/reference` from the definitions in
+//! the code, and fail if the pages are out of date.
 
 use crate::call::code_name;
 use crate::kafka::error::KafkaError;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
 use seedlog_reference::{Markdown, code, sentence};
-use seedlog_state::settings::{ConfigDefinition, ConfigKey, Support, ValueType};
+use seedlog_state::settings::{ConfigDefinition, ConfigKey, ConfigSupport, ValueType};
 use std::collections::BTreeMap;
 use tonic::Code;
 
@@ -83,7 +84,7 @@ fn topic_settings() {
     let mut page = Markdown::default();
     page.block(ENFORCED);
     page.table(&["Setting", "Default", "Values", "Description"]);
-    for setting in settings.iter().filter(|it| it.support == Support::Enforced) {
+    for setting in settings.iter().filter(|it| it.support == ConfigSupport::Enforced) {
         page.row(&[&code([setting.name]), &default_of(setting), &values_of(setting), &sentence(setting.description)]);
     }
 
@@ -91,9 +92,9 @@ fn topic_settings() {
     page.table(&["Setting", "Accepted values", "Reason"]);
     for setting in &settings {
         let accepted = match setting.support {
-            Support::Refused(_) => default_of(setting),
-            Support::RefusedAboveMajority => "1 up to a majority of the voters, which is the default".to_owned(),
-            Support::Enforced | Support::Stored(_) => continue,
+            ConfigSupport::Refused(_) => default_of(setting),
+            ConfigSupport::RefusedAboveMajority => "1 up to a majority of the voters, which is the default".to_owned(),
+            ConfigSupport::Enforced | ConfigSupport::Stored(_) => continue,
         };
         page.row(&[&code([setting.name]), &accepted, &sentence(setting.support.reason().unwrap())]);
     }
@@ -101,7 +102,7 @@ fn topic_settings() {
     page.block(STORED);
     page.table(&["Setting", "Default", "Values", "Reason"]);
     for setting in &settings {
-        if let Support::Stored(reason) = setting.support {
+        if let ConfigSupport::Stored(reason) = setting.support {
             page.row(&[&code([setting.name]), &default_of(setting), &values_of(setting), &sentence(reason)]);
         }
     }

@@ -1,16 +1,20 @@
-//! [`Service`]: the node, its limits and its state of stopping, shared by gRPC and HTTP.
+//! [`Service`], the context in which the requests of all protocols are handled.
+//!
+//! It combines the state that all requests share (the broker, settings, metrics and concurrency limits) with the
+//! identity of one caller. This file has only its constructors and accessors; the handlers are `impl Service` blocks in
+//! other modules.
 
-use crate::batches::decode::Decoder;
-use crate::call::{Call, Calls, Method};
+use crate::batches::decode::RecordDecoder;
+use crate::call::{Call, CallMetrics, Method};
 use crate::client_addrs::ClientAddrs;
 use crate::diagnostics::limit_warnings::LimitWarnings;
-use crate::diagnostics::program::Program;
-use crate::diagnostics::traffic::Traffic;
-use crate::guard::{GuardedBroker, Passwords, RequestBroker};
+use crate::diagnostics::program::HostProgram;
+use crate::diagnostics::traffic::TrafficMetrics;
+use crate::guard::{GuardedBroker, PasswordSettings, RequestBroker};
 use crate::kafka::member_calls::MemberCalls;
 use crate::limits::Limits;
 use crate::native::partitioning::RoundRobin;
-use crate::stopping::Stopping;
+use crate::stopping::StopSignal;
 use crate::topics::auto_create::AutoCreate;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
@@ -28,7 +32,7 @@ use tokio::sync::Semaphore;
 /// What the node knows from gossip. Empty if it does not gossip.
 #[derive(Default)]
 pub struct GossipView {
-    /// This node is among them.
+    /// The nodes known through gossip, including this one.
     pub servers: Vec<Server>,
     /// Why datagrams were dropped, and how many.
     pub dropped: Vec<(&'static str, u64)>,
@@ -38,52 +42,54 @@ pub struct GossipView {
     pub suspicions: u64,
 }
 
-pub type Gossip = Box<dyn Fn() -> GossipView + Send + Sync>;
+/// Returns the current [`GossipView`]. It is a callback because this crate does not depend on `gossip`.
+pub type GossipViewSource = Box<dyn Fn() -> GossipView + Send + Sync>;
 
 /// The API of one node, for one caller. Cheap to clone.
 #[derive(Clone)]
 pub struct Service {
-    shared: Arc<Shared>,
+    shared: Arc<SharedServiceState>,
     caller: Caller,
     /// The cluster that the caller expects, if it is not this one.
     other_cluster: Option<Arc<str>>,
-    /// The call for which this value was made, if the node traces.
+    /// The trace of the current call, if tracing is enabled.
     trace: Option<Arc<trace::Call>>,
-    /// `None` for a whole connection or produce stream.
+    /// The broker handle for the current request. `None` if this value serves a whole connection or produce stream.
     request_broker: Option<RequestBroker>,
 }
 
-struct Shared {
-    node: GuardedBroker,
+/// The part of a [`Service`] that is the same for all callers.
+struct SharedServiceState {
+    guarded_broker: GuardedBroker,
     cluster_id: u128,
     rpc_addr: String,
     limits: Limits,
-    stopping: Stopping,
-    gossip: Gossip,
-    program: Option<Arc<dyn Program>>,
+    stopping: StopSignal,
+    gossip: GossipViewSource,
+    program: Option<Arc<dyn HostProgram>>,
     client_addrs: Option<ClientAddrs>,
     auto_create: AutoCreate,
     kafka_partitions: u32,
     round_robin: RoundRobin,
-    redirects: AtomicUsize,
+    redirect_count: AtomicUsize,
     was_disk_full: AtomicBool,
-    calls: Arc<Calls>,
-    traffic: Arc<Traffic>,
-    decoder: Decoder,
-    /// Has a permit for each compressed batch that may be checked now.
-    decompressions: Arc<Semaphore>,
-    /// See [`Service::turn_to_search`].
-    searches: Arc<Semaphore>,
+    calls: Arc<CallMetrics>,
+    traffic: Arc<TrafficMetrics>,
+    decoder: RecordDecoder,
+    /// Limits the number of batches that are decompressed concurrently.
+    decompression_permits: Arc<Semaphore>,
+    /// See [`Service::acquire_search_permit`].
+    search_permits: Arc<Semaphore>,
     member_calls: MemberCalls,
     limit_warnings: LimitWarnings,
-    /// Has one permit, for the diagnosis that reads the node's files.
-    diagnoses: Arc<Semaphore>,
-    /// Has one permit. See [`Service::turn_for_all_offsets`].
-    walks: Semaphore,
-    /// Has one permit, so that the changes of users and ACLs through this node do not overtake each other.
-    access_changes: Semaphore,
+    /// Has one permit, so that diagnostic work, such as checking the node's files, occupies only one blocking thread.
+    diagnosis_lock: Arc<Semaphore>,
+    /// Has one permit. See [`Service::acquire_offset_scan_permit`].
+    group_offset_scans: Semaphore,
+    /// Has one permit, which serializes the changes to users and ACLs that are made through this node.
+    access_change_lock: Semaphore,
     #[cfg(feature = "http")]
-    activity: crate::diagnostics::activity::Activity,
+    activity: crate::diagnostics::activity::ActivityHistory,
 }
 
 impl Service {
@@ -93,13 +99,13 @@ impl Service {
         cluster_id: u128,
         rpc_addr: String,
         limits: Limits,
-        stopping: Stopping,
-        gossip: Gossip,
+        stopping: StopSignal,
+        gossip: GossipViewSource,
         acl: Option<Acl>,
     ) -> Service {
-        let calls = Arc::new(Calls::new(broker.node().monitor().tracer().clone()));
-        let shared = Shared {
-            node: GuardedBroker::new(broker, acl),
+        let calls = Arc::new(CallMetrics::new(broker.node().monitor().tracer().clone()));
+        let shared = SharedServiceState {
+            guarded_broker: GuardedBroker::new(broker, acl),
             cluster_id,
             rpc_addr,
             limits,
@@ -110,18 +116,18 @@ impl Service {
             auto_create: AutoCreate::default(),
             kafka_partitions: 1,
             round_robin: RoundRobin::default(),
-            redirects: AtomicUsize::new(0),
+            redirect_count: AtomicUsize::new(0),
             was_disk_full: AtomicBool::new(false),
             calls,
             traffic: Arc::default(),
-            decoder: Decoder::default(),
-            decompressions: Arc::new(Semaphore::new(Budget::current().reads() / 3)),
-            searches: Arc::new(Semaphore::new(crate::limits::SEARCHES_MAX)),
+            decoder: RecordDecoder::default(),
+            decompression_permits: Arc::new(Semaphore::new(Budget::current().concurrent_reads_max() / 3)),
+            search_permits: Arc::new(Semaphore::new(crate::limits::SEARCHES_MAX)),
             member_calls: MemberCalls::default(),
             limit_warnings: LimitWarnings::default(),
-            diagnoses: Arc::new(Semaphore::new(1)),
-            walks: Semaphore::new(1),
-            access_changes: Semaphore::new(1),
+            diagnosis_lock: Arc::new(Semaphore::new(1)),
+            group_offset_scans: Semaphore::new(1),
+            access_change_lock: Semaphore::new(1),
             #[cfg(feature = "http")]
             activity: Default::default(),
         };
@@ -134,13 +140,13 @@ impl Service {
         }
     }
 
-    /// Adds what only the program knows. Call it before the first clone.
-    pub fn with_program(mut self, program: Option<Arc<dyn Program>>) -> Service {
+    /// Sets the source of log lines, settings and machine checks. Call it before the first clone.
+    pub fn with_program(mut self, program: Option<Arc<dyn HostProgram>>) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").program = program;
         self
     }
 
-    /// Names `addrs` to the clients that come from outside. Call it before the first clone.
+    /// Sets the addresses that are advertised to external clients. Call it before the first clone.
     pub fn with_client_addrs(mut self, addrs: Option<ClientAddrs>) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").client_addrs = addrs;
         self
@@ -152,20 +158,20 @@ impl Service {
         self
     }
 
-    /// Sets the partitions of a topic that a Kafka client creates without a number. Call it before the first clone.
+    /// Sets the default partition count of topics that Kafka clients create. Call it before the first clone.
     pub fn with_kafka_partitions(mut self, partitions: u32) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").kafka_partitions = partitions;
         self
     }
 
     /// Sets whether clients can log in with a password. Call it before the first clone.
-    pub fn with_passwords(mut self, passwords: Passwords) -> Service {
-        Arc::get_mut(&mut self.shared).expect("there is no clone yet").node.passwords = passwords;
+    pub fn with_passwords(mut self, passwords: PasswordSettings) -> Service {
+        Arc::get_mut(&mut self.shared).expect("there is no clone yet").guarded_broker.passwords = passwords;
         self
     }
 
-    /// The same API for `caller`. Without an access control list, everyone may call everything; with one, an unknown
-    /// caller may call nothing.
+    /// Returns a service that acts on behalf of `caller`. `None` stands for an anonymous caller, which has all
+    /// permissions if access control is off, and none otherwise.
     pub(crate) fn called_by(&self, caller: Option<&Caller>) -> Service {
         Service {
             shared: self.shared.clone(),
@@ -176,10 +182,10 @@ impl Service {
         }
     }
 
-    /// The same API for a caller that may name the cluster that it expects.
-    pub(crate) fn expecting(self, cluster: Option<&str>) -> Service {
+    /// Records the cluster id that the caller expects, if any. After a mismatch, [`Service::check_cluster`] fails.
+    pub(crate) fn expecting_cluster(self, cluster: Option<&str>) -> Service {
         let other = cluster.filter(|id| u128::from_str_radix(id, 16) != Ok(self.cluster_id()));
-        // The response does not repeat a very long text.
+        // The id is truncated because the error message quotes it.
         Service { other_cluster: other.map(|id| format!("{id:.64}").into()).or(self.other_cluster), ..self }
     }
 
@@ -193,13 +199,13 @@ impl Service {
         })
     }
 
-    /// The addresses of the nodes for this caller of gRPC, if it comes from outside.
-    pub(crate) fn addrs_outside(&self) -> Option<&ClientAddrs> {
+    /// The addresses to advertise to this gRPC client, if it connects from outside the nodes' network.
+    pub(crate) fn external_addrs(&self) -> Option<&ClientAddrs> {
         self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_grpc(&self.caller))
     }
 
-    /// As [`Service::addrs_outside`], for a Kafka client.
-    pub(crate) fn kafka_addrs_outside(&self) -> Option<&ClientAddrs> {
+    /// As [`Service::external_addrs`], for a Kafka client.
+    pub(crate) fn external_kafka_addrs(&self) -> Option<&ClientAddrs> {
         self.shared.client_addrs.as_ref().filter(|addrs| addrs.are_for_kafka(&self.caller))
     }
 
@@ -208,9 +214,9 @@ impl Service {
         Call::begin(self.calls().clone(), &self.caller, method, header)
     }
 
-    /// The same API for one call, whose trace gets the steps of the node.
+    /// Binds the service to one call, so that its proposals carry the trace and the arrival time of the request.
     pub(crate) fn in_call(self, call: &Call) -> Service {
-        let request_broker = self.node().for_request(self.caller.received_at.unwrap_or_else(clock::now));
+        let request_broker = self.guarded_broker().for_request(self.caller.received_at.unwrap_or_else(clock::now));
         Service { trace: call.trace().cloned(), request_broker: Some(request_broker), ..self }
     }
 
@@ -232,31 +238,31 @@ impl Service {
     }
 
     pub(crate) fn acl(&self) -> Option<&Acl> {
-        self.shared.node.acl.as_ref()
+        self.shared.guarded_broker.acl.as_ref()
     }
 
     pub(crate) fn accepts_passwords(&self) -> bool {
-        self.shared.node.passwords.is_enabled
+        self.shared.guarded_broker.passwords.is_enabled
     }
 
-    pub(crate) fn access_changes(&self) -> &Semaphore {
-        &self.shared.access_changes
+    pub(crate) fn access_change_lock(&self) -> &Semaphore {
+        &self.shared.access_change_lock
     }
 
-    pub(crate) fn program(&self) -> Option<&Arc<dyn Program>> {
+    pub(crate) fn program(&self) -> Option<&Arc<dyn HostProgram>> {
         self.shared.program.as_ref()
     }
 
     pub(crate) fn monitor(&self) -> &Monitor {
-        self.shared.node.monitor()
+        self.shared.guarded_broker.monitor()
     }
 
     pub(crate) fn broker_status(&self) -> &BrokerStatus {
-        self.shared.node.status()
+        self.shared.guarded_broker.status()
     }
 
-    pub(crate) fn node(&self) -> &GuardedBroker {
-        &self.shared.node
+    pub(crate) fn guarded_broker(&self) -> &GuardedBroker {
+        &self.shared.guarded_broker
     }
 
     pub(crate) fn cluster_id(&self) -> u128 {
@@ -283,22 +289,22 @@ impl Service {
         &self.shared.round_robin
     }
 
-    /// Counts the partitions that are sent to followers, so that these take turns.
+    /// Returns the next value of a counter that spreads redirected Kafka fetches over the followers, round-robin.
     pub(crate) fn next_redirect(&self) -> usize {
-        self.shared.redirects.fetch_add(1, Ordering::Relaxed)
+        self.shared.redirect_count.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub(crate) fn stopping(&self) -> &Stopping {
+    pub(crate) fn stopping(&self) -> &StopSignal {
         &self.shared.stopping
     }
 
     /// The calls that this node has handled since it started.
-    pub(crate) fn calls(&self) -> &Arc<Calls> {
+    pub(crate) fn calls(&self) -> &Arc<CallMetrics> {
         &self.shared.calls
     }
 
     #[cfg(feature = "http")]
-    pub(crate) fn activity(&self) -> &crate::diagnostics::activity::Activity {
+    pub(crate) fn activity(&self) -> &crate::diagnostics::activity::ActivityHistory {
         &self.shared.activity
     }
 
@@ -310,31 +316,32 @@ impl Service {
         &self.shared.member_calls
     }
 
-    pub(crate) fn decompressions(&self) -> Arc<Semaphore> {
-        self.shared.decompressions.clone()
+    pub(crate) fn decompression_permits(&self) -> Arc<Semaphore> {
+        self.shared.decompression_permits.clone()
     }
 
-    /// A walk over the offsets of groups can take 30 ms. So such calls run one at a time, and other tasks in between.
-    pub(crate) async fn turn_for_all_offsets(&self) -> impl Sized {
-        let turn = self.shared.walks.acquire().await;
+    /// Waits for permission to scan the committed offsets of groups. A scan can take 30 ms, so only one runs at a time,
+    /// and other tasks get to run before it.
+    pub(crate) async fn acquire_offset_scan_permit(&self) -> impl Sized {
+        let permit = self.shared.group_offset_scans.acquire().await;
         seedlog_runtime::yield_now().await;
-        turn
+        permit
     }
 
-    /// Each step of a search keeps a processor busy, so only a few run at a time.
-    pub(crate) async fn turn_to_search(&self) -> tokio::sync::OwnedSemaphorePermit {
-        self.shared.searches.clone().acquire_owned().await.expect("the semaphore is never closed")
+    /// Waits for permission to run one step of a search. A step keeps a processor busy, so only a few run at a time.
+    pub(crate) async fn acquire_search_permit(&self) -> tokio::sync::OwnedSemaphorePermit {
+        self.shared.search_permits.clone().acquire_owned().await.expect("the semaphore is never closed")
     }
 
-    pub(crate) fn diagnoses(&self) -> Arc<Semaphore> {
-        self.shared.diagnoses.clone()
+    pub(crate) fn diagnosis_lock(&self) -> Arc<Semaphore> {
+        self.shared.diagnosis_lock.clone()
     }
 
-    pub(crate) fn decoder(&self) -> &Decoder {
+    pub(crate) fn decoder(&self) -> &RecordDecoder {
         &self.shared.decoder
     }
 
-    pub(crate) fn traffic(&self) -> &Arc<Traffic> {
+    pub(crate) fn traffic(&self) -> &Arc<TrafficMetrics> {
         &self.shared.traffic
     }
 

@@ -1,20 +1,20 @@
-//! The signal that the node stops: streams end, and listeners accept no more connections.
+//! A one-time signal that tells tasks to stop. At shutdown, it ends streams and makes the listeners stop accepting.
 
 use seedlog_runtime::watch;
 
-/// When one clone is set, all clones are set. The signal stays set.
+/// A flag that tasks can wait for. All clones share it, and it cannot be reset.
 #[derive(Clone)]
-pub struct Stopping {
+pub struct StopSignal {
     sender: watch::Sender<bool>,
 }
 
-impl Default for Stopping {
-    fn default() -> Stopping {
-        Stopping { sender: watch::channel(false).0 }
+impl Default for StopSignal {
+    fn default() -> StopSignal {
+        StopSignal { sender: watch::channel(false).0 }
     }
 }
 
-impl Stopping {
+impl StopSignal {
     pub fn set(&self) {
         self.sender.send_if_modified(|set| !std::mem::replace(set, true));
     }
@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn early_and_late_waiters_both_see_it() {
-        let stopping = Stopping::default();
+        let stopping = StopSignal::default();
         let early = stopping.clone();
         let mut waiting = Box::pin(async move { early.wait().await });
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());

@@ -2,7 +2,7 @@
 
 use crate::limits::Limits;
 use crate::service::{GossipView, Service};
-use crate::stopping::Stopping;
+use crate::stopping::StopSignal;
 use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{Node, NodeConfig};
 use seedlog_runtime::disk::{Disk as _, SimDisk};
@@ -10,7 +10,7 @@ use seedlog_trace::{Sampling, Tracer};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A node whose log has one record.
+/// Starts a single-node cluster on a simulated disk, writes one record, and returns its service.
 pub async fn serving() -> Service {
     serving_from(&SimDisk::new(1)).await
 }
@@ -25,6 +25,6 @@ pub async fn serving_from(disk: &SimDisk) -> Service {
     node.monitor().ready().await.unwrap();
     Partition::of_default_topic(&node).produce(vec!["a record".into()]).await.unwrap();
     let rpc_addr = "127.0.0.1:8400".to_owned();
-    let stopping = Stopping::default();
+    let stopping = StopSignal::default();
     Service::new(Broker::start(node), 0xC, rpc_addr, Limits::default(), stopping, Box::new(GossipView::default), None)
 }

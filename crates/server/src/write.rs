@@ -1,12 +1,12 @@
 //! The write path of all protocols: proposes a checked batch, counts and times it, and translates Raft's errors.
 //!
-//! `produce.rs`, `produce_stream.rs` and `kafka/produce.rs` decode a request, check its batch with `valid_batch.rs`,
-//! find its partition, and then make a [`Write`].
+//! The produce handlers in `native/` and `kafka/` decode a request, check its batch with `batches/valid_batch.rs`, find
+//! its partition, and then create a [`Write`].
 
 use crate::service::Service;
 use seedlog_api::ApiError;
-use seedlog_broker::{Partition, PendingBatch, Produced};
-use seedlog_raft::ProduceError;
+use seedlog_broker::{Partition, PendingBatch, ProducedBatch};
+use seedlog_raft::ProposeError;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::entry::Append;
 use seedlog_trace::Call;
@@ -18,12 +18,12 @@ pub(crate) struct Write<'a> {
     /// The name in the request.
     topic: &'a str,
     append: Append,
-    measured: Measured,
+    measurement: WriteMeasurement,
 }
 
-/// What a write adds to the metrics. The offsets of a mirror's gaps do not count.
+/// The size and start time of a write, which are added to the metrics when it succeeds.
 #[derive(Clone, Copy)]
-struct Measured {
+struct WriteMeasurement {
     records: u64,
     bytes: u64,
     began: Instant,
@@ -32,29 +32,29 @@ struct Measured {
 /// A write that Raft has accepted. Dropping it does not withdraw the batch.
 pub(crate) struct ProposedWrite {
     pending: PendingBatch,
-    measured: Measured,
+    measurement: WriteMeasurement,
 }
 
 impl<'a> Write<'a> {
     pub fn new(service: &'a Service, topic: &'a str, append: Append) -> Write<'a> {
-        let bytes = service.traffic().requested(&append);
-        let measured = Measured { records: append.batch.count().into(), bytes, began: clock::now() };
-        Write { service, topic, append, measured }
+        let bytes = service.traffic().record_request(&append);
+        let measurement = WriteMeasurement { records: append.batch.count().into(), bytes, began: clock::now() };
+        Write { service, topic, append, measurement }
     }
 
     /// Proposes the batch once, and does not wait for its commit. If a caller proposes two batches in turn, the log has
     /// them in this order.
     pub async fn propose(self, partition: &Partition, trace: Option<&Arc<Call>>) -> Result<ProposedWrite, ApiError> {
         let proposed = partition.propose_for(trace, self.append).await;
-        let pending = proposed.map_err(|error| self.service.produce_error(error, self.topic))?;
-        Ok(ProposedWrite { pending, measured: self.measured })
+        let pending = proposed.map_err(|error| self.service.propose_error(error, self.topic))?;
+        Ok(ProposedWrite { pending, measurement: self.measurement })
     }
 
     /// Proposes the batch and waits for its outcome. Tries the next leader if it is certain that nothing was appended.
     /// Only a unary call may do this: in a pipeline, a retried batch would end up behind later ones.
-    pub async fn commit_with_retries(&self, partition: &Partition) -> Result<Produced, ApiError> {
+    pub async fn commit_with_retries(&self, partition: &Partition) -> Result<ProducedBatch, ApiError> {
         let outcome = partition.produce_for(self.service.trace(), self.append.clone()).await;
-        finish(self.service, self.topic, self.measured, outcome)
+        record_outcome(self.service, self.topic, self.measurement, outcome)
     }
 }
 
@@ -63,22 +63,23 @@ impl ProposedWrite {
     ///
     /// # Errors
     /// After [`ApiError::OutcomeUnknown`] the batch may be in the log. After any other error, nothing was appended.
-    pub async fn outcome(self, service: &Service, topic: &str) -> Result<Produced, ApiError> {
+    pub async fn outcome(self, service: &Service, topic: &str) -> Result<ProducedBatch, ApiError> {
         let outcome = self.pending.outcome().await;
-        finish(service, topic, self.measured, outcome)
+        record_outcome(service, topic, self.measurement, outcome)
     }
 }
 
-fn finish(
+/// Updates the metrics after a successful write, or translates its error.
+fn record_outcome(
     service: &Service,
     topic: &str,
-    measured: Measured,
-    outcome: Result<Produced, ProduceError>,
-) -> Result<Produced, ApiError> {
-    let produced = outcome.map_err(|error| service.produce_error(error, topic))?;
-    service.traffic().acks.took(measured.began.elapsed());
+    measurement: WriteMeasurement,
+    outcome: Result<ProducedBatch, ProposeError>,
+) -> Result<ProducedBatch, ApiError> {
+    let produced = outcome.map_err(|error| service.propose_error(error, topic))?;
+    service.traffic().acks.record_duration(measurement.began.elapsed());
     if !produced.repeated {
-        service.traffic().produced.add(measured.records, measured.bytes);
+        service.traffic().produced.add(measurement.records, measurement.bytes);
         service.note_disk_has_space();
     }
     Ok(produced)

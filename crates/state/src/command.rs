@@ -1,4 +1,5 @@
-//! Commands of an administrator or of the leader, which take effect as entries of the log.
+//! [`Command`]: every change of the replicated state other than appending records. Commands originate from client
+//! requests or from the leader's background tasks, and take effect when their entry is applied.
 
 use crate::access::AccessUpdate;
 use crate::cleaner::Relocation;
@@ -32,7 +33,7 @@ pub enum Command {
     ContinueAt {
         partition: PartitionId,
         offset: u64,
-        /// These three are conditions, as for a batch.
+        /// This field and the next two are preconditions; see [`Conditions`](crate::entry::Conditions).
         expected_offset: Option<u64>,
         fencing_token: Option<u64>,
         mirror_claim: u32,
@@ -42,7 +43,7 @@ pub enum Command {
     RegisterProducer {
         id: u64,
     },
-    /// The leader's monotonic clock ran for this time since its last time count. See [`crate::retention::Ages`].
+    /// The leader's monotonic clock ran for this time since its last time count. See [`crate::retention::EntryAges`].
     CountTime {
         /// The term in which this time began. In another term, the count is void: another leader may have counted the
         /// same time.
@@ -74,7 +75,7 @@ pub enum Command {
     ForgetProducers {
         before_ms: u64,
     },
-    /// A process leads for the first time. See [`crate::history::History`].
+    /// Records that a process has become leader for the first time. See [`crate::history::History`].
     NewRun {
         run_id: u64,
     },
@@ -89,22 +90,22 @@ pub enum Command {
         producer_ids: Vec<u64>,
         seen_index: u64,
     },
-    /// See [`Checkpoint::reset_of_transactions`](crate::checkpoint::Checkpoint::reset_of_transactions).
+    /// See [`Checkpoint::reset_transactions_entry`](crate::checkpoint::Checkpoint::reset_transactions_entry).
     ResetTransactions,
     /// Changes users or ACL bindings.
     Access(AccessUpdate),
-    /// Belongs to the next level, and changes nothing. With it, the simulation shows that nothing of a level reaches a
-    /// node that does not support it.
+    /// A no-op that belongs to the next feature level. The simulation uses it to verify that a node never receives a
+    /// format that it does not support.
     #[cfg(feature = "next_version")]
     Next,
 }
 
 /// The number of commands that this version knows.
-const KNOWN: u8 = if cfg!(feature = "next_version") { 19 } else { 18 };
+const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 19 } else { 18 };
 
-/// The command in a payload, if this version does not know it.
+/// Returns the variant number of an encoded command if this version does not know it.
 pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
-    payload.first().copied().filter(|tag| *tag >= KNOWN)
+    payload.first().copied().filter(|tag| *tag >= KNOWN_COMMAND_COUNT)
 }
 
 impl Command {
@@ -179,7 +180,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::RELOCATE;
+    use crate::entry::RELOCATE_TAG;
     use crate::settings::{ConfigKey, MirrorConditions};
 
     /// The bytes are part of the data format.
@@ -219,7 +220,7 @@ mod tests {
             (Command::NewRun { run_id: 7 }, &[13, 7]),
             (
                 Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
-                &[RELOCATE, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4, 0, 0],
+                &[RELOCATE_TAG, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4, 0, 0],
             ),
             (Command::ApplyRetention(vec![(9, 8, Retention { bytes_max: 7, age_ms_max: 6 })]), &[11, 1, 9, 8, 7, 6]),
         ] {

@@ -1,7 +1,9 @@
-//! Which history a log has. When data directories are rolled back to an earlier copy, new entries get the indexes of
-//! lost ones, and often their terms. But a rollback restarts the nodes, and each process commits a random run id before
-//! its first change as leader ([`Command::NewRun`](crate::Command::NewRun)). So run id, term and index together identify
-//! a change, and all changes before it.
+//! Detects rollbacks, by telling whether a change that a client has seen (a [`Bookmark`]) is still part of the log.
+//!
+//! When data directories are restored from an earlier copy, new entries reuse the indexes, and often the terms, of the
+//! lost ones. However, a rollback restarts the nodes, and each process commits a random run id before its first change
+//! as leader ([`Command::NewRun`](crate::Command::NewRun)). Run id, term and index together therefore identify a change
+//! and everything before it.
 
 use crate::entry::EntryId;
 use serde::{Deserialize, Serialize};
@@ -20,17 +22,21 @@ pub struct Bookmark {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct History {
-    /// The sum of the ids of all runs. So two logs that once had different runs never agree again.
+    /// The wrapping sum of all run ids so far. Using the sum ensures that two logs never agree again once they have
+    /// diverged.
     run_id: u64,
     /// Oldest first.
-    earlier: Arc<Vec<Span>>,
-    last: Option<Span>,
+    earlier: Arc<Vec<RunSpan>>,
+    last: Option<RunSpan>,
 }
 
-/// The changes of one run in one term. A span ends with its last change, and not where the next one begins: after a
-/// rollback, the blank entry and the `NewRun` between the two have the indexes of lost changes.
+/// The index range of the changes that one run made in one term.
+///
+/// A span ends at its last change, not at the start of the next span. After a rollback, the entries in between (the
+/// blank entry and `NewRun`) reuse the indexes of lost changes, and must not match their bookmarks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct Span {
+#[serde(rename = "Span")]
+struct RunSpan {
     run_id: u64,
     term: u64,
     first_index: u64,
@@ -65,7 +71,7 @@ impl History {
             return;
         }
 
-        let new = Span { run_id: self.run_id, term: entry.term, first_index: entry.index, last_index: entry.index };
+        let new = RunSpan { run_id: self.run_id, term: entry.term, first_index: entry.index, last_index: entry.index };
         let earlier = Arc::make_mut(&mut self.earlier);
         earlier.extend(self.last.replace(new));
         if earlier.len() > EARLIER_SPANS_MAX {

@@ -27,4 +27,4 @@ pub mod transactions;
 
 pub use command::{Command, unknown_tag};
 pub use level::FeatureLevel;
-pub use state_machine::{Outcome, State, Step};
+pub use state_machine::{EntryDecision, Outcome, State};

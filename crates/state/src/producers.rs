@@ -1,5 +1,5 @@
-//! Remembers the last batches of each producer, so that the state machine appends a batch only once, even if it arrives
-//! twice.
+//! The state of idempotent producers. For each producer and partition, it holds the next sequence number and the most
+//! recent batches, so that a retried batch is recognized and not appended twice.
 
 use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
@@ -11,22 +11,23 @@ pub use seedlog_records::ProducerSequence;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// What a producer counts, and what each of its partitions adds. Both are upper bounds for a checkpoint.
+/// The bytes charged against the limit for a producer, and for each partition to which it writes. Both are upper bounds
+/// for the size in a checkpoint.
 pub const PRODUCER_BYTES: usize = 32;
 pub const PRODUCER_ROW_BYTES: usize = 128;
 
-/// A producer stays until a command of the leader removes it.
+/// A table of producers by id. A producer remains until a command removes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Producers {
     #[serde(with = "codec::map")]
     by_id: OrdMap<u64, Arc<Producer>>,
     #[serde(skip)]
-    sizes: Sizes,
+    sizes: ProducerSizes,
 }
 
-/// The sums of [`Producer::bytes`].
+/// The sum of [`Producer::bytes`], both in total and grouped by the time of last activity.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Sizes {
+struct ProducerSizes {
     all: usize,
     by_active_ms: OrdMap<u64, usize>,
 }
@@ -35,25 +36,28 @@ struct Sizes {
 struct Producer {
     /// The sum of the time counts at the producer's last appended batch, or at its registration.
     active_ms: u64,
-    /// False if the state machine learnt the id from a batch. The state machine may then have forgotten earlier
-    /// batches.
+    /// False if the producer was created implicitly by a batch. It may then have sent earlier batches that have been
+    /// forgotten.
     is_registered: bool,
-    /// The next partition id at the time when a topic with batches of the producer was first deleted. Later partitions
-    /// may have the same name, and Kafka clients continue their sequences there.
+    /// Set when a topic to which the producer has written is first deleted: the next unused partition id at that time.
+    /// Partitions from this id on may belong to a recreated topic, in which Kafka clients continue their old sequences.
     recreated_from: Option<PartitionId>,
     /// Sorted by partition.
-    rows: Vec<Row>,
+    rows: Vec<SequenceRow>,
 }
 
-/// A producer in one partition.
+/// The sequence state of a producer in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-struct Row {
+#[serde(rename = "Row")]
+struct SequenceRow {
     partition: PartitionId,
     epoch: u16,
     next_sequence: u32,
-    /// How many sequences before the next one were appended. Sequences wrap, so at most half of them count.
+    /// The number of records appended in this epoch, used to tell an old sequence from a gap. Sequences wrap, so it is
+    /// capped at half of their range.
     records: u32,
-    /// Count and first offset of the last batches of this epoch, the newest first. The count of an unused place is 0.
+    /// The record count and first offset of the most recent batches of this epoch, newest first. Unused slots have a
+    /// count of 0.
     batches: [(u32, u64); IN_FLIGHT_MAX],
 }
 
@@ -67,20 +71,20 @@ impl Producer {
         self.rows.binary_search_by_key(&partition, |row| row.partition)
     }
 
-    fn row_mut(&mut self, partition: PartitionId) -> &mut Row {
+    fn row_mut(&mut self, partition: PartitionId) -> &mut SequenceRow {
         let at = self.find(partition).unwrap_or_else(|at| {
             // The usual growth of a vector would take up to four times the counted memory.
             if self.rows.len() == self.rows.capacity() {
                 self.rows.reserve_exact(self.rows.len() / 8 + 1);
             }
-            self.rows.insert(at, Row { partition, ..Row::default() });
+            self.rows.insert(at, SequenceRow { partition, ..SequenceRow::default() });
             at
         });
         &mut self.rows[at]
     }
 }
 
-impl Sizes {
+impl ProducerSizes {
     fn add(&mut self, active_ms: u64, bytes: usize) {
         self.all += bytes;
         *self.by_active_ms.entry(active_ms).or_default() += bytes;
@@ -108,24 +112,24 @@ impl Producers {
         self.by_id.contains_key(&id)
     }
 
-    /// What all producers count.
+    /// The bytes charged for all producers.
     pub fn bytes(&self) -> usize {
         self.sizes.all
     }
 
-    /// What the producers count that were active when the sum of the time counts was `since_ms` or more.
+    /// The bytes charged for the producers that have been active since the counted time `since_ms`.
     pub fn active_bytes(&self, since_ms: u64) -> usize {
         self.sizes.by_active_ms.range(since_ms..).map(|(_, bytes)| bytes).sum()
     }
 
-    /// The id and the bytes of each of these producers.
+    /// The id and size of each producer that has been active since the counted time `since_ms`.
     pub(crate) fn active(&self, since_ms: u64) -> impl Iterator<Item = (u64, usize)> {
         self.by_id.iter().filter(move |(_, it)| it.active_ms >= since_ms).map(|(id, it)| (*id, it.bytes()))
     }
 
     /// The earliest cutoff for [`Producers::forget`] that leaves at most `bytes_max`, but no later than `latest_ms`.
     /// `None` if it would forget no producer.
-    pub(crate) fn cutoff(&self, bytes_max: usize, latest_ms: u64) -> Option<u64> {
+    pub(crate) fn cutoff_ms(&self, bytes_max: usize, latest_ms: u64) -> Option<u64> {
         let mut left = self.bytes();
         let mut cutoff = None;
         for (active_ms, bytes) in self.sizes.by_active_ms.range(..latest_ms) {
@@ -138,7 +142,7 @@ impl Producers {
         cutoff
     }
 
-    /// What one producer counts. 0 if it is unknown.
+    /// The bytes charged for one producer, or 0 if it is unknown.
     pub(crate) fn bytes_of(&self, id: u64) -> usize {
         self.by_id.get(&id).map_or(0, |producer| producer.bytes())
     }
@@ -159,10 +163,10 @@ impl Producers {
     }
 
     /// A registered producer begins in each partition with epoch 0 and sequence 0.
-    fn row(&self, id: u64, partition: PartitionId) -> Option<Row> {
+    fn row(&self, id: u64, partition: PartitionId) -> Option<SequenceRow> {
         let producer = self.by_id.get(&id)?;
         let found = producer.find(partition).ok().map(|at| producer.rows[at]);
-        found.or_else(|| producer.is_registered.then(Row::default))
+        found.or_else(|| producer.is_registered.then(SequenceRow::default))
     }
 
     /// Whether the state machine cannot know with which sequence a Kafka client continues in the partition.
@@ -181,7 +185,8 @@ impl Producers {
         Ok(())
     }
 
-    /// The first offset of the batch if the partition has it already, and `None` if the batch is the next one.
+    /// Checks the epoch and sequence of a batch. Returns `None` if it is the expected next batch, or its original first
+    /// offset if it repeats a recent one. Any other batch is refused.
     pub fn check(
         &self,
         producer: ProducerSequence,
@@ -194,7 +199,7 @@ impl Producers {
             return Err(Refusal::EpochTooOld { epoch: epoch.into(), current: row.epoch.into() });
         }
 
-        let row = if epoch > row.epoch { Row::default() } else { row };
+        let row = if epoch > row.epoch { SequenceRow::default() } else { row };
         let behind = producer.records_until(row.next_sequence);
         if behind == 0 {
             return Ok(None);
@@ -218,12 +223,12 @@ impl Producers {
     }
 
     /// Notes an appended batch. `counted_ms` is the sum of the time counts.
-    pub(crate) fn note(&mut self, sent: ProducerSequence, placement: Placement, counted_ms: u64) {
+    pub(crate) fn note_batch(&mut self, sent: ProducerSequence, placement: Placement, counted_ms: u64) {
         self.change(sent.id, |producer| {
             producer.active_ms = counted_ms;
             let row = producer.row_mut(placement.partition);
             if row.epoch != sent.epoch {
-                *row = Row { partition: row.partition, epoch: sent.epoch, ..Row::default() };
+                *row = SequenceRow { partition: row.partition, epoch: sent.epoch, ..SequenceRow::default() };
             }
             row.next_sequence = sent.after(placement.count).sequence;
             row.records = row.records.saturating_add(placement.count).min(ProducerSequence::SEQUENCE_MAX / 2);
@@ -240,7 +245,7 @@ impl Producers {
 
     /// Removes the rows of the `deleted` partitions, which are sorted. `next_id` is the id of the next new partition.
     pub(crate) fn remove_partitions(&mut self, deleted: &[PartitionId], next_id: PartitionId) {
-        let is_deleted = |row: &Row| deleted.binary_search(&row.partition).is_ok();
+        let is_deleted = |row: &SequenceRow| deleted.binary_search(&row.partition).is_ok();
         let affected = self.by_id.iter().filter(|(_, producer)| producer.rows.iter().any(is_deleted));
         let ids: Vec<u64> = affected.map(|(id, _)| *id).collect();
         for id in ids {
@@ -294,7 +299,7 @@ impl Producers {
 
     /// Only the fields that a checkpoint stores.
     pub(crate) fn without_derived(&self) -> Producers {
-        Producers { by_id: self.by_id.clone(), sizes: Sizes::default() }
+        Producers { by_id: self.by_id.clone(), sizes: ProducerSizes::default() }
     }
 
     /// Computes the fields that a checkpoint does not store.
@@ -318,8 +323,8 @@ mod tests {
     fn sequences_wrap_and_a_batch_across_the_wrap_is_appended_once() {
         let mut producers = Producers::default();
         let last = ProducerSequence::SEQUENCE_MAX;
-        producers.note(at(1, last - 9), Placement { partition: 0, first_offset: 62, count: 8 }, 0);
-        producers.note(at(1, last - 1), Placement { partition: 0, first_offset: 70, count: 5 }, 1);
+        producers.note_batch(at(1, last - 9), Placement { partition: 0, first_offset: 62, count: 8 }, 0);
+        producers.note_batch(at(1, last - 1), Placement { partition: 0, first_offset: 70, count: 5 }, 1);
         assert_eq!(producers.check(at(1, 3), 0, 1), Ok(None));
         assert_eq!(producers.check(at(1, last - 1), 0, 5), Ok(Some(70)));
         assert!(matches!(producers.check(at(1, last - 9), 0, 5), Err(Refusal::SequenceTooOld { expected: 3, .. })));
@@ -331,14 +336,14 @@ mod tests {
         let mut producers = Producers::default();
         for (counted_ms, id) in (0..).zip([1, 2, 1, 3]) {
             for partition in 0..100 {
-                producers.note(at(id, 0), Placement { partition, first_offset: 1 << 61, count: 1 }, counted_ms);
+                producers.note_batch(at(id, 0), Placement { partition, first_offset: 1 << 61, count: 1 }, counted_ms);
             }
         }
         let each = PRODUCER_BYTES + 100 * PRODUCER_ROW_BYTES;
         assert!(codec::encode(&producers).len() <= producers.bytes());
-        assert_eq!(producers.cutoff(3 * each, 9), None);
-        assert_eq!(producers.cutoff(0, 1), None);
-        assert_eq!(producers.cutoff(2 * each, 9), Some(2));
+        assert_eq!(producers.cutoff_ms(3 * each, 9), None);
+        assert_eq!(producers.cutoff_ms(0, 1), None);
+        assert_eq!(producers.cutoff_ms(2 * each, 9), Some(2));
 
         producers.forget(2);
         assert_eq!([1, 2, 3].map(|id| producers.position(id, 99).is_some()), [true, false, true]);

@@ -51,7 +51,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Whether a producer has met a limit at which the leader makes space by itself, so that a retry can succeed.
+    /// Whether a producer has hit a limit for which the leader frees space automatically, so that a retry can succeed.
     pub fn is_producer_limit(self) -> bool {
         matches!(
             self,

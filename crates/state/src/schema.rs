@@ -5,16 +5,16 @@
 //! depend on the names. A released line must not change: `level.rs` explains how to add a new one instead.
 
 use crate::access::{self, Access};
-use crate::checkpoint::Head;
-use crate::cleaner::extents::Place;
+use crate::checkpoint::HeadSection;
+use crate::cleaner::extents::ExtentPlace;
 use crate::groups::{Committer, GroupChange, Groups, Members};
 use crate::history::History;
 use crate::producers::Producers;
 use crate::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
-use crate::retention::Ages;
+use crate::retention::EntryAges;
 use crate::settings::{ConfigChange, ConfigKey, Settings, TopicChange};
 use crate::topics::Topics;
-use crate::transactions::{Ending, TransactionChange, TransactionStatus, Transactions};
+use crate::transactions::{TransactionChange, TransactionEnding, TransactionStatus, Transactions};
 use crate::{Command, Outcome};
 use serde::de::DeserializeOwned;
 use serde_reflection::{ContainerFormat, Format, Named, Registry, Samples, Tracer, TracerConfig, VariantFormat};
@@ -49,11 +49,11 @@ fn registry() -> Registry {
     trace_enum::<ConfigChange>(&mut tracer, "ConfigChange");
     trace_enum::<TopicChange>(&mut tracer, "StoredChange");
     trace_enum::<Settings>(&mut tracer, "StoredSetting");
-    trace_enum::<Place>(&mut tracer, "Place");
+    trace_enum::<ExtentPlace>(&mut tracer, "Place");
     trace_enum::<Members>(&mut tracer, "Members");
     trace_enum::<Committer>(&mut tracer, "Committer");
     trace_enum::<GroupChange>(&mut tracer, "GroupChange");
-    trace_enum::<Ending>(&mut tracer, "Ending");
+    trace_enum::<TransactionEnding>(&mut tracer, "Ending");
     trace_enum::<TransactionStatus>(&mut tracer, "TransactionStatus");
     trace_enum::<TransactionChange>(&mut tracer, "TransactionChange");
     trace_enum::<Command>(&mut tracer, "Command");
@@ -64,7 +64,7 @@ fn registry() -> Registry {
     trace_enum::<Refusal>(&mut tracer, "Refusal");
     trace_enum::<Outcome>(&mut tracer, "Outcome");
 
-    type Sections = (Head, Ages, Topics, Producers, Groups, History, Transactions, Access);
+    type Sections = (HeadSection, EntryAges, Topics, Producers, Groups, History, Transactions, Access);
     tracer.trace_simple_type::<Sections>().unwrap();
     tracer.registry().expect("each enum needs a call of `trace_enum`")
 }

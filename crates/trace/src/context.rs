@@ -1,4 +1,4 @@
-//! The place of a call in a trace, and the headers `traceparent` and `tracestate` of W3C Trace Context.
+//! [`Context`]: links a call to its trace across processes, through the W3C headers `traceparent` and `tracestate`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ pub const TRACEPARENT: &str = "traceparent";
 pub const TRACESTATE: &str = "tracestate";
 
 /// The length of a `traceparent` of version 00.
-const LENGTH: usize = 55;
+const TRACEPARENT_BYTES: usize = 55;
 /// The longest `tracestate` that is passed on. The standard asks for at least this length.
 const STATE_BYTES_MAX: usize = 512;
 
-/// A span of a trace, to which the spans of a call belong.
+/// Identifies a trace, and the span in it that is the parent of a call's spans.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Context {
     pub trace_id: u128,
@@ -29,19 +29,19 @@ impl Context {
     pub fn parse(traceparent: &str, tracestate: &str) -> Option<Context> {
         let (version, rest) = traceparent.split_at_checked(2)?;
         // A later version may have more fields after those of version 00.
-        let has_more_fields = version != "00" && traceparent.as_bytes().get(LENGTH) == Some(&b'-');
-        if traceparent.len() != LENGTH && !has_more_fields {
+        let has_more_fields = version != "00" && traceparent.as_bytes().get(TRACEPARENT_BYTES) == Some(&b'-');
+        if traceparent.len() != TRACEPARENT_BYTES && !has_more_fields {
             return None;
         }
 
-        let fields = rest.get(..LENGTH - 2)?.strip_prefix('-')?;
+        let fields = rest.get(..TRACEPARENT_BYTES - 2)?.strip_prefix('-')?;
         let (trace_id, fields) = fields.split_at_checked(32)?;
         let (span_id, flags) = fields.strip_prefix('-')?.split_at_checked(16)?;
 
-        let version = hex(version)?;
-        let flags = hex(flags.strip_prefix('-')?)?;
-        let trace_id = hex(trace_id)?;
-        let span_id = hex(span_id)? as u64;
+        let version = parse_hex(version)?;
+        let flags = parse_hex(flags.strip_prefix('-')?)?;
+        let trace_id = parse_hex(trace_id)?;
+        let span_id = parse_hex(span_id)? as u64;
         if version == 0xff || trace_id == 0 || span_id == 0 {
             return None;
         }
@@ -69,8 +69,8 @@ impl fmt::Display for Context {
     }
 }
 
-/// A number in lower-case digits, as the standard asks for.
-fn hex(digits: &str) -> Option<u128> {
+/// Parses a hexadecimal number. The standard allows only lower-case digits.
+fn parse_hex(digits: &str) -> Option<u128> {
     let valid = digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if valid { u128::from_str_radix(digits, 16).ok() } else { None }
 }

@@ -1,6 +1,6 @@
 //! The files of `--debug-dir`: `traces-N.log` has a line of JSON for each span, `metrics-N.log` the metrics over time.
 
-use crate::span::{Span, Value};
+use crate::span::{AttributeValue, Span};
 use seedlog_runtime::blocking;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use serde::{Deserialize, Serialize};
@@ -89,10 +89,10 @@ pub struct SpanLine {
 
 impl SpanLine {
     pub fn of(span: &Span, node: &str) -> SpanLine {
-        let attribute = |(name, value): &(&'static str, Value)| {
+        let attribute = |(name, value): &(&'static str, AttributeValue)| {
             let value = match value {
-                Value::Text(text) => (&**text).into(),
-                Value::Number(number) => (*number).into(),
+                AttributeValue::Text(text) => (&**text).into(),
+                AttributeValue::Number(number) => (*number).into(),
             };
             ((*name).to_owned(), value)
         };
@@ -120,7 +120,7 @@ impl fmt::Display for SpanLine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::span::Kind;
+    use crate::span::SpanKind;
     use seedlog_runtime::disk::RealDisk;
 
     #[tokio::test]
@@ -150,7 +150,7 @@ mod tests {
             parent_id: 3,
             state: None,
             name: "replicate",
-            kind: Kind::Client,
+            kind: SpanKind::Client,
             start_ns: 4,
             end_ns: 5,
             attributes: vec![("peer", "b\"\n".into()), ("index", 7.into())],

@@ -8,18 +8,18 @@ use seedlog_runtime::{JoinHandle, clock, select, spawn};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// How long spans gather into one batch.
-const GATHER: Duration = Duration::from_millis(200);
-/// How many spans one message to the collector has at most: collectors accept 4 MiB by default.
-const BATCH_MAX: usize = 2048;
-/// How long a program that ends waits for its last spans.
+/// How long the exporter waits for more spans before it sends a batch.
+const BATCH_DELAY: Duration = Duration::from_millis(200);
+/// The number of spans at which a batch is full. Collectors accept messages of up to 4 MiB by default.
+const BATCH_SPANS_MAX: usize = 2048;
+/// How long a program waits at exit for its last spans to be exported.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
 /// Where the spans go.
-pub struct Targets {
+pub struct ExportTargets {
     pub collector: Option<Endpoint>,
     pub file: Option<DebugFile>,
-    /// The name of this program among those of the same kind: the name of the node.
+    /// The `service.instance.id` of the spans, such as the name of the node.
     pub instance: String,
 }
 
@@ -30,7 +30,7 @@ pub struct Exporter {
 
 impl Exporter {
     /// `spans` is the receiver that came with the tracer.
-    pub fn start(tracer: Tracer, spans: mpsc::Receiver<Vec<Span>>, targets: Targets) -> Exporter {
+    pub fn start(tracer: Tracer, spans: mpsc::Receiver<Vec<Span>>, targets: ExportTargets) -> Exporter {
         let (finish, finished) = oneshot::channel();
         Exporter { finish, task: spawn(run(tracer, spans, targets, finished)) }
     }
@@ -51,10 +51,10 @@ impl Exporter {
 async fn run(
     tracer: Tracer,
     mut spans: mpsc::Receiver<Vec<Span>>,
-    targets: Targets,
+    targets: ExportTargets,
     mut finish: oneshot::Receiver<()>,
 ) {
-    let Targets { collector, mut file, instance } = targets;
+    let ExportTargets { collector, mut file, instance } = targets;
     let mut collector = collector.map(|endpoint| Collector::new(endpoint, &instance));
 
     let mut is_finishing = false;
@@ -70,12 +70,12 @@ async fn run(
         if !is_finishing {
             select! {
                 _ = &mut finish => is_finishing = true,
-                () = clock::sleep(GATHER) => {}
+                () = clock::sleep(BATCH_DELAY) => {}
             }
         }
 
         loop {
-            while batch.len() < BATCH_MAX
+            while batch.len() < BATCH_SPANS_MAX
                 && let Ok(group) = spans.try_recv()
             {
                 batch.extend(group);

@@ -22,8 +22,8 @@ pub use context::{Context, TRACEPARENT, TRACESTATE};
 #[cfg(feature = "export")]
 pub use debug_files::{DebugFile, SpanLine, new_debug_files};
 #[cfg(feature = "export")]
-pub use export::{Exporter, Targets};
+pub use export::{ExportTargets, Exporter};
 #[cfg(feature = "export")]
 pub use otlp::{BadEndpoint, Endpoint};
-pub use span::{Kind, Span, Value};
-pub use tracer::{BadRatio, Call, Kept, Ratio, Sampling, Tracer};
+pub use span::{AttributeValue, Span, SpanKind};
+pub use tracer::{BadRatio, Call, KeptCall, Ratio, Sampling, Tracer};

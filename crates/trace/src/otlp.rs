@@ -1,11 +1,11 @@
-//! The export to a collector with OTLP over gRPC. The collector gets each batch once.
+//! Sends spans to an OpenTelemetry collector with OTLP over gRPC. A batch that fails is dropped, not retried.
 
-use crate::span::{Kind, Span, Value};
+use crate::span::{AttributeValue, Span, SpanKind};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::resource::v1::Resource;
-use opentelemetry_proto::tonic::trace::v1::{self as otlp, span::SpanKind, status::StatusCode};
+use opentelemetry_proto::tonic::trace::v1::{self as otlp, span::SpanKind as OtlpSpanKind, status::StatusCode};
 use seedlog_runtime::clock;
 use std::fmt;
 use std::str::FromStr;
@@ -63,7 +63,7 @@ pub struct Collector {
     client: TraceServiceClient<Channel>,
     resource: Resource,
     /// Whether the last batch failed.
-    fails: bool,
+    is_failing: bool,
 }
 
 impl Collector {
@@ -74,7 +74,7 @@ impl Collector {
             attribute("service.version", env!("CARGO_PKG_VERSION").into()),
         ];
         let client = TraceServiceClient::new(endpoint.endpoint.connect_lazy());
-        Collector { endpoint, client, resource: Resource { attributes, ..Resource::default() }, fails: false }
+        Collector { endpoint, client, resource: Resource { attributes, ..Resource::default() }, is_failing: false }
     }
 
     /// Returns how many spans the collector did not take.
@@ -82,8 +82,8 @@ impl Collector {
         let count = spans.len();
         let sent = clock::timeout(RESPONSE_TIMEOUT, self.export(spans)).await;
         let sent = sent.unwrap_or_else(|late| Err(Status::deadline_exceeded(late.to_string())));
-        let fails = sent.is_err();
-        let was_failing = std::mem::replace(&mut self.fails, fails);
+        let is_failing = sent.is_err();
+        let was_failing = std::mem::replace(&mut self.is_failing, is_failing);
 
         let endpoint = &self.endpoint;
         match sent {
@@ -95,7 +95,7 @@ impl Collector {
             }
             Err(status) => {
                 if !was_failing {
-                    let why = reason(&status);
+                    let why = root_cause(&status);
                     tracing::warn!("the collector at {endpoint} does not accept traces, so they are dropped: {why}");
                 }
                 count
@@ -115,7 +115,7 @@ impl Collector {
 }
 
 /// The innermost error, which names the cause, such as a refused connection.
-fn reason(error: &dyn std::error::Error) -> String {
+fn root_cause(error: &dyn std::error::Error) -> String {
     let mut innermost = error;
     while let Some(source) = innermost.source() {
         innermost = source;
@@ -123,19 +123,19 @@ fn reason(error: &dyn std::error::Error) -> String {
     innermost.to_string()
 }
 
-fn attribute(key: &str, value: Value) -> KeyValue {
+fn attribute(key: &str, value: AttributeValue) -> KeyValue {
     let value = match value {
-        Value::Text(text) => any_value::Value::StringValue(text.to_string()),
-        Value::Number(number) => any_value::Value::IntValue(number as i64),
+        AttributeValue::Text(text) => any_value::Value::StringValue(text.to_string()),
+        AttributeValue::Number(number) => any_value::Value::IntValue(number as i64),
     };
     KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }
 
 fn to_otlp(span: Span) -> otlp::Span {
     let kind = match span.kind {
-        Kind::Internal => SpanKind::Internal,
-        Kind::Server => SpanKind::Server,
-        Kind::Client => SpanKind::Client,
+        SpanKind::Internal => OtlpSpanKind::Internal,
+        SpanKind::Server => OtlpSpanKind::Server,
+        SpanKind::Client => OtlpSpanKind::Client,
     };
     let parent = span.parent_id;
     otlp::Span {
@@ -190,7 +190,7 @@ mod tests {
             parent_id: 3,
             state: Some("a=1".into()),
             name: "sync",
-            kind: Kind::Client,
+            kind: SpanKind::Client,
             start_ns: 4,
             end_ns: 5,
             attributes: vec![("index", 6.into())],
@@ -200,6 +200,6 @@ mod tests {
         assert!(to_otlp(root).parent_span_id.is_empty());
         let sent = to_otlp(span);
         assert_eq!((sent.trace_id[15], sent.span_id[7], sent.parent_span_id[7]), (1, 2, 3));
-        assert_eq!((sent.kind(), sent.status.map(|it| it.code())), (SpanKind::Client, Some(StatusCode::Error)));
+        assert_eq!((sent.kind(), sent.status.map(|it| it.code())), (OtlpSpanKind::Client, Some(StatusCode::Error)));
     }
 }

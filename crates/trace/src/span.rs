@@ -1,10 +1,10 @@
-//! [`Span`]: a step of a call, with its time.
+//! [`Span`]: one timed step of a traced call, as in OpenTelemetry.
 
 use std::sync::Arc;
 
 /// Which side of a call a span describes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum SpanKind {
     Internal,
     Server,
     Client,
@@ -12,20 +12,20 @@ pub enum Kind {
 
 /// An attribute value. It may identify a record by its position, but never contains record data.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Value {
+pub enum AttributeValue {
     Text(Arc<str>),
     Number(u64),
 }
 
-impl From<&str> for Value {
-    fn from(text: &str) -> Value {
-        Value::Text(text.into())
+impl From<&str> for AttributeValue {
+    fn from(text: &str) -> AttributeValue {
+        AttributeValue::Text(text.into())
     }
 }
 
-impl From<u64> for Value {
-    fn from(number: u64) -> Value {
-        Value::Number(number)
+impl From<u64> for AttributeValue {
+    fn from(number: u64) -> AttributeValue {
+        AttributeValue::Number(number)
     }
 }
 
@@ -38,11 +38,11 @@ pub struct Span {
     /// The `tracestate` of the trace.
     pub state: Option<Arc<str>>,
     pub name: &'static str,
-    pub kind: Kind,
+    pub kind: SpanKind,
     /// Nanoseconds since 1970.
     pub start_ns: u64,
     pub end_ns: u64,
-    pub attributes: Vec<(&'static str, Value)>,
+    pub attributes: Vec<(&'static str, AttributeValue)>,
     /// Why the step failed.
     pub error: Option<String>,
 }

@@ -1,8 +1,11 @@
-//! [`Tracer`]: decides which calls are kept, and takes their spans.
+//! [`Tracer`]: decides which calls are traced, and queues their spans for export.
+//!
+//! The decision is made when a call ends. A call is *kept* if its trace was sampled or if it was slow, and spans are
+//! built only for kept calls.
 
 use crate::context::Context;
-use crate::ids::Ids;
-use crate::span::{Kind, Span, Value};
+use crate::ids::IdGenerator;
+use crate::span::{AttributeValue, Span, SpanKind};
 use seedlog_runtime::clock::{Instant, WallClock};
 use std::str::FromStr;
 use std::sync::Arc;
@@ -11,12 +14,12 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// How many groups of spans may wait for their export. A group has the spans that one node adds to one call.
-const WAITING_MAX: usize = 4096;
+const QUEUED_GROUPS_MAX: usize = 4096;
 
 /// Which calls are kept.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Sampling {
-    /// The share of the calls whose caller has no trace of its own.
+    /// The fraction of calls that is sampled, among those that arrive without a trace context.
     pub ratio: Ratio,
     /// A call that takes this long is kept in any case.
     pub slow: Duration,
@@ -43,11 +46,12 @@ impl Ratio {
     /// A trace is kept if the last 56 bits of its id, which are random, are less than this number. So all programs that
     /// use the same ratio keep the same traces.
     fn threshold(self) -> u64 {
-        (self.0 * RANDOM_BITS as f64) as u64
+        (self.0 * RANDOM_RANGE as f64) as u64
     }
 }
 
-const RANDOM_BITS: u64 = 1 << 56;
+/// The number of values that the 56 random bits of a trace id can take.
+const RANDOM_RANGE: u64 = 1 << 56;
 
 impl FromStr for Ratio {
     type Err = BadRatio;
@@ -61,12 +65,12 @@ impl FromStr for Ratio {
 /// Takes the spans of kept calls. Cheap to clone. The default keeps nothing and costs nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Tracer {
-    inner: Option<Arc<Inner>>,
+    inner: Option<Arc<TracerState>>,
 }
 
 #[derive(Debug)]
-struct Inner {
-    ids: Ids,
+struct TracerState {
+    ids: IdGenerator,
     threshold: u64,
     slow: Duration,
     spans: mpsc::Sender<Vec<Span>>,
@@ -88,17 +92,23 @@ pub struct Call {
 
 /// A call that is over and that the tracer keeps.
 #[derive(Debug, Clone)]
-pub struct Kept {
+pub struct KeptCall {
     pub call: Call,
     pub ended: Instant,
 }
 
 impl Tracer {
-    /// Also returns the receiver of the spans, in groups. If it is dropped, the tracer only counts the spans.
+    /// Returns a tracer and the receiver of its spans. If the receiver is dropped, all spans are counted as dropped.
     pub fn new(sampling: Sampling) -> (Tracer, mpsc::Receiver<Vec<Span>>) {
-        let (spans, receiver) = mpsc::channel(WAITING_MAX);
+        let (spans, receiver) = mpsc::channel(QUEUED_GROUPS_MAX);
         let Sampling { ratio, slow } = sampling;
-        let inner = Inner { ids: Ids::new(), threshold: ratio.threshold(), slow, spans, dropped: AtomicU64::new(0) };
+        let inner = TracerState {
+            ids: IdGenerator::new(),
+            threshold: ratio.threshold(),
+            slow,
+            spans,
+            dropped: AtomicU64::new(0),
+        };
         (Tracer { inner: Some(Arc::new(inner)) }, receiver)
     }
 
@@ -113,20 +123,20 @@ impl Tracer {
             Some(parent) => (Context { span_id: inner.ids.span(), ..parent }, parent.span_id),
             None => {
                 let trace_id = inner.ids.trace();
-                let sampled = (trace_id as u64) % RANDOM_BITS < inner.threshold;
+                let sampled = (trace_id as u64) % RANDOM_RANGE < inner.threshold;
                 (Context { trace_id, span_id: inner.ids.span(), sampled, state: None }, 0)
             }
         };
         Some(Call { context, parent_id, began, age: Duration::ZERO, waits: false })
     }
 
-    /// Decides whether the call is kept, now that it is over. The way back to the node that forwarded a call can make
-    /// it slow later, so half of the time is enough for a forwarded call.
-    pub fn end(&self, call: &Call, ended: Instant) -> Option<Kept> {
+    /// Ends a call, and returns it if it is kept. A forwarded call counts as slow at half the threshold, because it may
+    /// still become slow while its response travels back to the forwarding node.
+    pub fn end(&self, call: &Call, ended: Instant) -> Option<KeptCall> {
         let inner = self.inner.as_deref()?;
         let slow = if call.age.is_zero() { inner.slow } else { inner.slow / 2 };
         let is_slow = !call.waits && call.age + (ended - call.began) >= slow;
-        (call.context.sampled || is_slow).then(|| Kept { call: call.clone(), ended })
+        (call.context.sampled || is_slow).then(|| KeptCall { call: call.clone(), ended })
     }
 
     /// A new id for a span.
@@ -156,12 +166,12 @@ impl Tracer {
 }
 
 impl Call {
-    /// The same call, which had been in progress for `age` on another node.
-    pub fn aged(self, age: Duration) -> Call {
+    /// Records that the call had already run for `age` on the node that forwarded it.
+    pub fn with_age(self, age: Duration) -> Call {
         Call { age, ..self }
     }
 
-    /// The same call, whose caller asked the node to wait.
+    /// Marks the call as one that waits at the caller's request, so that it never counts as slow.
     pub fn waiting(self) -> Call {
         Call { waits: true, ..self }
     }
@@ -176,13 +186,13 @@ impl Call {
     }
 }
 
-impl Kept {
+impl KeptCall {
     /// The span of the whole call.
     pub fn span(
         &self,
         name: &'static str,
-        kind: Kind,
-        attributes: Vec<(&'static str, Value)>,
+        kind: SpanKind,
+        attributes: Vec<(&'static str, AttributeValue)>,
         error: Option<String>,
     ) -> Span {
         let wall = WallClock::now();
@@ -244,8 +254,8 @@ mod tests {
         let call = || tracer.begin(None, now).unwrap();
         assert!(tracer.end(&call(), now + 99 * MS).is_none());
         assert!(tracer.end(&call(), now + 100 * MS).is_some());
-        assert!(tracer.end(&call().aged(30 * MS), now + 20 * MS).is_some());
-        assert!(tracer.end(&call().aged(30 * MS), now + 19 * MS).is_none());
+        assert!(tracer.end(&call().with_age(30 * MS), now + 20 * MS).is_some());
+        assert!(tracer.end(&call().with_age(30 * MS), now + 19 * MS).is_none());
         assert!(tracer.end(&call().waiting(), now + 1000 * MS).is_none());
     }
 
@@ -255,7 +265,7 @@ mod tests {
         let call = tracer.begin(Some(parent(true)), clock::now()).unwrap();
         let context = call.context.clone();
         let kept = tracer.end(&call, clock::now() + MS).unwrap();
-        let span = kept.span("Produce", Kind::Server, vec![], None);
+        let span = kept.span("Produce", SpanKind::Server, vec![], None);
         assert_eq!((span.trace_id, span.parent_id, span.state.as_deref()), (7, 8, Some("a=1")));
         assert_eq!((span.span_id, context.trace_id), (context.span_id, 7));
         assert!(span.span_id != 8 && span.end_ns - span.start_ns >= 1_000_000);
@@ -265,8 +275,8 @@ mod tests {
     fn what_nobody_takes_is_dropped_and_counted() {
         let (tracer, mut spans) = tracer("1");
         let call = tracer.begin(None, clock::now()).unwrap();
-        let span = tracer.end(&call, clock::now()).unwrap().span("Produce", Kind::Server, vec![], None);
-        for _ in 0..WAITING_MAX {
+        let span = tracer.end(&call, clock::now()).unwrap().span("Produce", SpanKind::Server, vec![], None);
+        for _ in 0..QUEUED_GROUPS_MAX {
             tracer.export(vec![span.clone()]);
         }
         assert_eq!(tracer.dropped(), 0);

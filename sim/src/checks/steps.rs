@@ -4,7 +4,7 @@
 //!
 //! A node considers an entry durable only if it has synced the entry, even after a truncation of its log.
 
-use seedlog_raft::{Action, Observation, Step};
+use seedlog_raft::{Observation, TraceEvent, TraceEventKind};
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
@@ -34,21 +34,21 @@ impl Steps {
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(&mut self, node: &Observation, steps: &[Step], end: u64) -> Result<(), String> {
+    pub fn see(&mut self, node: &Observation, steps: &[TraceEvent], end: u64) -> Result<(), String> {
         let me = node.node_id;
         let life = self.nodes.entry(me).or_default();
         life.has_gap |= end - life.next > steps.len() as u64;
         life.next = end;
-        for Step { action, last, .. } in steps {
+        for TraceEvent { action, last, .. } in steps {
             match action {
-                Action::Sync => drop(life.durable.insert(me, *last)),
+                TraceEventKind::Sync => drop(life.durable.insert(me, *last)),
                 // Heartbeats and entries have streams of their own, so an older response may come later.
-                Action::Replicate { peer } => {
+                TraceEventKind::Replicate { peer } => {
                     let known = life.durable.entry(*peer).or_insert(*last);
                     *known = (*known).max(*last);
                 }
-                Action::Apply if !life.has_gap => life.check_applied(node, *last)?,
-                Action::Apply | Action::Write | Action::Commit => {}
+                TraceEventKind::Apply if !life.has_gap => life.check_applied(node, *last)?,
+                TraceEventKind::Apply | TraceEventKind::Write | TraceEventKind::Commit => {}
             }
         }
         life.check_durable(node)
@@ -102,11 +102,11 @@ mod tests {
     use super::*;
     use seedlog_runtime::clock::Instant;
 
-    const SYNC: Action = Action::Sync;
-    const APPLY: Action = Action::Apply;
+    const SYNC: TraceEventKind = TraceEventKind::Sync;
+    const APPLY: TraceEventKind = TraceEventKind::Apply;
 
-    fn answer(peer: u64) -> Action {
-        Action::Replicate { peer }
+    fn answer(peer: u64) -> TraceEventKind {
+        TraceEventKind::Replicate { peer }
     }
 
     /// Node 1 leads term 2, with three voters since entry 1-1.
@@ -134,15 +134,15 @@ mod tests {
         }
     }
 
-    fn sees(node: &Observation, steps: &[(Action, u64)]) -> Result<(), String> {
+    fn sees(node: &Observation, steps: &[(TraceEventKind, u64)]) -> Result<(), String> {
         let now = Instant::default();
-        let step = |(action, index): &(Action, u64)| Step {
+        let step = |(action, index): &(TraceEventKind, u64)| TraceEvent {
             action: *action,
             last: EntryId { term: 2, index: *index },
             began: now,
             ended: now,
         };
-        let steps: Vec<Step> = steps.iter().map(step).collect();
+        let steps: Vec<TraceEvent> = steps.iter().map(step).collect();
         Steps::default().see(node, &steps, steps.len() as u64)
     }
 

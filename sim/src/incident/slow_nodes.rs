@@ -6,7 +6,7 @@ use madsim::time::{Instant, sleep};
 use prost::Message as _;
 use rand::RngExt as _;
 use seedlog_api::raft_v1::AppendRequest;
-use seedlog_broker::Obstacle;
+use seedlog_broker::CleanerObstacle;
 use seedlog_client::Cluster;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::{Task, sim};
@@ -101,7 +101,8 @@ async fn catch_up(stage: &Stage, node: &Node, wait_max: Duration) -> Checked<boo
         let leader = stage.leader()?;
         let wanted_index = leader.node().monitor().status().applied_index;
         sleep(LAG_MAX).await;
-        was_named |= leader.status().held_back().is_some_and(|it| matches!(it.obstacle, Obstacle::Member { .. }));
+        was_named |=
+            leader.status().held_back().is_some_and(|it| matches!(it.obstacle, CleanerObstacle::Member { .. }));
 
         // Readiness is not enough: it tolerates a number of missing entries, however old or large they are.
         let members = leader.node().monitor().status().members;

@@ -235,7 +235,7 @@ impl Model {
                     let generation = found.generation();
                     let offset_of = |id| expected.offsets.get(&self.partitions[id].name);
                     generation.number == expected.generation
-                        && generation.present().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
+                        && generation.present_members().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
                         && found.pending_partitions().count() == expected.pending.len()
                         && found.offsets.len() == expected.offsets.len()
                         && found.offsets.iter().all(|(id, committed)| offset_of(id) == Some(&committed.offset))

@@ -30,7 +30,7 @@ pub use versions::Versions;
 
 use crate::histories::Place;
 use seedlog_log::WrittenEntry;
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::refusal::{BadGroup, Refusal};
 use seedlog_state::topics::{PartitionId, TopicId};
 use seedlog_state::{Command, Outcome};
@@ -131,8 +131,8 @@ impl Model {
         }
 
         match (entry.kind, outcome) {
-            (Kind::Records, Outcome::Appended { .. }) => self.append(&proposed.written),
-            (Kind::Command, outcome) => {
+            (EntryKind::Records, Outcome::Appended { .. }) => self.append(&proposed.written),
+            (EntryKind::Command, outcome) => {
                 if !matches!(outcome, Outcome::Refused(_)) {
                     self.run(Command::decode(&entry.payload).expect("the node has decoded it"), proposed)?;
                 }

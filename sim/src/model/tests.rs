@@ -18,12 +18,12 @@ impl Log {
     fn new() -> Log {
         let mut log = Log { fold: Checkpoint::default(), model: Model::new(u64::MAX) };
         for value in ["a", "b", "c"] {
-            log.commit(Kind::Records, Append::from(vec![value.into()]).encode().to_vec());
+            log.commit(EntryKind::Records, Append::from(vec![value.into()]).encode().to_vec());
         }
         log
     }
 
-    fn commit(&mut self, kind: Kind, payload: Vec<u8>) {
+    fn commit(&mut self, kind: EntryKind, payload: Vec<u8>) {
         let previous = self.fold.last;
         let index = self.fold.next_index();
         let payload = prost::bytes::Bytes::from(payload).into();
@@ -37,7 +37,7 @@ impl Log {
     }
 
     fn with(mut self, command: Command) -> Model {
-        self.commit(Kind::Command, command.encode().to_vec());
+        self.commit(EntryKind::Command, command.encode().to_vec());
         self.model
     }
 }

@@ -3,7 +3,9 @@
 use super::{Committed, Mismatch, Model, Partition};
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::topics::PartitionId;
-use seedlog_state::transactions::{Ending, ProducerEpoch, Ranges, TransactionChange, Transactions};
+use seedlog_state::transactions::{
+    ProducerEpoch, TransactionChange, TransactionEnding, TransactionRanges, Transactions,
+};
 use seedlog_state::{Outcome, State};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +92,7 @@ impl Model {
             }
             TransactionChange::End { producer, ending, .. } => {
                 self.current(name, producer)?;
-                self.end(name, if ending == Ending::Commit { Cause::Commit } else { Cause::Abort }, index);
+                self.end(name, if ending == TransactionEnding::Commit { Cause::Commit } else { Cause::Abort }, index);
             }
         }
 
@@ -214,7 +216,7 @@ impl Partition {
     }
 
     /// The nodes must know each aborted record for as long as they store it.
-    fn compare_ranges(&self, stable_end: u64, ranges: Option<&Ranges>) -> Result<(), Mismatch> {
+    fn compare_ranges(&self, stable_end: u64, ranges: Option<&TransactionRanges>) -> Result<(), Mismatch> {
         if stable_end != self.stable_end() {
             let what = format!("is the stable end of the nodes, expected {}", self.stable_end());
             return Err(self.mismatch("atomic", stable_end, &what));

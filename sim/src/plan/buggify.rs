@@ -19,7 +19,7 @@ pub fn points(nodes: u32) -> impl Iterator<Item = &'static str> {
 }
 
 fn of(nodes: u32) -> impl Iterator<Item = &'static Point> {
-    POINTS.iter().filter(move |point| nodes > 1 || !point.needs_several)
+    POINTS.iter().filter(move |point| nodes > 1 || !point.needs_several_nodes)
 }
 
 /// Each point draws from its own stream, and most of them stay off.

@@ -37,7 +37,7 @@ impl Limits {
             _ => Ok(()),
         };
         within("bytes of producers", state.producers.bytes(), self.producer_bytes)?;
-        within("ranges", state.topics.ranges(), self.ranges)?;
+        within("ranges", state.topics.range_count(), self.ranges)?;
         within("bytes of transactional ids", state.transactions.bytes(), self.transaction_bytes)?;
         within("groups", state.groups.len(), self.groups)?;
         within("bytes of groups", state.groups.bytes(), if self.groups > 0 { Limits::GROUP_BYTES } else { 0 })

@@ -38,7 +38,7 @@ pub enum Point {
 
 /// Where the simulation triggers a point.
 pub enum Where {
-    Disk(disk::Place),
+    Disk(disk::OperationFilter),
     /// The responses to these methods.
     Answer(&'static [&'static str]),
 }
@@ -66,7 +66,7 @@ impl Point {
     }
 
     pub fn place(self) -> Where {
-        let disk = |operation, path_suffix| Where::Disk(disk::Place { operation, path_suffix });
+        let disk = |operation, path_suffix| Where::Disk(disk::OperationFilter { operation, path_suffix });
         match self {
             Point::StoreSync => disk("sync", ".store"),
             Point::StateSync => disk("sync", ".state.tmp"),

@@ -101,7 +101,7 @@ impl Supervisor {
     /// Counts the entries that a start fetched for its repair.
     pub(super) fn see_repaired(&mut self, at: usize) {
         let agent = self.world.agent(self.nodes[at].machine.number);
-        if let Some(entries) = agent.and_then(|agent| agent.node().monitor().repaired()) {
+        if let Some(entries) = agent.and_then(|agent| agent.node().monitor().startup_repaired_entries()) {
             self.world.fired("repaired");
             let excused = self.nodes[at].is_excused();
             self.check_repair_was_needed(at, excused, entries as u64);

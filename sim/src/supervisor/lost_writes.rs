@@ -135,7 +135,7 @@ impl Supervisor {
                 return self.world.complain("recovery", what);
             }
             self.world.fired("lost_writes_noticed");
-        } else if node.monitor().is_tail_lost() || node.monitor().repaired().is_some() {
+        } else if node.monitor().is_tail_lost() || node.monitor().startup_repaired_entries().is_some() {
             self.world.fired("end_repaired");
         } else if seen.last < Some(last) || seen.durable_end <= last.index {
             return;

@@ -29,7 +29,7 @@ impl Supervisor {
         let disk = Arc::new(SimDisk::new(self.plan.seed));
         drop(machine.spawn_boxed(async move {
             match Agent::start(config, disk).await {
-                Ok(agent) if agent.node().membership().committed_member().await.is_ok() => {
+                Ok(agent) if agent.node().membership().wait_until_committed_member().await.is_ok() => {
                     world.complain("gossip", format!("a second machine with the name of node {number} is a member"));
                 }
                 _ => world.fired("namesake_refused"),

@@ -3,7 +3,7 @@
 use super::{Action, Armed, Supervisor};
 use crate::machine::Signal;
 use crate::plan::{At, Point, Where};
-use seedlog_runtime::sim::{self, Moment};
+use seedlog_runtime::sim::{self, CrashTiming};
 
 impl Supervisor {
     pub(super) fn crash_at_point(
@@ -23,7 +23,7 @@ impl Supervisor {
             }
             Where::Answer(methods) => {
                 node.armed_answer = Some(armed);
-                let moment = if when == At::After { Moment::After } else { Moment::Before };
+                let moment = if when == At::After { CrashTiming::After } else { CrashTiming::Before };
                 let down = node.machine.signal();
                 sim::crash_at_answer(node.machine.id, methods, skip, moment, move || down(Signal::AnswerDown));
             }

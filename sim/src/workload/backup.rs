@@ -4,7 +4,7 @@
 use super::*;
 use crate::history::{Copied, Replica};
 use rand::Rng as _;
-use seedlog_backup::{Error as BackupError, Taken, Target};
+use seedlog_backup::{BackupSummary, Error as BackupError, Target};
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::disk::sim::CrashAt;
 use seedlog_runtime::rng::keyed;
@@ -117,7 +117,7 @@ fn target(disk: SimDisk) -> Target {
     Target::directory(Arc::new(disk), Path::new(DIR))
 }
 
-async fn take(disk: SimDisk, mut caller: Caller) -> Result<Taken, BackupError> {
+async fn take(disk: SimDisk, mut caller: Caller) -> Result<BackupSummary, BackupError> {
     seedlog_backup::take(&mut target(disk), caller.client(), |_, _| {}).await
 }
 
@@ -130,7 +130,7 @@ fn find(topics: &[TopicInfo], place: Place) -> Option<&PartitionState> {
 }
 
 /// `acked`: each partition had all records before this offset when the backup began.
-fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<Taken, BackupError>) {
+fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<BackupSummary, BackupError>) {
     world.event(format!("the backup has new records: {:?}", taken.as_ref().map(|taken| taken.new_records)));
     match taken {
         Ok(taken) if taken.is_confirmed => {
@@ -170,7 +170,7 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
     world.lock().history.lists.push((owner.to_owned(), list.collect()));
     blocking(move || {
         let log = seedlog_log::open(disk, Path::new(RESTORED), seedlog_log::Config::default());
-        let seedlog_log::Opened { reader, writer, .. } = log.map_err(|error| error.to_string())?;
+        let seedlog_log::OpenedLog { reader, writer, .. } = log.map_err(|error| error.to_string())?;
         changelog::copies::check_restored(&world, &reader, &writer.state().topics);
         for place in world.living() {
             let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {

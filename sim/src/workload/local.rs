@@ -76,7 +76,7 @@ pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
             while offset < end {
                 match partition.read(offset, 256, 1 << 20).await {
                     Ok(read) => offset = read.next_offset,
-                    Err(ReadError::Log(error)) if error.index_at().is_some() => {
+                    Err(ReadError::Log(error)) if error.damaged_index().is_some() => {
                         let what = format!("node {number} cannot read its log after a repair: {error}");
                         return world.complain("recovery", what);
                     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::model::Committed;
 use rand::seq::IteratorRandom as _;
-use seedlog_backup::{Error as BackupError, Target, Until};
+use seedlog_backup::{Error as BackupError, RestorePoint, Target};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use seedlog_runtime::rng::keyed;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<()
     let Some(last) = chosen else { return Ok(()) };
 
     restore_until(target, world, &last, after(place, &last)).await?;
-    restore_until(target, world, &last, Until::Time(last.record.append_time_ms.cast_unsigned() + 1)).await?;
+    restore_until(target, world, &last, RestorePoint::Time(last.record.append_time_ms.cast_unsigned() + 1)).await?;
     Ok(())
 }
 
@@ -46,20 +46,29 @@ async fn restore_inside_a_pass(target: &mut Target, world: &World) -> Result<(),
     Ok(())
 }
 
-fn after(place: Place, last: &Committed) -> Until {
-    Until::Offset { topic: place.topic.to_owned(), partition: Some(place.partition), offset: last.record.offset + 1 }
+fn after(place: Place, last: &Committed) -> RestorePoint {
+    RestorePoint::Offset {
+        topic: place.topic.to_owned(),
+        partition: Some(place.partition),
+        offset: last.record.offset + 1,
+    }
 }
 
 /// Returns whether the backup covers this point.
-async fn restore_until(target: &mut Target, world: &World, last: &Committed, until: Until) -> Result<bool, Failure> {
+async fn restore_until(
+    target: &mut Target,
+    world: &World,
+    last: &Committed,
+    until: RestorePoint,
+) -> Result<bool, Failure> {
     let is_restored = |it: &&Committed| match until {
-        Until::Time(_) => it.record.append_time_ms <= last.record.append_time_ms,
+        RestorePoint::Time(_) => it.record.append_time_ms <= last.record.append_time_ms,
         _ => it.appended_index <= last.appended_index,
     };
 
     // A backup has gaps where the log was purged first, and a wrong clock makes times useless.
     let may_refuse =
-        world.is_purged(last.appended_index) || (matches!(until, Until::Time(_)) && world.had_a_wrong_clock());
+        world.is_purged(last.appended_index) || (matches!(until, RestorePoint::Time(_)) && world.had_a_wrong_clock());
     let plan = match seedlog_backup::plan(target, Some(until.clone())).await {
         Err(BackupError::NotCovered { .. }) if may_refuse => return Ok(false),
         plan => plan?,
@@ -71,7 +80,7 @@ async fn restore_until(target: &mut Target, world: &World, last: &Committed, unt
 
     let topics = &log.writer.state().topics;
     changelog::copies::check_restored(world, &log.reader, topics);
-    if let Until::Offset { .. } = until {
+    if let RestorePoint::Offset { .. } = until {
         kafka::transactions::copies::check_restored(world, &log.reader, log.writer.state(), last.appended_index);
     }
     for place in world.living() {

@@ -266,7 +266,7 @@ async fn a_voter_whose_gossip_is_cut_is_removed_only_when_raft_does_not_hear_it_
     until("four voters", || voters(&first) == 4).await;
 
     keys.send(GossipKeys::new(vec![[1; 32]]));
-    let gone = || first.gossip()?.members().borrow().get(fourth.identity().node_id)?.gone();
+    let gone = || first.gossip()?.members().borrow().get(fourth.identity().node_id)?.gone_since();
     until("the grace period is long over", || gone().is_some_and(|since| since.elapsed() > 3 * grace)).await;
     assert_eq!(voters(&first), 4);
     fourth.shutdown().await;

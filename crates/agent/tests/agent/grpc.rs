@@ -9,7 +9,7 @@ use seedlog_api::v1::{
     ConsumeRequest, ConsumeResponse, GetServersRequest, Header, ProduceRequest, ProduceResponse, Record, Role, Start,
 };
 use seedlog_broker::Partition;
-use seedlog_raft::ProduceError;
+use seedlog_raft::ProposeError;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
@@ -322,7 +322,7 @@ async fn changes_of_topics_and_trims_leave_a_part_of_the_reserve() {
     Partition::of_default_topic(&node).produce(vec![vec![0].into()]).await.unwrap();
     let set = || Command::SetTopic { topic: 0, change: Default::default() };
     let trim = || Command::Trim(vec![(0, 1)]);
-    let is_refused = async |command| matches!(node.submit_command(command).await, Err(ProduceError::DiskFull { .. }));
+    let is_refused = async |command| matches!(node.submit_command(command).await, Err(ProposeError::DiskFull { .. }));
     for (sixteenths, refused) in [(4, [false, false]), (3, [true, false]), (2, [true, true])] {
         let free_bytes = (64 << 20) / 16 * sixteenths;
         disk.set_space_bytes(Some(disk.used_bytes() + free_bytes));

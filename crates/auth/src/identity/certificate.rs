@@ -46,14 +46,14 @@ impl Identity {
             _ => None,
         });
 
-        let subject = match only("SPIFFE IDs", spiffe)? {
+        let subject = match at_most_one("SPIFFE IDs", spiffe)? {
             Some(id) => id,
             None => {
                 let common = certificate.subject().iter_common_name().map(|name| name.as_str());
                 let common: Result<Vec<&str>, _> = common.collect();
                 let common =
                     common.map_err(|error| unreadable(format!("its common name is not valid text: {error}")))?;
-                only("common names", common.into_iter())?.unwrap_or_default()
+                at_most_one("common names", common.into_iter())?.unwrap_or_default()
             }
         };
 
@@ -69,7 +69,11 @@ impl Identity {
     }
 }
 
-fn only<'a>(what: &'static str, found: impl Iterator<Item = &'a str>) -> Result<Option<&'a str>, BadCertificate> {
+/// Returns the single name in `found`, if any, and fails if there are several. `what` names them in the error.
+fn at_most_one<'a>(
+    what: &'static str,
+    found: impl Iterator<Item = &'a str>,
+) -> Result<Option<&'a str>, BadCertificate> {
     match &found.collect::<Vec<_>>()[..] {
         [] => Ok(None),
         [one] => Ok(Some(one)),

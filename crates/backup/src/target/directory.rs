@@ -1,4 +1,5 @@
-//! A backup in a directory, such as a mounted disk.
+//! Stores a backup in a directory, for example on a mounted disk. Files are replaced atomically, and a lock file keeps
+//! out concurrent backups. The methods are documented on [`Target`](super::Target).
 
 use crate::error::Error;
 use bytes::Bytes;
@@ -29,7 +30,7 @@ impl Directory {
 
         let lock = locked.map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => Error::Busy { target: self.dir.display().to_string() },
-            _ => failed("write to", &self.dir, error),
+            _ => file_error("write to", &self.dir, error),
         })?;
         self.lock = Some(lock);
         Ok(())
@@ -40,7 +41,7 @@ impl Directory {
         let path = self.dir.join(file);
         blocking(move || match read(&*disk, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            bytes => bytes.map(Some).map_err(|error| failed("read", &path, error)),
+            bytes => bytes.map(Some).map_err(|error| file_error("read", &path, error)),
         })
         .await
     }
@@ -49,12 +50,12 @@ impl Directory {
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         blocking(move || {
-            let files = disk.list(&dir).map_err(|error| failed("list", &dir, error))?;
+            let files = disk.list(&dir).map_err(|error| file_error("list", &dir, error))?;
             let mut sizes = BTreeMap::new();
             for file in files.into_iter().filter(|file| file.ends_with(suffix)) {
                 let path = dir.join(&file);
                 let size = disk.open(&path, OpenMode::Read).and_then(|opened| opened.len());
-                let size = size.map_err(|error| failed("read", &path, error))?;
+                let size = size.map_err(|error| file_error("read", &path, error))?;
                 sizes.insert(file, size);
             }
             Ok(sizes)
@@ -66,18 +67,18 @@ impl Directory {
         let disk = self.disk.clone();
         let path = self.dir.join(file);
         blocking(move || {
-            atomic_file::replace_bytes(&*disk, &path, &bytes).map_err(|error| failed("write", &path, error))
+            atomic_file::replace_bytes(&*disk, &path, &bytes).map_err(|error| file_error("write", &path, error))
         })
         .await
     }
 }
 
-fn failed(what: &'static str, path: &Path, error: io::Error) -> Error {
+fn file_error(what: &'static str, path: &Path, error: io::Error) -> Error {
     Error::File { what, file: path.display().to_string(), error: error.into() }
 }
 
 fn read(disk: &dyn Disk, path: &Path) -> io::Result<Bytes> {
-    // A check must see what a restore on another day would read.
+    // Evict the file from the page cache, so that verification sees what is really on the disk.
     disk.forget_cached(path);
     let file = disk.open(path, OpenMode::Read)?;
     let mut bytes = vec![0; file.len()? as usize];

@@ -1,4 +1,4 @@
-//! Where a backup is: a directory, or with the feature `bucket` also an S3-compatible bucket.
+//! The storage that holds a backup: a directory or, with the feature `bucket`, an S3-compatible bucket.
 //!
 //! A file becomes visible only as a whole, and is durable then. Only one backup at a time can replace the manifest: a
 //! directory is locked, and a bucket compares the version of the manifest.
@@ -40,7 +40,7 @@ impl Target {
     }
 
     /// The full name of a file, for messages.
-    pub fn shown(&self, file: &str) -> String {
+    pub fn full_name(&self, file: &str) -> String {
         format!("{self}/{file}")
     }
 

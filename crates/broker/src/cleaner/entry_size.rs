@@ -1,15 +1,21 @@
-//! The size of the entries that relocation and compaction write.
+//! Chooses the size of the entries that relocation and compaction write.
+//!
+//! Small entries delay producers less, but each entry adds an extent, and the number of extents is limited.
 
 use seedlog_raft::{NodeConfig, payload_bytes_max};
 use seedlog_runtime::buggify;
 use seedlog_state::cleaner::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, RELOCATION_TARGET_BYTES_MIN};
 
-/// A follower that has not said that it is full has room for this many bytes.
+/// Returns the maximum bytes to write in one step. This is small enough to fit on any follower that has not reported a
+/// full disk.
 pub(crate) fn step_bytes_max(config: &NodeConfig) -> u64 {
     (config.reserve_bytes / 8).max(4 << 10).min(config.in_flight_bytes_max as u64 / 2)
 }
 
-/// The bytes of frames for one entry, if the log has this many `extents` and `live_bytes`.
+/// Returns the target size of one entry's frames, given the current number of `extents` and the log's `live_bytes`.
+///
+/// The size is chosen so that all live bytes would take a quarter of the extent limit. Once more than half of that
+/// limit is in use, entries are as large as possible.
 pub(crate) fn entry_bytes(config: &NodeConfig, extents: usize, live_bytes: u64) -> u64 {
     if buggify!("small_relocation") {
         return 1;
@@ -17,8 +23,8 @@ pub(crate) fn entry_bytes(config: &NodeConfig, extents: usize, live_bytes: u64) 
 
     let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
     let extents_max = config.limits.extents;
-    let is_crowded = extents > extents_max / 2;
-    let wanted = if is_crowded {
+    let are_extents_scarce = extents > extents_max / 2;
+    let wanted = if are_extents_scarce {
         entry_max
     } else {
         (live_bytes / (extents_max as u64).div_ceil(4)).max(RELOCATION_TARGET_BYTES_MIN)

@@ -1,16 +1,17 @@
-//! [`HeldBack`]: why relocation cannot free disk space.
+//! [`HeldBackSpace`]: tells operators why relocation and compaction cannot free disk space.
 
-/// The leader cannot free disk space now.
+/// Disk space that the leader cannot free at the moment, and the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HeldBack {
-    pub obstacle: Obstacle,
+pub struct HeldBackSpace {
+    pub obstacle: CleanerObstacle,
+    /// The bytes in the log that no partition needs any more.
     pub dead_bytes: u64,
-    /// The topics whose records are in the way, the largest first.
+    /// The topics whose records prevent the purge, largest first.
     pub topics: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum CleanerObstacle {
     /// The disk is full, and nearly all records are live.
     AllLive,
     /// A disk has no room for the live records of the oldest segment.

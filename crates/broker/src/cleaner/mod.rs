@@ -1,5 +1,8 @@
-//! The leader's task that rewrites records: `relocation.rs` frees old segments, and `compaction/` removes overwritten
-//! records. They take turns, because a compaction makes the state machine refuse the relocations that are in progress.
+//! The cleaner: the leader's task that rewrites records to free disk space.
+//!
+//! `relocation.rs` moves live records out of old segments, and `compaction/` removes overwritten records. The two
+//! alternate in one task, because a compaction entry makes the state machine refuse any relocation of the same
+//! partition that is in progress.
 
 pub(crate) mod compaction;
 pub(crate) mod entry_size;
@@ -7,13 +10,13 @@ pub(crate) mod held_back;
 pub(crate) mod relocation;
 
 use crate::cleaner::compaction::Compactor;
-use crate::cleaner::relocation::{Relocator, Step};
+use crate::cleaner::relocation::{RelocationOutcome, Relocator};
 use crate::status::BrokerStatus;
-use seedlog_raft::{Leading, Node};
+use seedlog_raft::{KnownLeader, Node};
 use seedlog_runtime::{clock, select};
 use std::sync::Arc;
 
-/// The caller drops this future when the node stops.
+/// Runs the cleaner whenever this node is the leader. Never returns; the caller drops the future when the node stops.
 pub async fn run(node: Node, status: Arc<BrokerStatus>) {
     let mut freed = node.watch_freed();
     let mut relocator = Relocator::new(node.clone());
@@ -21,7 +24,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
 
     loop {
         drop(freed.borrow_and_update());
-        let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
+        let leads = node.known_leader() == KnownLeader::ThisNode && node.monitor().is_ready();
         if !leads {
             status.held_back.send(None);
             relocator.forget_live_bytes();
@@ -42,20 +45,20 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
     }
 }
 
-/// Returns whether there was work.
+/// Runs one relocation step, and then gives compaction a time slice. Returns whether either had work.
 async fn take_turns(node: &Node, status: &BrokerStatus, relocator: &mut Relocator, compactor: &mut Compactor) -> bool {
     let began = clock::now();
     let step = relocator.step(compactor).await.unwrap_or_else(|error| {
         tracing::debug!(%error, "cannot relocate records now; trying again");
-        Step::Idle(None)
+        RelocationOutcome::Idle(None)
     });
-    let has_relocated = matches!(step, Step::Relocated);
-    let held_back = if let Step::Idle(held_back) = step { held_back } else { None };
+    let has_relocated = matches!(step, RelocationOutcome::Relocated);
+    let held_back = if let RelocationOutcome::Idle(held_back) = step { held_back } else { None };
     status.held_back.send(held_back.or_else(|| compactor.held_back()).or_else(|| relocator.oversize()));
 
     // While both have work, each gets about half of the time.
-    let turn = if has_relocated { began.elapsed() } else { node.config().retention_check };
-    let has_compacted = compactor.work_for(turn).await;
+    let time_slice = if has_relocated { began.elapsed() } else { node.config().retention_check };
+    let has_compacted = compactor.work_for(time_slice).await;
     if has_compacted {
         relocator.forget_live_bytes();
     }

@@ -1,12 +1,15 @@
-//! Runs the coordinator of the consumer groups while this node leads and is ready. The crate `groups` has the rules.
+//! The task that drives the consumer group coordinator while this node is the leader.
+//!
+//! The [`Coordinator`] itself does no I/O. This task passes it requests, timer ticks and the results of proposals, and
+//! carries out the actions that it returns. Each Raft term gets a new coordinator.
 
-use crate::groups::queue::{Queue, Queued, Reply};
+use crate::groups::queue::{CoordinatorQueue, QueuedRequest, ReplySender};
 use crate::status::BrokerStatus;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use seedlog_groups::{Action, Coordinator, Event, Proposed, Request, Response};
-use seedlog_raft::{Leading, Node, ProduceError, ReadError};
+use seedlog_groups::{Action, Coordinator, Event, ProposalResult, Request, Response};
+use seedlog_raft::{KnownLeader, Node, ProposeError, ReadError};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{probe, select};
 use seedlog_state::groups::GroupChange;
@@ -16,35 +19,43 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-const TICK: Duration = Duration::from_millis(100);
-/// If the task has not run for longer, the process was paused, and heard no heartbeats. The rest of the pause does not
-/// count for the sessions.
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// The most that the coordinator's clock advances between two events. A longer gap means that the process was paused
+/// and could not receive heartbeats, which must not expire the members' sessions.
 const PAUSE_COUNTED_MAX: Duration = Duration::from_millis(400);
 
 /// The coordinator of one term.
-struct Running {
+struct TermCoordinator {
     term: u64,
-    coordinator: Coordinator<Reply>,
-    proposals: FuturesUnordered<BoxFuture<'static, Event<Reply>>>,
-    /// The time of the coordinator, and when it was read.
+    coordinator: Coordinator<ReplySender>,
+    proposals: FuturesUnordered<BoxFuture<'static, Event<ReplySender>>>,
+    /// The coordinator's own clock, which starts at zero and skips long pauses.
     now: Duration,
-    read_at: Instant,
+    clock_read_at: Instant,
 }
 
+/// Passes a request to this node's coordinator, and waits for the response.
+///
 /// # Errors
 /// If this node does not lead, or stops leading before the response.
-pub(super) async fn coordinate_here(node: &Node, queue: &Queue, request: Request) -> Result<Response, ReadError> {
+pub(super) async fn coordinate_here(
+    node: &Node,
+    queue: &CoordinatorQueue,
+    request: Request,
+) -> Result<Response, ReadError> {
     check_join_is_fresh(node, &request)?;
     let pending = queue.push(request)?;
     let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
-    if response.makes_the_member_join() {
-        // A leader that was cut off sees all sessions end. Its refusals would start a rebalance at the next leader.
-        node.read_log_id_here().await?;
+    if response.forces_rejoin() {
+        // Confirm the leadership first. A partitioned leader sees all sessions expire, and its errors would cause a
+        // needless rebalance on the next leader.
+        node.confirm_leadership().await?;
     }
     Ok(response)
 }
 
-/// A stale join would start a rebalance, or fence the next instance of a static member.
+/// Refuses a join request that may be stale, because it would start a rebalance or fence the next instance of a static
+/// member.
 pub(super) fn check_join_is_fresh(node: &Node, request: &Request) -> Result<(), ReadError> {
     if matches!(request, Request::Join(..)) && node.check_request_is_fresh().is_err() {
         return Err(ReadError::NotLeader { leader: None });
@@ -54,13 +65,13 @@ pub(super) fn check_join_is_fresh(node: &Node, request: &Request) -> Result<(), 
 
 /// The term, if this node leads and has applied all entries of earlier leaders.
 fn coordinated_term(node: &Node) -> Option<u64> {
-    let leads = node.leader_now() == Leading::ThisNode && node.monitor().is_ready();
+    let leads = node.known_leader() == KnownLeader::ThisNode && node.monitor().is_ready();
     node.progress().now().last.filter(|_| leads).map(|last| last.term)
 }
 
-/// The caller drops this future when the node stops.
-pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::UnboundedReceiver<Queued>) {
-    let mut running: Option<Running> = None;
+/// Runs the coordinator's event loop. Never returns; the caller drops the future when the node stops.
+pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
+    let mut running: Option<TermCoordinator> = None;
     let mut tick_at = clock::now();
     loop {
         let is_idle = running.as_ref().is_none_or(|running| running.coordinator.is_idle());
@@ -75,14 +86,15 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::Unbo
             Some((request, _)) = requests.recv() => request,
         };
         if matches!(event, Event::Tick) {
-            tick_at = clock::now() + TICK;
+            tick_at = clock::now() + TICK_INTERVAL;
         }
 
         let term = coordinated_term(&node);
         if running.as_ref().map(|running| running.term) != term {
-            running = term.map(|term| Running::new(&node, term));
+            running = term.map(|term| TermCoordinator::new(&node, term));
             *status.waiting_for_joins.lock() = Default::default();
-            if matches!(event, Event::Proposed { .. }) {
+            // The proposal belonged to the previous term's coordinator.
+            if matches!(event, Event::ProposalFinished { .. }) {
                 continue;
             }
         }
@@ -92,24 +104,30 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::Unbo
     }
 }
 
-impl Running {
-    fn new(node: &Node, term: u64) -> Running {
+impl TermCoordinator {
+    fn new(node: &Node, term: u64) -> TermCoordinator {
         let coordinator = Coordinator::new(&node.monitor().state().groups, node.config().limits);
-        Running { term, coordinator, proposals: FuturesUnordered::new(), now: Duration::ZERO, read_at: clock::now() }
+        TermCoordinator {
+            term,
+            coordinator,
+            proposals: FuturesUnordered::new(),
+            now: Duration::ZERO,
+            clock_read_at: clock::now(),
+        }
     }
 
-    fn handle(&mut self, node: &Node, status: &BrokerStatus, event: Event<Reply>) {
-        let read_at = std::mem::replace(&mut self.read_at, clock::now());
-        self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
+    fn handle(&mut self, node: &Node, status: &BrokerStatus, event: Event<ReplySender>) {
+        let clock_read_at = std::mem::replace(&mut self.clock_read_at, clock::now());
+        self.now += (self.clock_read_at - clock_read_at).min(PAUSE_COUNTED_MAX);
         let actions = self.coordinator.handle(self.now, &node.monitor().state(), event);
         probe(|| self.coordinator.check_invariants());
         *status.waiting_for_joins.lock() = self.coordinator.waiting_for_joins();
         for action in actions {
             match action {
-                // The member may be gone.
+                // Sending fails if the member has disconnected, which is harmless.
                 Action::Respond(reply, response) => drop(reply.send(response)),
                 Action::Propose { group, change } => self.proposals.push(propose(node.clone(), group, change).boxed()),
-                Action::Removed { group, member, reason } => {
+                Action::LogRemoval { group, member, reason } => {
                     tracing::warn!(group, member, "removed a member: {reason}")
                 }
             }
@@ -117,7 +135,7 @@ impl Running {
     }
 }
 
-async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply> {
+async fn propose(node: Node, group: String, change: GroupChange) -> Event<ReplySender> {
     if let GroupChange::BeginGeneration(next) = &change {
         tracing::debug!(group, generation = next.number, members = next.members.len(), "starting a new generation");
     }
@@ -128,14 +146,14 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<Reply>
     };
 
     let result = match outcome {
-        Ok(Outcome::Refused(Refusal::Group(refusal))) | Err(ProduceError::Refused(Refusal::Group(refusal))) => {
-            Proposed::Refused(refusal)
+        Ok(Outcome::Refused(Refusal::Group(refusal))) | Err(ProposeError::Refused(Refusal::Group(refusal))) => {
+            ProposalResult::Refused(refusal)
         }
-        Ok(_) => Proposed::Applied,
+        Ok(_) => ProposalResult::Applied,
         Err(error) => {
             tracing::debug!(group, %error, "cannot change the group; its members try again");
-            Proposed::Failed(error.to_string())
+            ProposalResult::Failed(error.to_string())
         }
     };
-    Event::Proposed { group, result }
+    Event::ProposalFinished { group, result }
 }

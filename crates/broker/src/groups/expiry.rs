@@ -11,9 +11,11 @@ pub(crate) fn group_retention_ms(node: &Node) -> u64 {
     node.config().group_retention.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
-/// `time_count_max` is the longest time that one time count covers.
+/// Proposes the deletion of expired groups, if there are any. `time_count_max` is the longest interval that one time
+/// count can cover.
 pub(crate) async fn expire_groups(node: &Node, time_count_max: Duration) {
-    // The first time count after a commit may have begun before it.
+    // Add one interval as a margin, so that no group expires early: the first time count after an offset commit may
+    // include time from before the commit.
     let idle_ms = group_retention_ms(node).saturating_add(time_count_max.as_millis() as u64);
     let without_offsets_ms = idle_ms.min(UNUSED_GROUP_MS + time_count_max.as_millis() as u64);
     let state = node.monitor().state();

@@ -1,27 +1,30 @@
-//! Carries the requests of members from a follower to the leader's coordinator.
+//! Forwards the requests of consumer group members from a follower to the coordinator on the leader.
 
 use super::coordinator::coordinate_here;
-use super::queue::Queue;
+use super::queue::CoordinatorQueue;
 use bytes::Bytes;
 use seedlog_groups::{Request, Response};
 use seedlog_raft::{CoordinatorCall, LeaderHint, Node, ReadError};
 use tonic::Status;
 
-/// The follower's side.
+/// Sends a request to the leader and decodes the response. Runs on the follower.
 pub(super) async fn send(node: &Node, leader: &LeaderHint, request: &Request) -> Result<Response, ReadError> {
-    let call =
-        CoordinatorCall { request: request.encode().into(), memory_bytes: request.bytes(), may_wait: request.waits() };
+    let call = CoordinatorCall {
+        request: request.encode().into(),
+        memory_bytes: request.bytes(),
+        may_wait: request.may_wait(),
+    };
     let response = node.call_coordinator(leader, call).await?;
     Response::decode(&response).ok_or_else(|| ReadError::NoQuorum { reason: "cannot decode the response".to_owned() })
 }
 
-/// The leader's side.
-pub(crate) async fn serve(node: &Node, queue: &Queue, encoded: Bytes) -> Result<Bytes, Status> {
-    let Ok(_permit) = queue.forwarded.try_acquire() else {
+/// Handles a forwarded request and encodes the response. Runs on the leader.
+pub(crate) async fn serve(node: &Node, queue: &CoordinatorQueue, encoded: Bytes) -> Result<Bytes, Status> {
+    let Ok(_permit) = queue.forwarded_call_permits.try_acquire() else {
         return Err(Status::unavailable("the leader has too many pending consumer group requests"));
     };
     let request = Request::decode(&encoded).ok_or_else(|| Status::invalid_argument("cannot decode the request"))?;
-    // A join may wait for minutes.
+    // Free the buffer now, because a join may wait for minutes.
     drop(encoded);
 
     match coordinate_here(node, queue, request).await {

@@ -1,4 +1,7 @@
-//! [`Group`]: a consumer group. Each node takes the requests of its members, and the leader responds to them.
+//! [`Group`]: the operations on a consumer group, available on every node.
+//!
+//! Join, sync, heartbeat and leave requests go to the coordinator on the leader (`coordinator.rs`, `forward.rs`).
+//! Offset commits and deletions bypass the coordinator, and are proposed as commands.
 
 pub(crate) mod coordinator;
 pub(crate) mod expiry;
@@ -6,21 +9,21 @@ pub(crate) mod forward;
 pub(crate) mod queue;
 
 use coordinator::{check_join_is_fresh, coordinate_here};
-use queue::Queue;
+use queue::CoordinatorQueue;
 use seedlog_groups::{Request, Response};
-use seedlog_raft::{AttemptError, Leading, Node, ProduceError, ReadError};
+use seedlog_raft::{AttemptError, KnownLeader, Node, ProposeError, ReadError};
 use seedlog_runtime::{clock, select};
 use seedlog_state::Command;
-use seedlog_state::groups::{Committed, Committer, GroupChange};
+use seedlog_state::groups::{Committer, GroupChange, GroupOffset};
 use seedlog_state::history::Bookmark;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
-/// The group need not exist.
+/// A handle to a consumer group, which need not exist.
 pub struct Group<'a> {
     pub(crate) node: &'a Node,
-    pub(crate) queue: &'a Queue,
+    pub(crate) queue: &'a CoordinatorQueue,
     pub(crate) name: &'a str,
 }
 
@@ -32,19 +35,19 @@ impl Group<'_> {
     pub async fn coordinate(&self, request: Request) -> Result<Response, ReadError> {
         assert_eq!(request.group(), self.name, "the caller has opened another group");
         let deadline = clock::now() + self.node.config().leader_wait_max;
-        self.node.call_leader(deadline, |leading| self.attempt(leading, &request)).await
+        self.node.call_leader(deadline, |known_leader| self.attempt(known_leader, &request)).await
     }
 
-    async fn attempt(&self, leading: Leading, request: &Request) -> Result<Response, AttemptError<ReadError>> {
+    async fn attempt(&self, known_leader: KnownLeader, request: &Request) -> Result<Response, AttemptError<ReadError>> {
         let node = self.node;
         check_join_is_fresh(node, request).map_err(AttemptError::Final)?;
-        let result = match &leading {
-            Leading::ThisNode => coordinate_here(node, self.queue, request.clone()).await,
-            Leading::OtherNode(leader) => select! {
+        let result = match &known_leader {
+            KnownLeader::ThisNode => coordinate_here(node, self.queue, request.clone()).await,
+            KnownLeader::OtherNode(leader) => select! {
                 result = forward::send(node, leader, request) => result,
-                () = node.leader_differs(&leading) => Err(ReadError::NotLeader { leader: None }),
+                () = node.wait_for_leader_change(&known_leader) => Err(ReadError::NotLeader { leader: None }),
             },
-            Leading::Unknown => Err(ReadError::NotLeader { leader: None }),
+            KnownLeader::Unknown => Err(ReadError::NotLeader { leader: None }),
         };
         result.map_err(|error| match node.stop_reason() {
             None => AttemptError::Retriable(error),
@@ -52,7 +55,8 @@ impl Group<'_> {
         })
     }
 
-    /// Whether the coordinator waits for members to join. The log does not show this. False if no leader responds.
+    /// Asks the coordinator whether the group is waiting for its members to rejoin, which the replicated state does not
+    /// record. Returns false if no leader responds.
     pub async fn waits_for_joins(&self) -> bool {
         let result = self.coordinate(Request::waits_for_joins(self.name)).await;
         result.is_ok_and(|response| response.waits_for_joins())
@@ -65,8 +69,8 @@ impl Group<'_> {
     pub async fn commit(
         &self,
         by: Committer,
-        offsets: BTreeMap<PartitionId, Option<Committed>>,
-    ) -> Result<Option<Bookmark>, ProduceError> {
+        offsets: BTreeMap<PartitionId, Option<GroupOffset>>,
+    ) -> Result<Option<Bookmark>, ProposeError> {
         self.change(GroupChange::CommitOffsets { by, offsets }).await
     }
 
@@ -74,11 +78,11 @@ impl Group<'_> {
     ///
     /// # Errors
     /// As [`Group::commit`].
-    pub async fn delete(&self) -> Result<(), ProduceError> {
+    pub async fn delete(&self) -> Result<(), ProposeError> {
         self.change(GroupChange::Delete).await.map(drop)
     }
 
-    async fn change(&self, change: GroupChange) -> Result<Option<Bookmark>, ProduceError> {
+    async fn change(&self, change: GroupChange) -> Result<Option<Bookmark>, ProposeError> {
         change.check().map_err(Refusal::Group)?;
         let applied = self.node.commit_command(Command::Group { name: self.name.to_owned(), change }).await?;
         Ok(applied.bookmark)

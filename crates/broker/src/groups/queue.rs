@@ -1,4 +1,4 @@
-//! [`Queue`]: the requests of members on their way to the coordinator, and the limits of their memory.
+//! [`CoordinatorQueue`]: passes the requests of group members to the coordinator task, and limits their memory.
 
 use seedlog_groups::{Event, Request, Response};
 use seedlog_raft::ReadError;
@@ -6,33 +6,36 @@ use seedlog_runtime::memory::Budget;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-/// The memory of the requests that wait for the coordinator, for each GiB. Their connections may have closed, and count
-/// nothing.
+/// The memory limit for queued requests, per GiB of the node's memory budget. The queue needs its own limit because a
+/// request can outlive the connection to which it was charged.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
 
-/// The memory of a call of another node. These calls may take an eighth of the memory.
+/// The estimated memory of one call forwarded by another node. Together, these calls may use an eighth of the budget.
 const FORWARDED_CALL_BYTES: usize = 24 << 10;
 
-/// For the request of a member. A dropped reply means that this node does not coordinate.
-pub type Reply = oneshot::Sender<Response>;
-pub type Queued = (Event<Reply>, OwnedSemaphorePermit);
+/// Delivers the response to a member's request. It is dropped without a response if this node is not the coordinator.
+pub type ReplySender = oneshot::Sender<Response>;
+/// A request with the permit for its memory.
+pub type QueuedRequest = (Event<ReplySender>, OwnedSemaphorePermit);
 
 /// The requests that wait for the coordinator.
-pub struct Queue {
-    requests: mpsc::UnboundedSender<Queued>,
+pub struct CoordinatorQueue {
+    requests: mpsc::UnboundedSender<QueuedRequest>,
     bytes: Arc<Semaphore>,
-    /// Has a permit for each call that other nodes may have open. No connection counts their memory.
-    pub forwarded: Arc<Semaphore>,
+    /// Limits the number of concurrent forwarded calls, whose memory is not charged to any client connection.
+    pub forwarded_call_permits: Arc<Semaphore>,
 }
 
-impl Queue {
-    pub fn new() -> (Queue, mpsc::UnboundedReceiver<Queued>) {
+impl CoordinatorQueue {
+    pub fn new() -> (CoordinatorQueue, mpsc::UnboundedReceiver<QueuedRequest>) {
         let (requests, received) = mpsc::unbounded_channel();
-        let forwarded = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
+        let forwarded_call_permits = Arc::new(Semaphore::new(Budget::current().bytes() / 8 / FORWARDED_CALL_BYTES));
         let bytes = Arc::new(Semaphore::new(Budget::current().per_gib(QUEUED_BYTES_MAX)));
-        (Queue { requests, bytes, forwarded }, received)
+        (CoordinatorQueue { requests, bytes, forwarded_call_permits }, received)
     }
 
+    /// Queues a request, and returns the receiver for its response.
+    ///
     /// # Errors
     /// If the queue has no memory for the request.
     pub fn push(&self, request: Request) -> Result<oneshot::Receiver<Response>, ReadError> {
@@ -56,7 +59,7 @@ mod tests {
 
     #[test]
     fn requests_count_while_they_wait_even_if_their_callers_have_left() {
-        let (queue, mut received) = Queue::new();
+        let (queue, mut received) = CoordinatorQueue::new();
         let push = || queue.push(Request::waits_for_joins(&"g".repeat(30_000))).is_ok();
         assert_eq!((0..1000).filter(|_| push()).count(), 274);
         drop(received.try_recv());

@@ -1,5 +1,5 @@
-//! [`Topics`] finds and creates topics, and registers producers. A [`Topic`] gives its partitions and is changed or
-//! deleted.
+//! Handles for topic administration. [`Topics`] looks up and creates topics, and registers producers. [`Topic`] opens
+//! the partitions of one topic, and changes or deletes it.
 
 pub(crate) mod partition;
 pub(crate) mod produce;
@@ -8,9 +8,9 @@ pub(crate) mod trim;
 
 use crate::topics::partition::Partition;
 use rand::Rng as _;
-use seedlog_raft::{Node, ProduceError, ReadError};
+use seedlog_raft::{Node, ProposeError, ReadError};
 use seedlog_runtime::clock;
-use seedlog_state::limits::Growth;
+use seedlog_state::limits::StateGrowth;
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::settings::{Settings, TopicChange};
@@ -19,8 +19,9 @@ use seedlog_state::{Command, Outcome};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// How many topic changes a node runs at once. The outcome of each has all partitions of its topic: up to 1.5 MB.
-pub(crate) const CHANGES_MAX: usize = 4;
+/// The maximum number of concurrent topic changes on a node. This bounds memory: the outcome of a change lists all
+/// partitions of the topic, and can take 1.5 MB.
+pub(crate) const CONCURRENT_CHANGES_MAX: usize = 4;
 
 #[derive(Clone)]
 pub struct Topics {
@@ -42,10 +43,10 @@ pub(crate) fn random_producer_id() -> u64 {
     (seedlog_runtime::rng("producer id").next_u64() >> 1).max(1)
 }
 
-fn topic_of(outcome: Outcome) -> Result<TopicInfo, ProduceError> {
+fn topic_of(outcome: Outcome) -> Result<TopicInfo, ProposeError> {
     match outcome {
         Outcome::Topic(topic) => Ok(*topic),
-        other => Err(ProduceError::unexpected(&other)),
+        other => Err(ProposeError::unexpected(&other)),
     }
 }
 
@@ -73,7 +74,7 @@ impl Topics {
     ///
     /// # Errors
     /// [`Refusal::TopicExists`], [`Refusal::Topic`], and those of [`Partition::produce`].
-    pub async fn create(&self, name: &str, settings: TopicChange) -> Result<TopicInfo, ProduceError> {
+    pub async fn create(&self, name: &str, settings: TopicChange) -> Result<TopicInfo, ProposeError> {
         settings.check()?;
         self.change_topic(Command::CreateTopic { name: name.to_owned(), settings }).await
     }
@@ -88,13 +89,13 @@ impl Topics {
         name: &str,
         existing: Option<TopicId>,
         change: TopicChange,
-    ) -> Result<TopicInfo, ProduceError> {
+    ) -> Result<TopicInfo, ProposeError> {
         let mut state = self.node.applied().state.clone();
         let command = match existing {
             Some(topic) => Command::SetTopic { topic, change },
             None => Command::CreateTopic { name: name.to_owned(), settings: change },
         };
-        self.node.config().limits.admit_command(&state, &command, Growth::default())?;
+        self.node.config().limits.admit_command(&state, &command, StateGrowth::default())?;
         topic_of(state.dry_run(command)?)
     }
 
@@ -102,27 +103,27 @@ impl Topics {
     ///
     /// # Errors
     /// As [`Partition::produce`].
-    pub async fn register_producer(&self) -> Result<u64, ProduceError> {
+    pub async fn register_producer(&self) -> Result<u64, ProposeError> {
         loop {
             let id = random_producer_id();
             match self.node.submit_command(Command::RegisterProducer { id }).await {
-                Err(ProduceError::Refused(Refusal::ProducerExists)) => {}
+                Err(ProposeError::Refused(Refusal::ProducerExists)) => {}
                 registered => return registered.map(|_| id),
             }
         }
     }
 
-    async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProduceError> {
-        let longest = self.node.config().leader_wait_max;
-        let Ok(turn) = clock::timeout(longest, self.change_permits.clone().acquire_owned()).await else {
-            let reason = format!("{CHANGES_MAX} other topic changes have been in progress for {longest:?}");
-            return Err(ProduceError::Busy { reason });
+    async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProposeError> {
+        let timeout = self.node.config().leader_wait_max;
+        let Ok(permit) = clock::timeout(timeout, self.change_permits.clone().acquire_owned()).await else {
+            let reason = format!("{CONCURRENT_CHANGES_MAX} other topic changes have been in progress for {timeout:?}");
+            return Err(ProposeError::Busy { reason });
         };
 
-        // The change continues if its caller stops waiting, so a task holds the turn.
+        // The change continues even if the caller stops waiting, so a separate task holds the permit until it is done.
         let node = self.node.clone();
-        let task = seedlog_runtime::spawn(async move { (node.submit_command(command).await, turn) });
-        let (outcome, _turn) = task.await.map_err(|error| ProduceError::Unknown { reason: error.to_string() })?;
+        let task = seedlog_runtime::spawn(async move { (node.submit_command(command).await, permit) });
+        let (outcome, _permit) = task.await.map_err(|error| ProposeError::Unknown { reason: error.to_string() })?;
         topic_of(outcome?)
     }
 }
@@ -162,7 +163,7 @@ impl Topic {
     ///
     /// # Errors
     /// [`Refusal::Fenced`] if the topic has a newer token, [`Refusal::Topic`], and those of [`Partition::produce`].
-    pub async fn set(&self, change: TopicChange) -> Result<TopicInfo, ProduceError> {
+    pub async fn set(&self, change: TopicChange) -> Result<TopicInfo, ProposeError> {
         change.check()?;
         self.topics.change_topic(Command::SetTopic { topic: self.id(), change }).await
     }
@@ -171,7 +172,7 @@ impl Topic {
     ///
     /// # Errors
     /// [`Refusal::Topic`] for the topic `default`, and those of [`Partition::produce`].
-    pub async fn delete(&self) -> Result<TopicInfo, ProduceError> {
+    pub async fn delete(&self) -> Result<TopicInfo, ProposeError> {
         self.topics.change_topic(Command::DeleteTopic { topic: self.id() }).await
     }
 }

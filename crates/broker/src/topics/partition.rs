@@ -1,4 +1,5 @@
-//! [`Partition`]: a sequence of records. Further methods are in `produce.rs`, `read.rs` and `trim.rs`.
+//! [`Partition`]: the handle through which request handlers access one partition. This file has the lookups in the
+//! applied state; the other methods are in `produce.rs`, `read.rs` and `trim.rs`.
 
 use seedlog_raft::{Node, ReadError};
 use seedlog_runtime::select;
@@ -8,7 +9,8 @@ use seedlog_state::topics::{DEFAULT_PARTITION, Isolation, PartitionId, Partition
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
 ///
-/// This node has applied the creation of the partition. So if its state lacks the partition, the topic was deleted.
+/// A handle exists only after this node has applied the partition's creation, so a partition that is missing from the
+/// state must have been deleted.
 #[derive(Clone)]
 pub struct Partition {
     pub(crate) node: Node,
@@ -36,7 +38,7 @@ impl Partition {
         self.id
     }
 
-    /// Whether the applied state of this node has no next sequence for the producer with this id. See
+    /// Whether the applied state cannot tell which sequence number this producer will send next. See
     /// [`seedlog_state::entry::Conditions::any_start`].
     pub fn is_untracked(&self, producer: u64) -> bool {
         self.node.applied().state.sequences_of(producer).is_untracked(producer, self.id)
@@ -47,19 +49,20 @@ impl Partition {
         self.node.applied().state.sequences_of(producer).position(producer, self.id)
     }
 
-    /// [`seedlog_state::settings::Settings::shows_append_time`] in the applied state of this node.
+    /// Whether Kafka clients see the append time as a record's timestamp, according to the applied state.
     pub fn shows_append_time(&self) -> bool {
         let topics = &self.node.applied().state.topics;
         topics.with_settings(self.id).is_some_and(|(_, settings)| settings.shows_append_time())
     }
 
-    /// [`seedlog_state::settings::Settings::write_limits`] in the applied state of this node.
+    /// The topic's requirements for new batches, according to the applied state.
     pub fn write_limits(&self) -> WriteLimits {
         let topics = &self.node.applied().state.topics;
         topics.with_settings(self.id).map(|(_, settings)| settings.write_limits()).unwrap_or_default()
     }
 
-    /// Whether the applied state of this node has this batch of `count` records among the producer's last ones.
+    /// Whether this batch of `count` records repeats one of the producer's recent batches, according to the applied
+    /// state.
     pub fn has_appended(&self, producer: ProducerSequence, count: u32) -> bool {
         matches!(self.node.applied().state.sequences_of(producer.id).check(producer, self.id, count), Ok(Some(_)))
     }

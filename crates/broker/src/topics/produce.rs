@@ -1,17 +1,17 @@
 //! Writes records. One produce call is one Raft entry.
 
 use crate::topics::partition::Partition;
-use seedlog_raft::{AppliedEntry, Draft, Pending, ProduceError};
+use seedlog_raft::{AppliedEntry, EntryDraft, PendingProposal, ProposeError};
 use seedlog_state::Outcome;
-use seedlog_state::entry::{Append, Conditions, Kind};
+use seedlog_state::entry::{Append, Conditions, EntryKind};
 use seedlog_state::history::Bookmark;
 use seedlog_trace::Call;
 use std::sync::Arc;
 
 /// The position of records that are committed: a majority of the voters has synced them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Produced {
-    /// With a gap, these two include its offsets.
+pub struct ProducedBatch {
+    /// The first offset of the batch. If a mirror left a gap before the batch, `first_offset` and `count` include it.
     pub first_offset: u64,
     pub count: u32,
     pub term: u64,
@@ -22,7 +22,7 @@ pub struct Produced {
 }
 
 /// A proposed batch. Dropping this value does not withdraw the batch.
-pub struct PendingBatch(Pending);
+pub struct PendingBatch(PendingProposal);
 
 impl Partition {
     /// Appends all records of the batch or none, and returns when they are committed and applied. A node that is not
@@ -30,8 +30,8 @@ impl Partition {
     /// partition, whichever one it names.
     ///
     /// # Errors
-    /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
-    pub async fn produce(&self, batch: impl Into<Append>) -> Result<Produced, ProduceError> {
+    /// Every error except [`ProposeError::Unknown`] guarantees that nothing was appended.
+    pub async fn produce(&self, batch: impl Into<Append>) -> Result<ProducedBatch, ProposeError> {
         self.produce_for(None, batch).await
     }
 
@@ -43,9 +43,9 @@ impl Partition {
         &self,
         call: Option<&Arc<Call>>,
         batch: impl Into<Append>,
-    ) -> Result<Produced, ProduceError> {
+    ) -> Result<ProducedBatch, ProposeError> {
         let draft = self.encode(batch.into())?;
-        produced(self.node.persist(call, &draft).await?)
+        produce_result(self.node.commit_entry(call, &draft).await?)
     }
 
     /// Proposes the batch and returns without waiting for the outcome. If one task proposes two batches in turn, the
@@ -53,7 +53,7 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Partition::produce`].
-    pub async fn propose(&self, batch: impl Into<Append>) -> Result<PendingBatch, ProduceError> {
+    pub async fn propose(&self, batch: impl Into<Append>) -> Result<PendingBatch, ProposeError> {
         self.propose_for(None, batch).await
     }
 
@@ -65,33 +65,35 @@ impl Partition {
         &self,
         call: Option<&Arc<Call>>,
         batch: impl Into<Append>,
-    ) -> Result<PendingBatch, ProduceError> {
+    ) -> Result<PendingBatch, ProposeError> {
         let draft = self.encode(batch.into())?;
         self.node.propose(call, &draft).await.map(PendingBatch)
     }
 
-    fn encode(&self, batch: Append) -> Result<Draft, ProduceError> {
+    fn encode(&self, batch: Append) -> Result<EntryDraft, ProposeError> {
         if batch.batch.count() == 0 && batch.gap == 0 {
-            return Err(ProduceError::Empty);
+            return Err(ProposeError::Empty);
         }
         let max = self.node.config().produce_bytes_max;
         // This check comes before the encoding, so that the limit also bounds the memory for the copy.
         let bytes = batch.batch.bytes().len();
         if bytes > max {
-            return Err(ProduceError::TooLarge { bytes, max });
+            return Err(ProposeError::TooLarge { bytes, max });
         }
 
         let Append { conditions, gap, batch, .. } = batch;
         // The batch of an idempotent producer may be a retry, which is not refused.
         let will_be_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
-        // The state machine still decides, because this node's state may be stale. It needs no records for that.
+        // Propose a doomed batch without its records, to save space. The refusal must still come from the state
+        // machine, because this node's state may be stale.
         let batch = if will_be_refused { std::iter::empty::<&[u8]>().collect() } else { batch };
 
         let payload = Append { partition: self.id, conditions, gap, batch }.encode();
-        Ok(Draft::decode(Kind::Records, payload.into())?)
+        Ok(EntryDraft::decode(EntryKind::Records, payload.into())?)
     }
 
-    /// The next offset and the fencing token only grow, and a deleted partition never returns.
+    /// Whether the conditions are certain to fail. Even a stale state can tell, because the next offset and the fencing
+    /// token only grow, and a deleted partition never returns.
     fn can_never_hold(&self, conditions: &Conditions) -> bool {
         if *conditions == Conditions::default() {
             return false;
@@ -110,20 +112,20 @@ impl PendingBatch {
     ///
     /// # Errors
     /// As [`Partition::produce`].
-    pub async fn outcome(self) -> Result<Produced, ProduceError> {
-        produced(self.0.applied().await?)
+    pub async fn outcome(self) -> Result<ProducedBatch, ProposeError> {
+        produce_result(self.0.applied().await?)
     }
 }
 
-fn produced(AppliedEntry { term, outcome, bookmark }: AppliedEntry) -> Result<Produced, ProduceError> {
+fn produce_result(AppliedEntry { term, outcome, bookmark }: AppliedEntry) -> Result<ProducedBatch, ProposeError> {
     match outcome {
         Outcome::Appended { first_offset, count } => {
-            Ok(Produced { first_offset, count, term, bookmark, repeated: false })
+            Ok(ProducedBatch { first_offset, count, term, bookmark, repeated: false })
         }
         Outcome::Repeated { first_offset, count } => {
-            Ok(Produced { first_offset, count, term, bookmark, repeated: true })
+            Ok(ProducedBatch { first_offset, count, term, bookmark, repeated: true })
         }
         Outcome::Refused(refusal) => Err(refusal.into()),
-        other => Err(ProduceError::unexpected(&other)),
+        other => Err(ProposeError::unexpected(&other)),
     }
 }

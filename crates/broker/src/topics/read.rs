@@ -1,28 +1,30 @@
-//! Reads records. A committed record can only be deleted, so each node serves the records that it has applied. Only a read at
-//! or after the end of the applied log asks the leader first.
+//! Reads records from a partition.
+//!
+//! A committed record never changes, so any node can serve the records that it has applied. Normally, only a read at or
+//! beyond the end of those records has to contact the leader first.
 
 use crate::topics::partition::Partition;
-use seedlog_log::{self as log, Reader, StoredBatch, Stretch};
+use seedlog_log::{self as log, CandidateRange, Reader, StoredBatch};
 use seedlog_raft::ReadError;
 use seedlog_runtime::{buggify, clock};
-use seedlog_state::cleaner::Location;
+use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::EntryId;
 use seedlog_state::topics::{Isolation, PartitionState};
 use std::ops::Range;
 use std::time::Duration;
 
 /// A partition in the applied state, and where the log has its records.
-struct Located {
+struct LocatedPartition {
     partition: PartitionState,
-    location: Location,
+    location: PartitionLocation,
     /// The last applied entry.
     last: Option<EntryId>,
 }
 
 /// The result of [`Partition::read`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Read {
-    /// Each has a record. Empty if the read has found only a gap.
+pub struct PartitionRead {
+    /// The batches read, each with at least one record. The list is empty if the read found only a gap.
     pub batches: Vec<StoredBatch>,
     /// Where the next read continues. It is greater than the offset of this one.
     pub next_offset: u64,
@@ -31,17 +33,22 @@ pub struct Read {
 }
 
 impl Partition {
-    /// Returns the whole batches that have the next `records_max` records from `from_offset` on, but about `bytes_max`
-    /// bytes at most. The first batch is returned even if it is larger.
+    /// Reads whole batches from `from_offset` on, until they contain `records_max` records or about `bytes_max` bytes.
+    /// The first batch is returned even if it is larger.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record. An offset that an open
     /// transaction holds back counts as the end of the partition.
-    pub async fn read(&self, from_offset: u64, records_max: usize, bytes_max: usize) -> Result<Read, ReadError> {
+    pub async fn read(
+        &self,
+        from_offset: u64,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<PartitionRead, ReadError> {
         if from_offset >= self.readable_offsets()?.end || self.may_have_deleted_values() {
             self.node.linearize().await?;
         }
-        let plan = |partition: &PartitionState, location: Location| {
+        let plan = |partition: &PartitionState, location: PartitionLocation| {
             let first = partition.first_offset;
             let end = partition.readable_end(self.isolation);
             if !(first..end).contains(&from_offset) {
@@ -52,38 +59,39 @@ impl Partition {
             let partition = *partition;
             Ok(move |reader: &Reader| {
                 let found = reader.read(&location, from_offset..end, records_max, bytes_max)?;
-                Ok(Read { batches: found.list, next_offset: found.next_offset, partition })
+                Ok(PartitionRead { batches: found.list, next_offset: found.next_offset, partition })
             })
         };
         self.read_located(plan).await
     }
 
-    /// A node that has been away may hold a value whose tombstone the others have already removed. A consumer that read
-    /// this value would never learn of its deletion.
+    /// Whether this node must catch up before serving a compacted topic. After an outage, it may hold a value whose
+    /// tombstone the other nodes have already removed, and a consumer that read it would never learn of the deletion.
     fn may_have_deleted_values(&self) -> bool {
         let is_compacted = self.write_limits().requires_key;
         is_compacted && !self.node.monitor().is_ready()
     }
 
-    /// Makes the read that `plan` returns for the applied state.
+    /// Calls `plan` with the partition's current location, and runs the read that it returns. Retries if the records
+    /// have moved.
     ///
-    /// The segment of a record can be gone although this state has the record. A purge may have run since. Or the log
-    /// begins at a checkpoint from before a restart or from the leader, and this node has not yet applied the trims and
-    /// relocations that made this purge possible. So only a state that the leader confirms can say where a record is.
+    /// A segment can be gone although the applied state still points to it. Either a purge has just run, or the node is
+    /// catching up after a restart or a snapshot, and has not yet applied the trims and relocations that allowed the
+    /// purge. The read therefore fails only after the leader has confirmed that the location is current.
     async fn read_located<T, F>(
         &self,
-        plan: impl Fn(&PartitionState, Location) -> Result<F, ReadError>,
+        plan: impl Fn(&PartitionState, PartitionLocation) -> Result<F, ReadError>,
     ) -> Result<T, ReadError>
     where
         T: Send + 'static,
         F: Fn(&Reader) -> Result<T, log::ReadError> + Clone + Send + 'static,
     {
-        let mut now = self.located()?;
+        let mut current = self.locate()?;
         let mut is_confirmed = false;
         loop {
-            let Located { partition, location, last } = now;
+            let LocatedPartition { partition, location, last } = current;
             let read = plan(&partition, location.clone())?;
-            self.node.durable(last).await?;
+            self.node.wait_until_durable(last).await?;
             if buggify!("late_read") {
                 clock::sleep(Duration::from_millis(300)).await;
             }
@@ -92,21 +100,21 @@ impl Partition {
                 Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
                 found => return found,
             };
-            now = self.located()?;
-            let has_moved = now.partition.first_offset != partition.first_offset || now.location != location;
+            current = self.locate()?;
+            let has_moved = current.partition.first_offset != partition.first_offset || current.location != location;
             if !has_moved && is_confirmed {
                 return Err(gone.into());
             }
             is_confirmed = !has_moved;
             if is_confirmed {
                 self.node.linearize().await?;
-                now = self.located()?;
+                current = self.locate()?;
             }
         }
     }
 
     /// As [`Partition::state`], with the location of the records.
-    fn located(&self) -> Result<Located, ReadError> {
+    fn locate(&self) -> Result<LocatedPartition, ReadError> {
         let applied = self.node.applied();
         let topics = &applied.state.topics;
         let partition = *topics.partition(self.id).ok_or(ReadError::Deleted)?;
@@ -114,7 +122,7 @@ impl Partition {
             Isolation::Committed => topics.location(self.id),
             Isolation::Uncommitted => topics.location(self.id).with_aborted(),
         };
-        Ok(Located { partition, location, last: applied.last })
+        Ok(LocatedPartition { partition, location, last: applied.last })
     }
 
     /// Returns when this node can read at `offset`, the topic is deleted, or the node stops.
@@ -162,15 +170,15 @@ impl Partition {
     /// # Errors
     /// As [`Partition::read`].
     pub async fn first_appended_since(&self, time_ms: u64) -> Result<u64, ReadError> {
-        let plan = |partition: &PartitionState, location: Location| {
+        let plan = |partition: &PartitionState, location: PartitionLocation| {
             let PartitionState { first_offset, next_offset, .. } = *partition;
             Ok(move |reader: &Reader| reader.offset_at(location.clone(), first_offset..next_offset, time_ms))
         };
         self.read_located(plan).await
     }
 
-    /// The first `count_max` stretches from `from_offset` on that can have a record whose own timestamp is at least
-    /// `timestamp_ms`, in the applied state of this node.
+    /// Returns up to `count_max` stretches of the partition, from `from_offset` on, that may contain a record with a
+    /// producer timestamp of at least `timestamp_ms`. Uses the applied state of this node.
     ///
     /// # Errors
     /// As [`Partition::read`].
@@ -179,17 +187,17 @@ impl Partition {
         from_offset: u64,
         timestamp_ms: u64,
         count_max: usize,
-    ) -> Result<Vec<Stretch>, ReadError> {
-        let Located { partition, location, last } = self.located()?;
+    ) -> Result<Vec<CandidateRange>, ReadError> {
+        let LocatedPartition { partition, location, last } = self.locate()?;
         let Some(last) = last else { return Ok(Vec::new()) };
         if timestamp_ms > partition.timestamp_ms_max {
             return Ok(Vec::new());
         }
 
-        self.node.durable(Some(last)).await?;
+        self.node.wait_until_durable(Some(last)).await?;
         self.node
             .read_log(move |reader| {
-                reader.stretches(&partition, &location, last.index, from_offset, timestamp_ms, count_max)
+                reader.candidate_ranges(&partition, &location, last.index, from_offset, timestamp_ms, count_max)
             })
             .await
     }

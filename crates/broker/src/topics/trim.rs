@@ -1,8 +1,8 @@
-//! Deletes records. The deletion is a committed command, so all nodes agree on it. `storage/purge.rs` then frees the
-//! disk space.
+//! Deletes records from the start of a partition. A trim is a committed command, so all nodes agree on it. Each node
+//! frees the disk space afterwards, when `seedlog-raft` purges the segments.
 
 use crate::topics::partition::Partition;
-use seedlog_raft::{ProduceError, StopReason};
+use seedlog_raft::{ProposeError, StopReason};
 use seedlog_runtime::select;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{Command, Outcome};
@@ -10,8 +10,8 @@ use seedlog_state::{Command, Outcome};
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TrimError {
     #[error(transparent)]
-    Produce(#[from] ProduceError),
-    /// The trim is committed. The next start frees the disk space.
+    Produce(#[from] ProposeError),
+    /// The trim is committed, but the node stopped before freeing the disk space. It does so at its next start.
     #[error("{0}")]
     Stopped(StopReason),
 }
@@ -37,8 +37,8 @@ impl Partition {
     }
 
     /// Returns the new first offset.
-    async fn commit_trim(&self, first_offset: u64) -> Result<u64, ProduceError> {
-        // Trims may use the reserve of a full disk, so one that deletes nothing writes nothing.
+    async fn commit_trim(&self, first_offset: u64) -> Result<u64, ProposeError> {
+        // Skip a trim that would delete nothing, because trim entries may use up the reserve of a full disk.
         let (local_first, _) = self.range();
         if first_offset <= local_first
             && let Ok((confirmed_first, _)) = self.confirmed_range().await
@@ -49,12 +49,12 @@ impl Partition {
         let command = Command::Trim(vec![(self.id, first_offset)]);
         match self.node.submit_command(command).await? {
             Outcome::Trimmed(points) if points.len() == 1 => points[0].ok_or(Refusal::UnknownTopic.into()),
-            other => Err(ProduceError::unexpected(&other)),
+            other => Err(ProposeError::unexpected(&other)),
         }
     }
 
-    /// Gives the next record of a mirrored partition this offset. If that moves the end, all its records are deleted.
-    /// A partition without records stores `source_clean_end`.
+    /// Advances the end of a mirrored partition to `offset`. If the end moves, all existing records are deleted.
+    /// `source_clean_end` is stored only if the partition is empty afterwards.
     ///
     /// # Errors
     /// [`Refusal::ExpectedOffset`] if the partition ends later, and those of [`Partition::produce`].
@@ -65,7 +65,7 @@ impl Partition {
         fencing_token: Option<u64>,
         mirror_claim: u32,
         source_clean_end: Option<u64>,
-    ) -> Result<(), ProduceError> {
+    ) -> Result<(), ProposeError> {
         let command = Command::ContinueAt {
             partition: self.id,
             offset,

@@ -1,7 +1,7 @@
 //! The leader aborts the transactions that exceed their timeout, and forgets idle transactional ids.
 //!
-//! It measures a timeout with its monotonic clock, from the check at which it first saw the transaction. A new leader
-//! begins again, so a timeout can come late, but never early.
+//! A timeout is measured on the leader's monotonic clock, starting when the leader first sees the transaction. A new
+//! leader restarts the timers, so a transaction can time out late, but never early.
 
 use super::Transaction;
 use futures_util::future::join_all;
@@ -12,11 +12,11 @@ use seedlog_state::transactions::{TransactionChange, Transactions};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How many aborts share a sync.
-const ABORTS_AT_ONCE: usize = 256;
-/// The most producer ids in one command, and the most bytes that each of them takes there.
-const FORGOTTEN_MAX: usize = 10_000;
-const FORGOTTEN_BYTES: usize = 16;
+/// How many aborts are proposed concurrently, so that they can share a disk sync.
+const CONCURRENT_ABORTS_MAX: usize = 256;
+/// The maximum number of producer ids in one `ForgetTransactionalIds` command.
+const IDS_PER_COMMAND_MAX: usize = 10_000;
+const ENCODED_ID_BYTES_MAX: usize = 16;
 
 /// What a leader remembers between its checks.
 #[derive(Default)]
@@ -29,22 +29,23 @@ pub struct TransactionExpiry {
 }
 
 /// A transaction that has exceeded its timeout.
-struct Overdue<'a> {
+struct OverdueTransaction<'a> {
     name: &'a str,
     index: u64,
     timeout_ms: u32,
 }
 
 impl TransactionExpiry {
-    /// One check of the leader of `term`. After an error, the next check tries again.
+    /// Aborts overdue transactions and forgets idle ids. The leader of `term` calls this periodically, so anything that
+    /// fails is retried by the next call.
     pub async fn check(&mut self, node: &Node, term: u64) {
         if self.term != term {
             *self = TransactionExpiry { term, ..TransactionExpiry::default() };
         }
 
         let transactions = node.monitor().state().transactions;
-        for some in self.overdue(&transactions).chunks(ABORTS_AT_ONCE) {
-            let aborts = join_all(some.iter().map(|overdue| abort(node, overdue))).await;
+        for chunk in self.overdue(&transactions).chunks(CONCURRENT_ABORTS_MAX) {
+            let aborts = join_all(chunk.iter().map(|overdue| abort(node, overdue))).await;
             if !aborts.contains(&true) {
                 break;
             }
@@ -52,7 +53,7 @@ impl TransactionExpiry {
         self.forget_idle_ids(node).await;
     }
 
-    fn overdue<'a>(&mut self, transactions: &'a Transactions) -> Vec<Overdue<'a>> {
+    fn overdue<'a>(&mut self, transactions: &'a Transactions) -> Vec<OverdueTransaction<'a>> {
         let now = clock::now();
         let earlier = std::mem::take(&mut self.seen_at);
         let mut overdue = Vec::new();
@@ -62,7 +63,7 @@ impl TransactionExpiry {
 
             let timeout_ms = transactional.timeout_ms;
             if now - seen_at >= Duration::from_millis(timeout_ms.into()) {
-                overdue.push(Overdue { name, index: open.index, timeout_ms });
+                overdue.push(OverdueTransaction { name, index: open.index, timeout_ms });
             }
         }
         overdue
@@ -73,7 +74,7 @@ impl TransactionExpiry {
         let limits = &node.config().limits;
         let counted_ms = applied.state.ages.counted_ms();
 
-        // An id ages only with a time count.
+        // Ids age only when a time count is applied, so search for idle ones only after a new count.
         let mut producer_ids = Vec::new();
         if std::mem::replace(&mut self.searched_at_ms, counted_ms) != counted_ms {
             producer_ids = limits.idle_transactional_ids(&applied.state);
@@ -83,19 +84,19 @@ impl TransactionExpiry {
         }
 
         let seen_index = applied.last.map_or(0, |last| last.index);
-        for some in producer_ids.chunks(FORGOTTEN_MAX.min(payload_bytes_max() / FORGOTTEN_BYTES)) {
-            let command = Command::ForgetTransactionalIds { producer_ids: some.to_vec(), seen_index };
+        for chunk in producer_ids.chunks(IDS_PER_COMMAND_MAX.min(payload_bytes_max() / ENCODED_ID_BYTES_MAX)) {
+            let command = Command::ForgetTransactionalIds { producer_ids: chunk.to_vec(), seen_index };
             if node.submit_command(command).await.is_err() {
                 return;
             }
-            tracing::info!(count = some.len(), "expired idle transactional ids");
+            tracing::info!(count = chunk.len(), "expired idle transactional ids");
         }
     }
 }
 
 /// Returns whether the transaction was aborted.
-async fn abort(node: &Node, overdue: &Overdue<'_>) -> bool {
-    let &Overdue { name, index, timeout_ms } = overdue;
+async fn abort(node: &Node, overdue: &OverdueTransaction<'_>) -> bool {
+    let &OverdueTransaction { name, index, timeout_ms } = overdue;
     let is_aborted = Transaction { node, name }.change(TransactionChange::Expire { index }).await.is_ok();
     if is_aborted {
         tracing::info!(transactional_id = name, timeout_ms, "aborted a transaction that exceeded its timeout");

@@ -3,11 +3,11 @@
 pub(crate) mod expiry;
 
 use crate::topics::random_producer_id;
-use seedlog_raft::{Node, ProduceError};
+use seedlog_raft::{Node, ProposeError};
 use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionProgress};
 use seedlog_state::{Command, Outcome};
 
-/// The transactional id need not exist.
+/// A handle to a transactional id, which need not exist.
 pub struct Transaction<'a> {
     pub(crate) node: &'a Node,
     pub(crate) name: &'a str,
@@ -28,19 +28,20 @@ impl Transaction<'_> {
         named: Option<ProducerEpoch>,
         timeout_ms: u32,
         seen_index: u64,
-    ) -> Result<TransactionProgress, ProduceError> {
+    ) -> Result<TransactionProgress, ProposeError> {
         self.change(TransactionChange::Init { named, new_id: random_producer_id(), timeout_ms, seen_index }).await
     }
 
     /// Returns when the change is committed, and the leader has applied it to all partitions and groups.
     ///
     /// # Errors
-    /// [`Refusal::Transaction`](seedlog_state::refusal::Refusal::Transaction), those of [`Group::commit`](crate::Group::commit)
-    /// for offsets, and those of [`Partition::produce`](crate::Partition::produce).
-    pub async fn change(&self, change: TransactionChange) -> Result<TransactionProgress, ProduceError> {
+    /// [`Refusal::Transaction`](seedlog_state::refusal::Refusal::Transaction), those of
+    /// [`Group::commit`](crate::Group::commit) for offsets, and those of
+    /// [`Partition::produce`](crate::Partition::produce).
+    pub async fn change(&self, change: TransactionChange) -> Result<TransactionProgress, ProposeError> {
         match self.node.submit_command(Command::Transaction { name: self.name.to_owned(), change }).await? {
             Outcome::Transaction(progress) => Ok(progress),
-            other => Err(ProduceError::unexpected(&other)),
+            other => Err(ProposeError::unexpected(&other)),
         }
     }
 }

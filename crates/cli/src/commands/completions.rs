@@ -14,7 +14,7 @@ Examples:
   seedlog completions bash > /etc/bash_completion.d/seedlog
   seedlog completions zsh > \"${fpath[1]}/_seedlog\"
   seedlog completions fish > ~/.config/fish/completions/seedlog.fish")]
-pub struct Completions {
+pub struct CompletionsArgs {
     /// The shell
     #[arg(value_enum)]
     pub shell: Shell,
@@ -26,7 +26,7 @@ Examples:
   seedlog man | man -l -
   seedlog man agent > seedlog-agent.1
   seedlog man --dir /usr/local/share/man/man1")]
-pub struct Man {
+pub struct ManArgs {
     /// Print the man page for this subcommand [default: the page for `seedlog`]
     pub command: Option<String>,
 
@@ -35,16 +35,16 @@ pub struct Man {
     pub dir: Option<PathBuf>,
 }
 
-/// `cli` is the whole command line.
-pub fn completions(args: Completions, mut cli: Command) -> Exit {
+/// Prints the completion script for `cli`, the definition of the top-level command.
+pub fn completions(args: CompletionsArgs, mut cli: Command) -> Exit {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut cli, "seedlog", &mut script);
     output::bytes(&script)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// `cli` is the whole command line.
-pub fn man(args: Man, mut cli: Command) -> Exit {
+/// Prints one man page, or writes all of them to `--dir`. `cli` is the definition of the top-level command.
+pub fn man(args: ManArgs, mut cli: Command) -> Exit {
     // Sets the full name of each subcommand and adds the global options to it.
     cli.build();
     if let Some(dir) = args.dir {
@@ -66,20 +66,22 @@ pub fn man(args: Man, mut cli: Command) -> Exit {
     };
 
     let mut roff = Vec::new();
-    with_source(page).render(&mut roff).expect("memory can be written");
+    man_page(page).render(&mut roff).expect("memory can be written");
     output::bytes(&roff)?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// The page of one command. Its last line names the program and the version.
-fn with_source(page: Command) -> clap_mangen::Man {
+fn man_page(page: Command) -> clap_mangen::Man {
     clap_mangen::Man::new(page).source(concat!("seedlog ", env!("CARGO_PKG_VERSION")))
 }
 
 /// Writes the pages of the command and of all commands below it.
 fn write_pages(command: Command, dir: &Path) -> io::Result<()> {
-    for below in command.get_subcommands().filter(|below| !below.is_hide_set() && below.get_name() != "help") {
-        write_pages(below.clone(), dir)?;
+    for subcommand in
+        command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && subcommand.get_name() != "help")
+    {
+        write_pages(subcommand.clone(), dir)?;
     }
-    with_source(command).generate_to(dir).map(drop)
+    man_page(command).generate_to(dir).map(drop)
 }

@@ -1,7 +1,11 @@
-//! `seedlog status`: whether the cluster is healthy, and what each node says about itself.
+//! `seedlog status`: reports whether the cluster is healthy, and the state of each node.
+//!
+//! The command gets the list of nodes from `--addr`, and then queries each of them. The membership is taken from the
+//! best informed response, normally the leader's, and each node's details from its own response. Other commands, such
+//! as `seedlog doctor`, use the resulting [`NodeStatus`] values too.
 
 use crate::access_drift;
-use crate::connect::{self, Connection, is_own, own_of};
+use crate::connect::{self, Connection, is_own, own_entry};
 use crate::failure::{self, Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
@@ -20,7 +24,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// How long the command waits for the other nodes after the first response. A node without a leader responds after 2 s.
-const OTHER_RESPONSES_MAX: Duration = Duration::from_millis(2300);
+const OTHER_RESPONSES_TIMEOUT: Duration = Duration::from_millis(2300);
 
 pub const HELP: &str = "\
 The first line says whether the cluster is healthy: it has a leader, all members respond and are ready, none has a
@@ -55,12 +59,12 @@ Examples:
 
 /// A node of the cluster, or a node that the cluster knows by gossip only.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Member {
+pub struct NodeStatus {
     /// The node as the best informed node lists it.
     pub listed: Server,
     pub role: &'static str,
     /// The node as it describes itself, or why there is no response.
-    pub own: Result<Server, String>,
+    pub self_report: Result<Server, String>,
     /// How many entries of the leader's log the node does not have, as far as the leader knows.
     pub lag: Option<u64>,
     /// The nodes' own addresses are unreachable from this machine, so a missing response says nothing about the node.
@@ -73,42 +77,43 @@ pub const UNREACHABLE: &str = "unreachable";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
     let members = members(&connection).await?;
-    let shown: Vec<Value> = members.iter().map(as_json).collect();
-    let Verdict { is_healthy, summary } = verdict(&members);
-    let json = json!({ "is_healthy": is_healthy, "verdict": summary, "members": shown });
+    let members_json: Vec<Value> = members.iter().map(as_json).collect();
+    let HealthVerdict { is_healthy, summary } = verdict(&members);
+    let json = json!({ "is_healthy": is_healthy, "verdict": summary, "members": members_json });
 
     let mut text = format!("{summary}\n\n{}", as_text(&members));
     if let Some(held) = held_back(&members) {
         text += &format!("\nDisk space cannot be reclaimed: {}.\nWhat to do: {}.\n", held.what, held.advice);
     }
-    text += &limit_warnings(&members);
+    text += &limit_warnings_text(&members);
 
     output::result(format, &json, &text)?;
-    for warning in members.iter().filter_map(|member| slow_disk(member, &members)) {
+    for warning in members.iter().filter_map(|member| slow_disk_warning(member, &members)) {
         eprintln!("seedlog: {warning}");
     }
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(failure::FAILED) })
 }
 
 #[derive(Debug, PartialEq)]
-struct Verdict {
+struct HealthVerdict {
     is_healthy: bool,
     /// The first line of the output, which lists the problems if there are any.
     summary: String,
 }
 
-fn verdict(nodes: &[Member]) -> Verdict {
-    let (members, non_members): (Vec<&Member>, Vec<&Member>) = nodes.iter().partition(|node| node.is_member());
+fn verdict(nodes: &[NodeStatus]) -> HealthVerdict {
+    let (members, non_members): (Vec<&NodeStatus>, Vec<&NodeStatus>) = nodes.iter().partition(|node| node.is_member());
     let ready = members.iter().filter(|member| member.is_ready()).count();
     let listed = members.iter().find(|member| member.listed.is_leader);
     // A node is ready only while it hears its leader.
-    let leader = listed.filter(|leader| leader.is_ready() || (leader.own.is_err() && leader.is_alive() && ready > 0));
+    let leader =
+        listed.filter(|leader| leader.is_ready() || (leader.self_report.is_err() && leader.is_alive() && ready > 0));
     let leads = match (leader, listed) {
-        (Some(leader), _) => format!("{} is the leader", leader.shown()),
-        (None, Some(elected)) if elected.own.as_ref().is_ok_and(|own| own.is_leader) => {
-            format!("{} is the leader but is not ready", elected.shown())
+        (Some(leader), _) => format!("{} is the leader", leader.name_and_id()),
+        (None, Some(elected)) if elected.self_report.as_ref().is_ok_and(|own| own.is_leader) => {
+            format!("{} is the leader but is not ready", elected.name_and_id())
         }
-        (None, Some(last)) => format!("no leader (the last leader was {})", last.shown()),
+        (None, Some(last)) => format!("no leader (the last leader was {})", last.name_and_id()),
         (None, None) => "no leader".to_owned(),
     };
 
@@ -118,7 +123,7 @@ fn verdict(nodes: &[Member]) -> Verdict {
         counts += &format!(", {unasked} alive and not reachable from here");
     }
 
-    let mut problems = problems(&members, &non_members);
+    let mut problems = problems_text(&members, &non_members);
     for drift in access_findings(nodes) {
         problems += &format!(" Access control: {}.", drift.what);
     }
@@ -133,49 +138,50 @@ fn verdict(nodes: &[Member]) -> Verdict {
     } else {
         "is healthy"
     };
-    Verdict { is_healthy, summary: format!("The cluster {state}: {leads}, {counts}.{problems}") }
+    HealthVerdict { is_healthy, summary: format!("The cluster {state}: {leads}, {counts}.{problems}") }
 }
 
-/// Such a cluster looks replicated, but cannot do without either node.
-pub fn has_two_voters(nodes: &[Member]) -> bool {
+/// Whether there are exactly two voters. Such a cluster loses its majority when either of them fails.
+pub fn has_two_voters(nodes: &[NodeStatus]) -> bool {
     nodes.iter().filter(|node| matches!(node.listed.role(), Role::Leader | Role::Voter)).count() == 2
 }
 
 /// The differences in access control among the members that have responded.
-pub fn access_findings(nodes: &[Member]) -> Vec<Finding> {
-    let responses: Vec<&Server> = nodes.iter().filter(|node| node.is_member()).flat_map(|node| &node.own).collect();
+pub fn access_findings(nodes: &[NodeStatus]) -> Vec<Finding> {
+    let responses: Vec<&Server> =
+        nodes.iter().filter(|node| node.is_member()).flat_map(|node| &node.self_report).collect();
     access_drift::findings(&responses)
 }
 
 /// One sentence for each problem, each with a leading space.
-fn problems(members: &[&Member], non_members: &[&Member]) -> String {
+fn problems_text(members: &[&NodeStatus], non_members: &[&NodeStatus]) -> String {
     let mut text = String::new();
     for member in members {
         if !member.is_ready() && !member.is_only_out_of_reach() {
-            text += &format!(" {}: {}.", member.shown(), member.state());
+            text += &format!(" {}: {}.", member.name_and_id(), member.state_text());
         }
     }
 
     for member in members.iter().filter(|member| member.is_ready()) {
-        for problem in member.own.iter().flat_map(|own| &own.problems) {
-            text += &format!(" {}: {problem}.", member.shown());
+        for problem in member.self_report.iter().flat_map(|own| &own.problems) {
+            text += &format!(" {}: {problem}.", member.name_and_id());
         }
     }
 
-    let is_foreign = |node: &Member| {
+    let is_foreign = |node: &NodeStatus| {
         let id = &node.listed.cluster_id;
         !id.is_empty() && members.first().is_some_and(|member| member.listed.cluster_id != *id)
     };
     for node in non_members {
-        let has_empty_log = node.own.as_ref().is_ok_and(|own| own.last_index == 0);
+        let has_empty_log = node.self_report.as_ref().is_ok_and(|own| own.last_index == 0);
         if has_empty_log && !is_foreign(node) {
-            text += &format!(" {} is waiting to join; the leader's log says why.", node.shown());
+            text += &format!(" {} is waiting to join; the leader's log says why.", node.name_and_id());
         }
     }
 
     for node in non_members {
         if node.is_alive() && is_foreign(node) {
-            text += &format!(" {} belongs to another cluster, with another log.", node.shown());
+            text += &format!(" {} belongs to another cluster, with another log.", node.name_and_id());
         }
     }
     text
@@ -185,29 +191,32 @@ fn problems(members: &[&Member], non_members: &[&Member]) -> String {
 ///
 /// # Errors
 /// If no node at `--addr` responds. Other nodes need not respond.
-pub async fn members(connection: &Connection) -> Result<Vec<Member>, Failure> {
+pub async fn members(connection: &Connection) -> Result<Vec<NodeStatus>, Failure> {
     let first = connect::node(connection).await?.members;
-    Ok(all(first, &connection.credentials.dialer()?).await)
+    Ok(discover_nodes(first, &connection.credentials.dialer()?).await)
 }
 
-/// Like [`members`], after a node has given its response `first`.
-pub async fn all(first: GetServersResponse, dialer: &Dialer) -> Vec<Member> {
-    let (responses, errors) = ask_all(first, dialer).await;
-    let members = combine(&responses, &errors);
+/// Like [`members`], but starts from a response that the caller already has.
+pub async fn discover_nodes(first: GetServersResponse, dialer: &Dialer) -> Vec<NodeStatus> {
+    let (responses, errors) = query_all_nodes(first, dialer).await;
+    let members = merge_responses(&responses, &errors);
     let is_out_of_reach = responses.len() == 1 || have_one_address(&members);
-    members.into_iter().map(|member| Member { is_out_of_reach, ..member }).collect()
+    members.into_iter().map(|member| NodeStatus { is_out_of_reach, ..member }).collect()
 }
 
 /// Whether several members have the same address, that of a load balancer. A command cannot choose its node then.
-pub fn have_one_address(members: &[Member]) -> bool {
+pub fn have_one_address(members: &[NodeStatus]) -> bool {
     members.iter().filter(|member| member.is_member()).count() > 1
         && members.iter().all(|member| member.listed.rpc_addr == members[0].listed.rpc_addr)
 }
 
 /// Asks each node that a response lists, until all have responded or the time is over. Returns the responses, `first`
 /// included, and the error of each address that gave one.
-async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersResponse>, BTreeMap<String, String>) {
-    let deadline = clock::now() + OTHER_RESPONSES_MAX;
+async fn query_all_nodes(
+    first: GetServersResponse,
+    dialer: &Dialer,
+) -> (Vec<GetServersResponse>, BTreeMap<String, String>) {
+    let deadline = clock::now() + OTHER_RESPONSES_TIMEOUT;
     let mut responses = Vec::new();
     let mut errors = BTreeMap::new();
     let mut known = BTreeSet::new();
@@ -217,7 +226,7 @@ async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersR
         if let Some(response) = response.take() {
             for server in response.servers.iter().chain(&response.non_members) {
                 if !server.rpc_addr.is_empty() && known.insert(server.rpc_addr.clone()) {
-                    asked.push(ask(server.rpc_addr.clone(), dialer.clone()));
+                    asked.push(query_node(server.rpc_addr.clone(), dialer.clone()));
                 }
             }
             responses.push(response);
@@ -230,7 +239,7 @@ async fn ask_all(first: GetServersResponse, dialer: &Dialer) -> (Vec<GetServersR
     }
 }
 
-async fn ask(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse, String>) {
+async fn query_node(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse, String>) {
     let response = match connect::client(&addr, &dialer) {
         Ok(client) => client.members().await.map_err(|error| match error {
             // The node's own words, such as "it waits for a cluster".
@@ -242,31 +251,31 @@ async fn ask(addr: String, dialer: Dialer) -> (String, Result<GetServersResponse
     (addr, response)
 }
 
-fn combine(responses: &[GetServersResponse], errors: &BTreeMap<String, String>) -> Vec<Member> {
+fn merge_responses(responses: &[GetServersResponse], errors: &BTreeMap<String, String>) -> Vec<NodeStatus> {
     // A partitioned leader still claims to be the leader. Trust the highest term, and within it the leader.
     let rank = |response: &&GetServersResponse| {
         let knows_leader = response.servers.iter().any(|server| server.is_leader);
-        own_of(response).map(|own| (knows_leader, own.term, own.is_leader, own.applied_index))
+        own_entry(response).map(|own| (knows_leader, own.term, own.is_leader, own.applied_index))
     };
-    let cluster_id = |response: &GetServersResponse| own_of(response).map(|own| own.cluster_id.clone());
+    let cluster_id = |response: &GetServersResponse| own_entry(response).map(|own| own.cluster_id.clone());
     let of_this_cluster = responses.iter().filter(|response| cluster_id(response) == cluster_id(&responses[0]));
     let Some(best) = of_this_cluster.max_by_key(rank) else { return Vec::new() };
     let leader = best.servers.iter().find(|server| server.is_leader && is_own(server));
     let member = |listed: &Server, role: &'static str| {
-        let own = responses.iter().filter_map(own_of).find(|own| own.id == listed.id).cloned();
+        let own = responses.iter().filter_map(own_entry).find(|own| own.id == listed.id).cloned();
         let error = || errors.get(&listed.rpc_addr).map_or(UNREACHABLE, String::as_str).to_owned();
         let lag = match leader {
             Some(leader) if leader.id == listed.id => Some(0),
             Some(leader) => listed.matched_index.map(|matched| leader.last_index.saturating_sub(matched)),
             None => None,
         };
-        Member { own: own.ok_or_else(error), listed: listed.clone(), role, lag, is_out_of_reach: false }
+        NodeStatus { self_report: own.ok_or_else(error), listed: listed.clone(), role, lag, is_out_of_reach: false }
     };
-    let members = best.servers.iter().map(|server| member(server, role(server)));
+    let members = best.servers.iter().map(|server| member(server, role_name(server)));
     members.chain(best.non_members.iter().map(|server| member(server, NON_MEMBER))).collect()
 }
 
-fn role(server: &Server) -> &'static str {
+fn role_name(server: &Server) -> &'static str {
     match server.role() {
         // The node does not know yet that it is a member.
         Role::Unspecified if is_own(server) => "starting",
@@ -277,36 +286,37 @@ fn role(server: &Server) -> &'static str {
     }
 }
 
-impl Member {
+impl NodeStatus {
     pub fn is_member(&self) -> bool {
         self.role != NON_MEMBER
     }
 
     pub fn is_ready(&self) -> bool {
-        self.own.as_ref().is_ok_and(|own| own.not_ready.is_empty())
+        self.self_report.as_ref().is_ok_and(|own| own.not_ready.is_empty())
     }
 
-    /// According to gossip.
+    /// Whether gossip reports the node as alive.
     pub fn is_alive(&self) -> bool {
         self.listed.gossip.as_ref().is_some_and(|gossip| gossip.liveness() == Liveness::Alive)
     }
 
+    /// Whether the node is alive, and apparently failed to respond only because this machine cannot reach it.
     fn is_only_out_of_reach(&self) -> bool {
-        self.is_out_of_reach && self.is_alive() && self.own.as_ref().is_err_and(|error| error == UNREACHABLE)
+        self.is_out_of_reach && self.is_alive() && self.self_report.as_ref().is_err_and(|error| error == UNREACHABLE)
     }
 
-    /// A node need not have a name.
+    /// The node's name, or `-` if it has none.
     pub fn name(&self) -> String {
         or_dash(Some(self.listed.name.clone()).filter(|name| !name.is_empty()))
     }
 
     /// The name and the id, as the nodes log them.
-    pub fn shown(&self) -> String {
+    pub fn name_and_id(&self) -> String {
         format!("{} ({})", self.name(), self.listed.id)
     }
 
     /// The feature level of the cluster, and the newest one that the node supports if it differs.
-    fn level(&self) -> String {
+    fn feature_level_text(&self) -> String {
         match (self.listed.cluster_feature_level, self.listed.feature_level) {
             (0, _) => "-".to_owned(),
             (cluster, 0) => cluster.to_string(),
@@ -315,15 +325,15 @@ impl Member {
         }
     }
 
-    fn state(&self) -> String {
-        let reported = match &self.own {
+    fn state_text(&self) -> String {
+        let reported = match &self.self_report {
             Ok(own) if own.not_ready.is_empty() => "ready".to_owned(),
             Ok(own) => format!("not ready: {}", own.not_ready),
             Err(_) if self.is_only_out_of_reach() => "not reachable from here".to_owned(),
             Err(error) => error.clone(),
         };
         match &self.listed.gossip {
-            Some(gossip) if self.own.is_err() || gossip.liveness() != Liveness::Alive => {
+            Some(gossip) if self.self_report.is_err() || gossip.liveness() != Liveness::Alive => {
                 format!("{reported} (gossip: {})", gossip_state(gossip))
             }
             _ => reported,
@@ -331,7 +341,7 @@ impl Member {
     }
 }
 
-fn liveness(gossip: &Gossip) -> &'static str {
+fn liveness_name(gossip: &Gossip) -> &'static str {
     match gossip.liveness() {
         Liveness::Alive => "alive",
         Liveness::Left => "left",
@@ -342,20 +352,20 @@ fn liveness(gossip: &Gossip) -> &'static str {
 
 fn gossip_state(gossip: &Gossip) -> String {
     match gossip.liveness() {
-        Liveness::Left | Liveness::Dead => format!("{} for {}", liveness(gossip), rounded(gossip.gone_ms)),
-        Liveness::Alive | Liveness::Unspecified => liveness(gossip).to_owned(),
+        Liveness::Left | Liveness::Dead => format!("{} for {}", liveness_name(gossip), rounded_age(gossip.gone_ms)),
+        Liveness::Alive | Liveness::Unspecified => liveness_name(gossip).to_owned(),
     }
 }
 
 /// Rounded down to whole days, hours, minutes or seconds: the largest unit that fits.
-fn rounded(ms: u64) -> Age {
+fn rounded_age(ms: u64) -> Age {
     let unit = [86_400_000, 3_600_000, 60_000, 1000].into_iter().find(|unit| ms >= *unit).unwrap_or(1);
     Age(ms / unit * unit)
 }
 
 /// A warning if the node's heartbeat is too short for its disk. A node without peers needs no heartbeat.
-fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
-    let own = member.own.as_ref().ok().filter(|own| own.heartbeat_ms_least > 0)?;
+fn slow_disk_warning(member: &NodeStatus, members: &[NodeStatus]) -> Option<String> {
+    let own = member.self_report.as_ref().ok().filter(|own| own.heartbeat_ms_least > 0)?;
     let has_peers = members.iter().filter(|member| member.is_member()).count() > 1;
     has_peers.then(|| {
         format!(
@@ -370,12 +380,14 @@ fn slow_disk(member: &Member, members: &[Member]) -> Option<String> {
     })
 }
 
-/// Any member can become the leader, so the limits of the one with the least memory count.
-fn limit_warnings(members: &[Member]) -> String {
-    let responses = members.iter().filter(|member| member.is_member()).filter_map(|member| member.own.as_ref().ok());
+/// Warns of unequal memory and of limits that are nearly reached. The limits are those of the member with the least
+/// memory, because any member can become the leader.
+fn limit_warnings_text(members: &[NodeStatus]) -> String {
+    let responses =
+        members.iter().filter(|member| member.is_member()).filter_map(|member| member.self_report.as_ref().ok());
     let most_bytes = responses.clone().map(|own| own.memory_bytes).max().unwrap_or(0);
     let mut text = String::new();
-    // The default follows the machine, and equal machines report slightly different sizes.
+    // Tolerate 10 %: the default depends on the machine's memory, which varies slightly even among equal machines.
     for small in responses.clone().filter(|own| own.memory_bytes < most_bytes / 10 * 9) {
         text += &format!(
             "\n{} has less memory than another node ({} of {}), so the limits are lower while it is the leader.\n",
@@ -392,24 +404,27 @@ fn limit_warnings(members: &[Member]) -> String {
     text
 }
 
-/// Only the leader reports this.
-fn held_back(members: &[Member]) -> Option<&HeldBack> {
-    members.iter().filter(|member| member.is_member()).find_map(|member| member.own.as_ref().ok()?.held_back.as_ref())
+/// The disk space that old records keep from being reclaimed. Only the leader reports it.
+fn held_back(members: &[NodeStatus]) -> Option<&HeldBack> {
+    members
+        .iter()
+        .filter(|member| member.is_member())
+        .find_map(|member| member.self_report.as_ref().ok()?.held_back.as_ref())
 }
 
-pub fn as_text(members: &[Member]) -> String {
-    let row = |member: &Member| {
-        let own = member.own.as_ref().ok();
+pub fn as_text(members: &[NodeStatus]) -> String {
+    let row = |member: &NodeStatus| {
+        let own = member.self_report.as_ref().ok();
         [
             member.name(),
             member.role.to_owned(),
             member.listed.rpc_addr.clone(),
             or_dash(own.map(|own| own.kept_records)),
             or_dash(member.lag),
-            member.level(),
+            member.feature_level_text(),
             or_dash(own.and_then(|own| own.disk_free_bytes).map(DecimalBytes)),
             or_dash(own.map(|own| &own.version)),
-            member.state(),
+            member.state_text(),
         ]
     };
     let head = ["NAME", "ROLE", "ADDRESS", "RECORDS", "LAG", "LEVEL", "FREE", "VERSION", "STATE"];
@@ -417,12 +432,12 @@ pub fn as_text(members: &[Member]) -> String {
 }
 
 /// The names are those of `GET /v1/servers`.
-fn as_json(member: &Member) -> Value {
+fn as_json(member: &NodeStatus) -> Value {
     let listed = &member.listed;
-    let own = member.own.as_ref().ok();
+    let own = member.self_report.as_ref().ok();
     let access_control = own.and_then(|own| own.access_control.as_ref());
     let gossip =
-        |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness(gossip), "gone_ms": gossip.gone_ms });
+        |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness_name(gossip), "gone_ms": gossip.gone_ms });
     let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
     let warning = |it: &LimitWarning| json!({ "limit": it.limit, "used": it.used, "max": it.max, "what": it.what });
     json!({
@@ -434,7 +449,7 @@ fn as_json(member: &Member) -> Value {
         "cluster_id": listed.cluster_id,
         "feature_level": Some(listed.feature_level).filter(|level| *level > 0),
         "cluster_feature_level": Some(listed.cluster_feature_level).filter(|level| *level > 0),
-        "error": member.own.as_ref().err(),
+        "error": member.self_report.as_ref().err(),
         "gossip": listed.gossip.as_ref().map(gossip),
         "matched_index": listed.matched_index,
         "lag": member.lag,
@@ -508,7 +523,7 @@ pub mod tests {
     }
 
     /// Node 2 responds first, then the leader; node 3 is dead, node 4 was removed, node 5 waits for a cluster.
-    pub fn cluster() -> Vec<Member> {
+    pub fn cluster() -> Vec<NodeStatus> {
         let follower = response(vec![listed("1", Role::Leader), own("2", Role::Voter, 2, 9)], vec![]);
         let leader = response(
             vec![
@@ -522,7 +537,7 @@ pub mod tests {
             ],
         );
         let errors = BTreeMap::from([("10.0.0.5:8400".to_owned(), "waits for a cluster".to_owned())]);
-        combine(&[follower, leader], &errors)
+        merge_responses(&[follower, leader], &errors)
     }
 
     #[test]
@@ -544,20 +559,20 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
     fn the_verdict_names_the_leader_and_each_problem() {
         let members = cluster();
         let wanted = "The cluster is healthy: node-1 (1) is the leader, 1 of 1 node ready.";
-        assert_eq!(verdict(&members[..1]), Verdict { is_healthy: true, summary: wanted.to_owned() });
+        assert_eq!(verdict(&members[..1]), HealthVerdict { is_healthy: true, summary: wanted.to_owned() });
         assert!(!verdict(&members[..2]).is_healthy);
         let wanted = "The cluster has a problem: node-1 (1) is the leader, 2 of 3 nodes ready. node-3 (3): \
                       unreachable (gossip: dead for 2h). There are only two voters, so writes stop when either of them \
                       does; add a third node.";
-        assert_eq!(verdict(&members), Verdict { is_healthy: false, summary: wanted.to_owned() });
+        assert_eq!(verdict(&members), HealthVerdict { is_healthy: false, summary: wanted.to_owned() });
         let wanted = "The cluster has a problem: no leader, 1 of 1 node ready.";
-        assert_eq!(verdict(&members[1..2]), Verdict { is_healthy: false, summary: wanted.to_owned() });
+        assert_eq!(verdict(&members[1..2]), HealthVerdict { is_healthy: false, summary: wanted.to_owned() });
     }
 
     #[test]
     fn a_leader_that_is_not_ready_is_still_called_the_leader() {
         let founder = Server { not_ready: "waiting for the founders".to_owned(), ..own("1", Role::Leader, 1, 9) };
-        let members = combine(&[response(vec![founder], vec![])], &BTreeMap::new());
+        let members = merge_responses(&[response(vec![founder], vec![])], &BTreeMap::new());
         let summary = verdict(&members).summary;
         assert!(summary.contains("has a problem: node-1 (1) is the leader but is not ready,"), "{summary}");
     }
@@ -569,7 +584,7 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
         let mut other = new.clone();
         other.servers[1] = Server { cluster_id: "other".to_owned(), ..own("2", Role::Leader, 9, 9) };
         let roles = |responses: &[GetServersResponse]| {
-            combine(responses, &BTreeMap::new()).iter().map(|member| member.role).collect::<Vec<_>>()
+            merge_responses(responses, &BTreeMap::new()).iter().map(|member| member.role).collect::<Vec<_>>()
         };
         assert_eq!(roles(&[old.clone(), new.clone()]), ["voter", "leader"]);
         assert_eq!(roles(&[new, old.clone()]), ["voter", "leader"]);
@@ -578,35 +593,35 @@ node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits
 
     #[test]
     fn a_node_that_knows_no_role_of_its_own_is_starting() {
-        assert_eq!(role(&own("1", Role::Unspecified, 0, 0)), "starting");
-        assert_eq!(role(&listed("1", Role::Unspecified)), "unknown");
+        assert_eq!(role_name(&own("1", Role::Unspecified, 0, 0)), "starting");
+        assert_eq!(role_name(&listed("1", Role::Unspecified)), "unknown");
     }
 
     #[test]
     fn a_disk_too_slow_for_the_heartbeat_is_reported_with_a_sufficient_heartbeat() {
         let mut members = cluster();
-        assert_eq!(slow_disk(&members[0], &members), None);
-        let slow = members[0].own.as_mut().unwrap();
+        assert_eq!(slow_disk_warning(&members[0], &members), None);
+        let slow = members[0].self_report.as_mut().unwrap();
         slow.sync_us = Some(90_000);
         slow.heartbeat_ms = 150;
         slow.heartbeat_ms_least = 180;
-        let warning = slow_disk(&members[0], &members).unwrap();
+        let warning = slow_disk_warning(&members[0], &members).unwrap();
         assert!(warning.contains("1 (node-1) takes 90ms") && warning.contains("heartbeat of 150 ms"), "{warning}");
         assert!(warning.ends_with("set --heartbeat-ms to at least 180 on every node"), "{warning}");
-        assert_eq!(slow_disk(&members[0], &members[..1]), None);
+        assert_eq!(slow_disk_warning(&members[0], &members[..1]), None);
     }
 
     #[test]
     fn a_machine_that_reaches_no_advertised_address_believes_the_node_that_responds() {
         let judged = |is_out_of_reach, liveness| {
             let servers = vec![with_gossip(listed("1", Role::Leader), liveness, 0), own("2", Role::Learner, 2, 9)];
-            let mut members = combine(&[response(servers, vec![])], &BTreeMap::new());
+            let mut members = merge_responses(&[response(servers, vec![])], &BTreeMap::new());
             members[0].is_out_of_reach = is_out_of_reach;
             verdict(&members)
         };
         let wanted = "The cluster appears healthy from this machine: node-1 (1) is the leader, 1 of 2 nodes ready, \
                       1 alive and not reachable from here.";
-        assert_eq!(judged(true, Liveness::Alive), Verdict { is_healthy: true, summary: wanted.to_owned() });
+        assert_eq!(judged(true, Liveness::Alive), HealthVerdict { is_healthy: true, summary: wanted.to_owned() });
         assert!(!judged(true, Liveness::Dead).is_healthy && !judged(false, Liveness::Alive).is_healthy);
     }
 }

@@ -1,6 +1,7 @@
-//! `seedlog transaction list` and `seedlog transaction abort`.
+//! `seedlog transaction list` and `seedlog transaction abort`: let an operator find and end an open transaction that
+//! blocks consumers of committed records.
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
@@ -31,7 +32,7 @@ recovery, and does not write these records again. Asks for confirmation; use --y
 Examples:
   seedlog transaction abort billing-0
   seedlog transaction abort billing-0 --yes")]
-pub struct Abort {
+pub struct AbortArgs {
     /// The producer's transactional.id
     #[arg(value_name = "ID")]
     transactional_id: String,
@@ -45,7 +46,7 @@ pub struct Abort {
 }
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&connection, None).await?;
+    let RespondingNode { addr, client, .. } = connect::started_node(&connection, None).await?;
     let mut transactions = client.list_transactions().await.map_err(|error| Failure::call(&addr, error))?;
     transactions.sort_by_key(|transaction| Reverse(transaction.age_ms));
 
@@ -55,8 +56,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
             it.transactional_id.clone(),
             age_text(it.age_ms),
             Age(it.timeout_ms.into()).to_string(),
-            first_names(topics),
-            first_names(it.groups.clone()),
+            abbreviated_list(topics),
+            abbreviated_list(it.groups.clone()),
         ]
     };
     let text = if transactions.is_empty() {
@@ -68,8 +69,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     output::result(format, &json!({ "transactions": json }), &text)
 }
 
-pub async fn abort(args: Abort, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
+pub async fn abort(args: AbortArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let id = &args.transactional_id;
     let open = client.list_transactions().await.map_err(|error| Failure::call(&addr, error))?;
     let Some(transaction) = open.iter().find(|it| it.transactional_id == *id) else {
@@ -91,7 +92,7 @@ pub async fn abort(args: Abort, format: Output) -> Exit {
     output::change(format, &as_json(transaction), &format!("aborted {what}\n"))
 }
 
-/// In whole seconds.
+/// Formats an age, rounded down to whole seconds.
 pub fn age_text(age_ms: u64) -> String {
     if age_ms < 1000 { "under 1s".to_owned() } else { Age(age_ms - age_ms % 1000).to_string() }
 }
@@ -103,7 +104,7 @@ fn topic_text(topic: &TransactionTopic) -> String {
     }
 }
 
-fn first_names(names: Vec<String>) -> String {
+fn abbreviated_list(names: Vec<String>) -> String {
     match names.len() {
         0 => "-".to_owned(),
         1..=NAMES_MAX => names.join(", "),

@@ -1,6 +1,7 @@
-//! `seedlog user add`, `list` and `delete`.
+//! `seedlog user add`, `list` and `delete`: manage the users that log in with a password. `add` also prints the
+//! settings with which Kafka clients log in as the new user.
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure, UNKNOWN_OUTCOME};
 use crate::output::{self, Output, counted};
 use crate::password;
@@ -35,9 +36,9 @@ Examples:
   seedlog user add billing --output json | jq -r .password
   seedlog user add billing --password-stdin < password.txt
   seedlog user add billing --replace    generates a new password, and keeps the ACLs")]
-pub struct Add {
+pub struct AddArgs {
     /// The user name
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_name)]
     name: String,
 
     /// Read the password from stdin instead of generating one
@@ -60,9 +61,9 @@ scripts.
 Examples:
   seedlog user delete billing
   seedlog user delete billing --yes")]
-pub struct Delete {
+pub struct DeleteArgs {
     /// The user name
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_name)]
     name: String,
 
     /// Skip the confirmation prompt
@@ -73,16 +74,16 @@ pub struct Delete {
     connection: Connection,
 }
 
-fn name(given: &str) -> Result<String, String> {
+fn parse_name(given: &str) -> Result<String, String> {
     check_user_name(given).map(|()| given.to_owned())
 }
 
-pub async fn add(args: Add, format: Output) -> Exit {
+pub async fn add(args: AddArgs, format: Output) -> Exit {
     let name = &args.name;
     let Some(ca) = &args.connection.credentials.tls_ca else {
         return Err(Failure::usage("passwords need TLS: see --tls-ca (`seedlog dev --tls` starts a node with TLS)"));
     };
-    let Found { addr, client, members } = connect::started_node(&args.connection, None).await?;
+    let RespondingNode { addr, client, members } = connect::started_node(&args.connection, None).await?;
     let password = if args.password_stdin {
         password::from_stdin().map_err(|why| Failure::usage(format!("--password-stdin: {why}")))?
     } else {
@@ -91,7 +92,7 @@ pub async fn add(args: Add, format: Output) -> Exit {
 
     let added =
         if args.replace { client.set_user(name, &password).await } else { client.add_user(name, &password).await };
-    if !added.map_err(|error| not_added(&addr, error))?.accepts_passwords {
+    if !added.map_err(|error| add_failure(&addr, error))?.accepts_passwords {
         eprintln!("seedlog: {addr} does not accept passwords yet; restart the nodes with --passwords");
     }
 
@@ -103,17 +104,17 @@ pub async fn add(args: Add, format: Output) -> Exit {
     }
     text += &format!("\n# Java\n{java}\n# librdkafka (kcat, confluent-kafka)\n{librdkafka}");
     if !args.replace {
-        let name = shell_word(name);
+        let name = quote_for_shell(name);
         text += &format!("\nTo grant access: seedlog acl allow {name} --consume --topic TOPIC --group GROUP\n");
     }
 
-    // `output::change` would fall back to stderr, which is often a log.
+    // Avoid `output::change`: if stdout fails, it would print the password to stderr, which is often logged.
     let json = json!({ "name": name, "password": generated, "java": java, "librdkafka": librdkafka });
     output::result(format, &json, &text)
         .map_err(|failure| Failure::new(format!("{failure}; the user exists now, and --replace sets a new password")))
 }
 
-fn not_added(addr: &str, error: Error) -> Failure {
+fn add_failure(addr: &str, error: Error) -> Failure {
     if matches!(error, Error::Server(ApiError::UserExists { .. })) {
         Failure::new(format!("{error}; --replace sets a new password"))
     } else if error.outcome() == Outcome::Unknown {
@@ -138,8 +139,8 @@ fn client_settings(members: &GetServersResponse, ca: &Path, name: &str, password
 
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
     let quoted_name = name.replace('\\', "\\\\").replace('"', "\\\"");
-    let jaas = java_property(&format!("{module} required username=\"{quoted_name}\" password=\"{password}\";"));
-    let truststore = java_property(&ca);
+    let jaas = escape_java_property(&format!("{module} required username=\"{quoted_name}\" password=\"{password}\";"));
+    let truststore = escape_java_property(&ca);
     ClientSettings {
         java: format!(
             "{common}sasl.jaas.config={jaas}\nssl.truststore.type=PEM\nssl.truststore.location={truststore}\n"
@@ -149,7 +150,7 @@ fn client_settings(members: &GetServersResponse, ca: &Path, name: &str, password
 }
 
 /// Escapes a value for a Java properties file, which is not read as UTF-8.
-fn java_property(value: &str) -> String {
+fn escape_java_property(value: &str) -> String {
     let escaped = |unit: u16| match u8::try_from(unit) {
         Ok(b'\\') => "\\\\".to_owned(),
         Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
@@ -159,7 +160,7 @@ fn java_property(value: &str) -> String {
 }
 
 /// Quotes `text` if a shell would interpret it.
-fn shell_word(text: &str) -> String {
+fn quote_for_shell(text: &str) -> String {
     if text.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c)) {
         return text.to_owned();
     }
@@ -167,7 +168,7 @@ fn shell_word(text: &str) -> String {
 }
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&connection, None).await?;
+    let RespondingNode { addr, client, .. } = connect::started_node(&connection, None).await?;
     let users = client.list_users().await.map_err(|error| Failure::call(&addr, error))?;
 
     let row = |user: &User| [user.name.clone(), user.mechanisms.join(", ")];
@@ -180,8 +181,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     output::result(format, &json!({ "users": json }), &text)
 }
 
-pub async fn delete(args: Delete, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
+pub async fn delete(args: DeleteArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let name = &args.name;
     let what = |acls: u64| format!("the user {name:?} and its {}", counted(acls, "ACL"));
 
@@ -207,6 +208,6 @@ mod tests {
     fn a_name_is_escaped_for_java_and_for_the_shell() {
         let settings = client_settings(&GetServersResponse::default(), Path::new("/ca.pem"), "a\\\"ü", "secret");
         assert!(settings.java.contains(concat!(r#"username="a\\\\\\"\"#, r#"u00fc" "#)), "{}", settings.java);
-        assert_eq!(["billing", "it's $me"].map(shell_word), ["billing", r"'it'\''s $me'"]);
+        assert_eq!(["billing", "it's $me"].map(quote_for_shell), ["billing", r"'it'\''s $me'"]);
     }
 }

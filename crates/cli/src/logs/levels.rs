@@ -5,10 +5,11 @@ use tracing::Level;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{Directive, ParseError};
 
-/// openraft warns of each failed call. The node logs the changes themselves, and why it stops.
-const SILENT: &str = "openraft";
+/// This target is off by default, because openraft warns about every failed call. The node itself logs the changes that
+/// matter, and why it stops.
+const MUTED_TARGET: &str = "openraft";
 
-/// The levels of all changes add up, and a module can have any name.
+/// Limits the size of the filter, which grows with each new module name that is given a level.
 const FILTER_BYTES_MAX: usize = 4096;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
@@ -26,10 +27,9 @@ const MODULES: [&str; 10] = [
     "seedlog_server",
 ];
 
-/// Reads a filter. Modules for which it gives no level have the level `default`. It has no lines of openraft unless it
-/// names openraft.
+/// Parses a filter. Modules that it does not mention get the level `default`, except for openraft, which is turned off.
 pub fn parse(default: &str, filter: &str) -> Result<EnvFilter, ParseError> {
-    let silent = if filter.contains(SILENT) { "" } else { ",openraft=off" };
+    let silent = if filter.contains(MUTED_TARGET) { "" } else { ",openraft=off" };
     EnvFilter::try_new(format!("{default},{filter}{silent}"))
 }
 
@@ -39,7 +39,7 @@ impl Logs {
     /// # Errors
     /// The first wrong level, or that there are too many. Then nothing has changed.
     pub fn set_levels(&self, levels: &[String]) -> Result<String, String> {
-        let directives = levels.iter().map(|level| directive(level)).collect::<Result<Vec<_>, _>>()?;
+        let directives = levels.iter().map(|level| parse_directive(level)).collect::<Result<Vec<_>, _>>()?;
         let failed = |error: &dyn std::fmt::Display| format!("cannot change the log levels: {error}");
         let before = self.filter.with_current(ToString::to_string).map_err(|error| failed(&error))?;
         if directives.is_empty() {
@@ -49,7 +49,7 @@ impl Logs {
         let filter = EnvFilter::try_new(&before).map_err(|error| failed(&error))?;
         let filter = directives.into_iter().fold(filter, EnvFilter::add_directive);
         let after = filter.to_string();
-        // The level of a module that the filter has can always change.
+        // Apply the limit only when a module is added, so that existing levels can always be changed.
         if after.len() > FILTER_BYTES_MAX && after.split(',').count() > before.split(',').count() {
             return Err(format!(
                 "all levels together would have {} bytes, the limit is {FILTER_BYTES_MAX}; a restart removes those \
@@ -59,7 +59,7 @@ impl Logs {
         }
 
         let log_change = || tracing::info!(%before, %after, "log levels changed");
-        // Either filter may hide the line.
+        // Log the change under the old filter if that shows it, and otherwise under the new one.
         let is_visible = tracing::enabled!(Level::INFO);
         if is_visible {
             log_change();
@@ -73,7 +73,7 @@ impl Logs {
     }
 }
 
-fn directive(given: &str) -> Result<Directive, String> {
+fn parse_directive(given: &str) -> Result<Directive, String> {
     let wrong = |why: String| Err(format!("{given:?}: {why}; for example: seedlog_raft=debug"));
     let (module, level) = match given.split_once('=') {
         Some((module, level)) => (Some(module), level),
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn a_wrong_level_is_named_with_the_valid_ones() {
         for valid in ["debug", "OFF", "seedlog_raft=trace", "seedlog_raft::peer=debug", "audit=off", "h2=info"] {
-            assert!(directive(valid).is_ok(), "{valid}");
+            assert!(parse_directive(valid).is_ok(), "{valid}");
         }
         for (wrong, why) in [
             ("", "the levels are off, error"),
@@ -131,7 +131,7 @@ mod tests {
             ("[call{x=1}]=debug", "is not a log level"),
             ("seedlog_raft=debug,info", "is not a log level"),
         ] {
-            let message = directive(wrong).map(|directive| directive.to_string()).unwrap_err();
+            let message = parse_directive(wrong).map(|parse_directive| parse_directive.to_string()).unwrap_err();
             assert!(message.contains(why) && message.contains("for example: seedlog_raft=debug"), "{message}");
         }
     }

@@ -1,15 +1,14 @@
 //! The log of this process, on stderr: text for people, or JSON for programs. Its levels can change while the process
 //! runs, and its newest lines stay in memory for a bug report.
 //!
-//! A line shows the `tracing` span in which it was written. So the lines of a call have what the call's span has, such
-//! as a trace id.
+//! Each line includes the fields of the current `tracing` span, such as the trace id of a call.
 
 mod levels;
 mod recent;
 mod stderr;
 
 use clap::ValueEnum;
-use recent::Recent;
+use recent::RecentLines;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
 pub use stderr::{flush, print_message};
@@ -36,7 +35,7 @@ pub enum LogFormat {
 #[derive(Debug, Clone)]
 pub struct Logs {
     filter: reload::Handle<EnvFilter, Registry>,
-    recent: Arc<Recent>,
+    recent: Arc<RecentLines>,
 }
 
 impl Logs {
@@ -52,8 +51,8 @@ impl Logs {
         };
 
         let (filter, handle) = reload::Layer::new(levels::parse(if is_service { "info" } else { "warn" }, filter)?);
-        let recent = Arc::new(Recent::default());
-        let lines = lines(is_json, is_terminal, recent.clone());
+        let recent = Arc::new(RecentLines::default());
+        let lines = output_layer(is_json, is_terminal, recent.clone());
         tracing_subscriber::registry().with(filter).with(lines).init();
         if is_service {
             stderr::write_behind();
@@ -71,8 +70,8 @@ impl Logs {
     }
 }
 
-/// Writes the lines.
-fn lines<S>(is_json: bool, has_colours: bool, recent: Arc<Recent>) -> Box<dyn Layer<S> + Send + Sync>
+/// The layer that formats events as lines, and writes them to `recent`, which passes them on to stderr.
+fn output_layer<S>(is_json: bool, has_colours: bool, recent: Arc<RecentLines>) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
@@ -86,8 +85,8 @@ mod tests {
     use serde_json::Value;
 
     fn logged(is_json: bool) -> String {
-        let recent = Arc::new(Recent::default());
-        let subscriber = tracing_subscriber::registry().with(lines(is_json, false, recent.clone()));
+        let recent = Arc::new(RecentLines::default());
+        let subscriber = tracing_subscriber::registry().with(output_layer(is_json, false, recent.clone()));
         tracing::subscriber::with_default(subscriber, || {
             let _call = tracing::error_span!("call", trace_id = "4bf92f35").entered();
             tracing::warn!(target: "audit", subject = "nobody", "refused");

@@ -1,4 +1,4 @@
-//! Keeps the newest lines of the log in memory.
+//! Keeps the newest log lines of the process in memory, so that `seedlog debug bundle` can collect them.
 
 use super::stderr;
 use seedlog_runtime::Mutex;
@@ -9,23 +9,23 @@ use std::io::{self, Write};
 const BYTES_MAX: usize = 256 << 10;
 
 #[derive(Debug, Default)]
-pub struct Recent(Mutex<Kept>);
+pub struct RecentLines(Mutex<LineBuffer>);
 
 #[derive(Debug, Default)]
-struct Kept {
+struct LineBuffer {
     lines: VecDeque<String>,
     bytes: usize,
 }
 
-impl Recent {
+impl RecentLines {
     fn push(&self, line: &[u8]) {
         let line = without_colours(&String::from_utf8_lossy(line));
-        let mut kept = self.0.lock();
-        kept.bytes += line.len();
-        kept.lines.push_back(line);
-        while kept.bytes > BYTES_MAX {
-            let Some(oldest) = kept.lines.pop_front() else { break };
-            kept.bytes -= oldest.len();
+        let mut buffer = self.0.lock();
+        buffer.bytes += line.len();
+        buffer.lines.push_back(line);
+        while buffer.bytes > BYTES_MAX {
+            let Some(oldest) = buffer.lines.pop_front() else { break };
+            buffer.bytes -= oldest.len();
         }
     }
 
@@ -34,7 +34,7 @@ impl Recent {
     }
 }
 
-/// A terminal gets `ESC [ numbers m` before and after a colour.
+/// Removes the ANSI colour sequences, which have the form `ESC [ numbers m`.
 fn without_colours(line: &str) -> String {
     let mut parts = line.trim_end().split("\x1b[");
     let first = parts.next().unwrap_or_default().to_owned();
@@ -42,7 +42,7 @@ fn without_colours(line: &str) -> String {
 }
 
 /// Writes each line to stderr, and keeps it.
-impl Write for &Recent {
+impl Write for &RecentLines {
     /// `line` is a whole line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.push(line);
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn the_newest_lines_are_kept_without_colours_and_with_limited_memory() {
-        let recent = Recent::default();
+        let recent = RecentLines::default();
         recent.push(b"\x1b[2m2026\x1b[0m \x1b[32m INFO\x1b[0m begins\n");
         assert_eq!(recent.lines(), ["2026  INFO begins"]);
         for number in 0..1000 {

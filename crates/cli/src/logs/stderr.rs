@@ -10,31 +10,33 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// How long a caller waits for the next line to be written. After that, no caller waits until stderr takes a line.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Lines are dropped while stderr has stopped and this many bytes wait for it.
+/// If no line is written for this long while a caller waits, stderr counts as stalled. Callers then stop waiting until
+/// a write completes.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// While stderr is stalled, new lines are dropped once this many bytes are queued.
 const QUEUED_BYTES_MAX: usize = 64 << 10;
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);
-/// The caller of [`write`] waits while more bytes are queued.
-static BACKLOG_BYTES: AtomicUsize = AtomicUsize::new(0);
-static QUEUE: Mutex<Queue> = Mutex::new(Queue { lines: VecDeque::new(), bytes: 0, dropped: 0, has_stopped: false });
-static QUEUED: Condvar = Condvar::new();
-static WRITTEN: Condvar = Condvar::new();
+/// [`write`] blocks while more than this many bytes are queued. The initial 0 makes writes synchronous.
+static BACKLOG_BYTES_MAX: AtomicUsize = AtomicUsize::new(0);
+static QUEUE: Mutex<LineQueue> =
+    Mutex::new(LineQueue { lines: VecDeque::new(), bytes: 0, dropped: 0, is_stalled: false });
+static LINE_QUEUED: Condvar = Condvar::new();
+static LINE_WRITTEN: Condvar = Condvar::new();
 static HAS_THREAD: LazyLock<bool> =
     LazyLock::new(|| std::thread::Builder::new().name("stderr".to_owned()).spawn(write_queued).is_ok());
 
-struct Queue {
+struct LineQueue {
     lines: VecDeque<Vec<u8>>,
-    /// Of `lines`, and of the line that the thread writes now.
+    /// The total size of `lines` and of the line that is being written.
     bytes: usize,
     dropped: u64,
-    has_stopped: bool,
+    is_stalled: bool,
 }
 
 /// From now on, [`write`] returns before its line is written, so that a service does not wait for the thread.
 pub fn write_behind() {
-    BACKLOG_BYTES.store(QUEUED_BYTES_MAX, Ordering::Relaxed);
+    BACKLOG_BYTES_MAX.store(QUEUED_BYTES_MAX, Ordering::Relaxed);
 }
 
 /// From now on, [`print_message`] writes JSON.
@@ -42,17 +44,17 @@ pub fn print_in_json() {
     IS_JSON.store(true, Ordering::Relaxed);
 }
 
-/// Tells the user something that no filter may hide. It is text, or an object with the fields of a log line.
+/// Prints a message regardless of the log filter: as plain text, or as a JSON log line if the log is in JSON.
 pub fn print_message(level: &str, what: impl std::fmt::Display) {
-    write(line(level, what).as_bytes());
+    write(format_line(level, what).as_bytes());
     flush();
 }
 
-fn line(level: &str, what: impl std::fmt::Display) -> String {
+fn format_line(level: &str, what: impl std::fmt::Display) -> String {
     if !IS_JSON.load(Ordering::Relaxed) {
         return format!("{what}\n");
     }
-    let now = crate::moment::shown(clock::wall_ms() as i64);
+    let now = crate::moment::format_timestamp(clock::wall_ms() as i64);
     format!("{}\n", json!({ "timestamp": now, "level": level, "message": what.to_string(), "target": "seedlog" }))
 }
 
@@ -61,55 +63,55 @@ pub fn write(line: &[u8]) {
     if !*HAS_THREAD {
         return write_now(line);
     }
-    let mut queue = queue();
-    if queue.has_stopped && queue.bytes >= QUEUED_BYTES_MAX {
+    let mut queue = lock_queue();
+    if queue.is_stalled && queue.bytes >= QUEUED_BYTES_MAX {
         queue.dropped += 1;
         return;
     }
     queue.push(line.to_vec());
-    QUEUED.notify_one();
-    wait(queue, BACKLOG_BYTES.load(Ordering::Relaxed));
+    LINE_QUEUED.notify_one();
+    wait_for_backlog(queue, BACKLOG_BYTES_MAX.load(Ordering::Relaxed));
 }
 
-/// Waits until all lines are written, or until stderr has stopped.
+/// Waits until all lines are written, or until stderr stalls.
 pub fn flush() {
-    wait(queue(), 0);
+    wait_for_backlog(lock_queue(), 0);
 }
 
-fn queue() -> MutexGuard<'static, Queue> {
-    // The panic hook logs, too.
+fn lock_queue() -> MutexGuard<'static, LineQueue> {
+    // Ignore poisoning, because the panic hook must still be able to log.
     QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Queue {
+impl LineQueue {
     fn push(&mut self, line: Vec<u8>) {
         self.bytes += line.len();
         self.lines.push_back(line);
     }
 }
 
-fn wait(mut queue: MutexGuard<'_, Queue>, bytes_max: usize) {
-    while queue.bytes > bytes_max && !queue.has_stopped {
+fn wait_for_backlog(mut queue: MutexGuard<'_, LineQueue>, bytes_max: usize) {
+    while queue.bytes > bytes_max && !queue.is_stalled {
         let waited;
-        (queue, waited) = WRITTEN.wait_timeout(queue, PAUSE_MAX).unwrap_or_else(PoisonError::into_inner);
-        queue.has_stopped |= waited.timed_out() && queue.bytes > 0;
+        (queue, waited) = LINE_WRITTEN.wait_timeout(queue, STALL_TIMEOUT).unwrap_or_else(PoisonError::into_inner);
+        queue.is_stalled |= waited.timed_out() && queue.bytes > 0;
     }
 }
 
 fn write_queued() {
     loop {
-        let waited = QUEUED.wait_while(queue(), |queue| queue.lines.is_empty());
+        let waited = LINE_QUEUED.wait_while(lock_queue(), |queue| queue.lines.is_empty());
         let next = waited.unwrap_or_else(PoisonError::into_inner).lines.pop_front().unwrap_or_default();
         write_now(&next);
-        let mut queue = queue();
+        let mut queue = lock_queue();
         queue.bytes -= next.len();
-        queue.has_stopped = false;
+        queue.is_stalled = false;
         let dropped = std::mem::take(&mut queue.dropped);
         if dropped > 0 {
             let missing = format!("stderr was blocked, so the log dropped {}", counted(dropped, "line"));
-            queue.push(line("WARN", missing).into_bytes());
+            queue.push(format_line("WARN", missing).into_bytes());
         }
-        WRITTEN.notify_all();
+        LINE_WRITTEN.notify_all();
     }
 }
 

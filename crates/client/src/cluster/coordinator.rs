@@ -1,7 +1,8 @@
-//! Sends the requests of a group's member in the Kafka protocol. Every node passes them to the leader.
+//! Sends the Kafka requests of a consumer group member to the group coordinator, with retries and failover. The
+//! coordinator runs on the leader, and the other nodes forward the requests to it.
 
 use super::Cluster;
-use super::tries::Tries;
+use super::retries::CallRetries;
 use crate::error::Error;
 use crate::kafka::{Connection, ErrorCode, Request};
 use seedlog_api::ApiError;
@@ -9,66 +10,69 @@ use seedlog_runtime::clock;
 use std::time::Duration;
 use tonic::Code;
 
-pub(crate) struct Coordinator {
+pub(crate) struct CoordinatorClient {
     cluster: Cluster,
-    /// How long one node may take. Then the request goes to another one, early enough to keep the session.
+    /// How long to wait for one node. It is short enough to try another node before the session expires.
     attempt_timeout: Duration,
-    connected: Option<(String, Connection)>,
+    cached_connection: Option<(String, Connection)>,
 }
 
-impl Coordinator {
-    pub fn new(cluster: Cluster, session_timeout: Duration) -> Coordinator {
-        Coordinator {
+impl CoordinatorClient {
+    pub fn new(cluster: Cluster, session_timeout: Duration) -> CoordinatorClient {
+        CoordinatorClient {
             attempt_timeout: cluster.options.attempt_timeout.min(session_timeout / 3),
             cluster,
-            connected: None,
+            cached_connection: None,
         }
     }
 
-    /// Returns the first response with a final code, and when its request was sent. `code` returns the code of a
-    /// response, and the reason if the response has one. A request that `waits` for other members has no time limit.
+    /// Sends `request` until the response has no retriable error code. Returns that response, and the time at which its
+    /// request was sent. `error_of` extracts the error code and the reason, if any, from a response.
+    ///
+    /// Set `waits_for_members` for JoinGroup and SyncGroup, which block until other members act. Such a request is sent
+    /// again after each timeout, without a limit.
     ///
     /// # Errors
     /// If no leader has responded within the call timeout, or if the login is refused.
     pub async fn call<R: Request>(
         &mut self,
         request: &R,
-        waits: bool,
-        code: impl Fn(&R::Response) -> (ErrorCode, &str),
+        waits_for_members: bool,
+        error_of: impl Fn(&R::Response) -> (ErrorCode, &str),
     ) -> Result<(R::Response, clock::Instant), Error> {
         let call_timeout = self.cluster.options.call_timeout;
-        let mut tries = Tries::new(call_timeout);
+        let mut retries = CallRetries::new(call_timeout);
         loop {
-            let error = match self.connection(tries.deadline).await {
+            let error = match self.take_connection(retries.deadline).await {
                 Ok((address, mut connection)) => {
                     let sent = clock::now();
                     let result = clock::timeout(self.attempt_timeout, connection.call(request)).await;
                     let error = match result {
                         Ok(Ok(response)) => {
-                            let (code, reason) = code(&response);
+                            let (code, reason) = error_of(&response);
                             if !code.is_retriable() {
-                                self.cluster.resolver.responded(&address);
-                                self.connected = Some((address, connection));
+                                self.cluster.resolver.note_success(&address);
+                                self.cached_connection = Some((address, connection));
                                 return Ok((response, sent));
                             }
                             Error::Server(retriable_error(reason))
                         }
                         Ok(Err(_)) => Error::ConnectionBroken,
-                        // The next connection shows whether the node is still running.
-                        Err(_) if waits => {
-                            tries = Tries::new(call_timeout);
+                        // The node may just be waiting for other members. Reconnecting shows whether it is alive.
+                        Err(_) if waits_for_members => {
+                            retries = CallRetries::new(call_timeout);
                             self.cluster.resolver.request_refresh();
                             continue;
                         }
                         Err(elapsed) => Error::Deadline { after: elapsed.after },
                     };
-                    self.cluster.resolver.failed(&address);
+                    self.cluster.resolver.note_failure(&address);
                     error
                 }
                 Err(error) => error,
             };
 
-            if error.is_login_refused() || !tries.again(&self.cluster.resolver).await {
+            if error.is_login_refused() || !retries.wait_for_retry(&self.cluster.resolver).await {
                 return Err(error);
             }
         }
@@ -76,16 +80,17 @@ impl Coordinator {
 
     /// The node that gave the response of the last call. Empty if that call has failed.
     pub fn address(&self) -> &str {
-        self.connected.as_ref().map_or("", |(address, _)| address)
+        self.cached_connection.as_ref().map_or("", |(address, _)| address)
     }
 
-    /// Takes the connection, so that a cancelled call leaves none with an unread response.
-    async fn connection(&mut self, deadline: clock::Instant) -> Result<(String, Connection), Error> {
-        if let Some(connected) = self.connected.take() {
-            return Ok(connected);
+    /// Takes the cached connection out of `self`, or opens a new one. A cancelled call therefore drops the connection,
+    /// instead of leaving it with an unread response.
+    async fn take_connection(&mut self, deadline: clock::Instant) -> Result<(String, Connection), Error> {
+        if let Some(cached_connection) = self.cached_connection.take() {
+            return Ok(cached_connection);
         }
 
-        let picked = self.cluster.resolver.for_produce(deadline).await?;
+        let picked = self.cluster.resolver.pick_for_write(deadline).await?;
         let open = Connection::open(&picked.client.options.dialer, &picked.address);
         let error = match clock::timeout(self.attempt_timeout, open).await {
             Ok(Ok(connection)) => return Ok((picked.address, connection)),
@@ -95,7 +100,7 @@ impl Coordinator {
             },
             Err(elapsed) => Error::Deadline { after: elapsed.after },
         };
-        self.cluster.resolver.failed(&picked.address);
+        self.cluster.resolver.note_failure(&picked.address);
         Err(error)
     }
 }

@@ -1,6 +1,6 @@
 //! The consumer group calls of [`Client`], with failover between nodes.
 
-use super::{Cluster, Retry};
+use super::{Cluster, RetryPolicy};
 use crate::client::Client;
 use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
@@ -25,13 +25,15 @@ impl Cluster {
     /// Like [`Client::commit`], but retries if a node fails.
     pub async fn commit(&self, group: &str, offsets: Vec<PartitionOffset>) -> Result<(), Error> {
         let offsets = &offsets;
-        self.write(|client: Client| async move { client.commit(group, offsets.clone()).await }, Retry::Always).await
+        self.write(|client: Client| async move { client.commit(group, offsets.clone()).await }, RetryPolicy::Always)
+            .await
     }
 
     /// Like [`Client::commit_offsets`], but retries if a node fails.
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
         let request = &request;
-        self.write(|client: Client| async move { client.commit_offsets(request.clone()).await }, Retry::Always).await
+        self.write(|client: Client| async move { client.commit_offsets(request.clone()).await }, RetryPolicy::Always)
+            .await
     }
 
     /// Like [`Client::list_groups`], but retries if a node fails.
@@ -46,6 +48,7 @@ impl Cluster {
 
     /// Like [`Client::delete_group`]. An attempt with an unknown outcome is not retried.
     pub async fn delete_group(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
-        self.write(|client: Client| async move { client.delete_group(group, topic).await }, Retry::IfNotWritten).await
+        self.write(|client: Client| async move { client.delete_group(group, topic).await }, RetryPolicy::IfNotWritten)
+            .await
     }
 }

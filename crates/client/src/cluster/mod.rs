@@ -1,5 +1,8 @@
-//! A client of a whole cluster. It finds the nodes, writes to the leader and reads from the followers, and retries
-//! failed calls where this cannot write records twice.
+//! [`Cluster`]: a client of a whole cluster. It discovers the nodes, writes to the leader, reads from the followers,
+//! and retries failed calls where this cannot write records twice.
+//!
+//! `resolver.rs` chooses the node for each attempt, and `retries.rs` decides when to try again. The producer consists
+//! of `producer.rs`, `sender_task.rs` and `pipeline.rs`; the readers are `tail.rs` and `topic_tail.rs`.
 
 mod coordinator;
 mod groups;
@@ -9,21 +12,21 @@ mod pipeline;
 mod position;
 mod producer;
 mod resolver;
-mod sending;
+mod retries;
+mod sender_task;
 mod tail;
 mod topic_tail;
 mod topics;
-mod tries;
 mod view;
 
-pub(crate) use coordinator::Coordinator;
+pub(crate) use coordinator::CoordinatorClient;
 pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use pipeline::Delivered;
 pub use producer::{Delivery, Producer};
+pub(crate) use retries::{BACKOFF_MIN, next_backoff};
 pub use tail::ClusterTail;
-pub(crate) use topic_tail::Step;
+pub(crate) use topic_tail::TailItem;
 pub use topic_tail::{TailError, TopicTail};
-pub(crate) use tries::{BACKOFF_MIN, next_backoff};
 
 use crate::bookmarks::Bookmarks;
 use crate::client::{Client, Fetch, Page, Start};
@@ -31,7 +34,8 @@ use crate::conditions::Conditions;
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
 use crate::target::Target;
-use resolver::{Picked, Resolver};
+use resolver::{ChosenNode, Resolver};
+use retries::CallRetries;
 use seedlog_api::v1::{GetServersResponse, Record, SearchRequest, SearchResponse};
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::BadAddress;
@@ -40,14 +44,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tries::Tries;
 
 /// [`Cluster::produce`] keeps the producers of this many topics. Each has a stream, and a node limits their number.
 const PRODUCERS_MAX: usize = 512;
 
 /// Which failed attempts of a write may be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Retry {
+enum RetryPolicy {
     /// The write is idempotent.
     Always,
     /// Only attempts that certainly wrote nothing.
@@ -56,7 +59,7 @@ enum Retry {
 
 /// Which node gets the first attempt of a read.
 #[derive(Debug, Clone, Copy)]
-enum Prefer {
+enum NodePreference {
     Leader,
     Follower,
 }
@@ -73,7 +76,7 @@ pub struct Cluster {
     pub(crate) target: Target,
     /// See [`Cluster::with_bookmarks`].
     bookmarks: Option<Bookmarks>,
-    /// They send the records of [`Cluster::produce`]. The first call for a topic starts its producer.
+    /// The producers behind [`Cluster::produce`], one per topic, each started on first use.
     producers: Arc<Mutex<BTreeMap<Target, Arc<Producer>>>>,
 }
 
@@ -147,7 +150,7 @@ impl Cluster {
     /// # Errors
     /// If no node has named a leader within `timeout`, or as soon as a node refuses the login.
     pub async fn ready(&self, timeout: Duration) -> Result<(), Error> {
-        self.resolver.resolved(clock::now() + timeout).await
+        self.resolver.wait_for_leader(clock::now() + timeout).await
     }
 
     /// Appends a record, exactly once. Returns when the record is on the disks of a majority.
@@ -202,37 +205,38 @@ impl Cluster {
     pub async fn produce_if(&self, records: Vec<Record>, conditions: &Conditions) -> Result<Produced, Error> {
         let records = &records;
         let call = |client: Client| async move { client.produce_if(records.clone(), conditions).await };
-        let retry = if conditions.producer.is_some() { Retry::Always } else { Retry::IfNotWritten };
+        let retry = if conditions.producer.is_some() { RetryPolicy::Always } else { RetryPolicy::IfNotWritten };
         self.write(call, retry).await
     }
 
     /// Calls the leader, and retries after transient errors as far as `retry` allows.
-    async fn write<T, F>(&self, call: impl Fn(Client) -> F, retry: Retry) -> Result<T, Error>
+    async fn write<T, F>(&self, call: impl Fn(Client) -> F, retry: RetryPolicy) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let mut tries = Tries::new(self.options.call_timeout);
+        let mut retries = CallRetries::new(self.options.call_timeout);
         loop {
-            let picked = self.resolver.for_produce(tries.deadline).await.map_err(|error| tries.gave_up(error))?;
-            let attempt = Box::pin(call(self.bound(picked.client)));
-            let error = match tries.with_timeout(attempt).await {
+            let picked =
+                self.resolver.pick_for_write(retries.deadline).await.map_err(|error| retries.final_error(error))?;
+            let attempt = Box::pin(call(self.configure_client(picked.client)));
+            let error = match retries.with_timeout(attempt).await {
                 Ok(response) => {
-                    self.resolver.responded(&picked.address);
+                    self.resolver.note_success(&picked.address);
                     return Ok(response);
                 }
                 Err(error) => error,
             };
 
             if !error.is_transient() {
-                return Err(tries.gave_up(error));
+                return Err(retries.final_error(error));
             }
-            self.resolver.failed(&picked.address);
+            self.resolver.note_failure(&picked.address);
 
             let is_unknown = error.outcome() == Outcome::Unknown;
-            tries.maybe_written |= is_unknown;
-            let may_retry = retry == Retry::Always || !is_unknown;
-            if !may_retry || !tries.again(&self.resolver).await {
-                return Err(tries.gave_up(error));
+            retries.maybe_written |= is_unknown;
+            let may_retry = retry == RetryPolicy::Always || !is_unknown;
+            if !may_retry || !retries.wait_for_retry(&self.resolver).await {
+                return Err(retries.final_error(error));
             }
         }
     }
@@ -251,12 +255,18 @@ impl Cluster {
     /// # Errors
     /// [`Error::out_of_range`] if there is no record within `fetch.wait`.
     pub async fn fetch(&self, fetch: Fetch) -> Result<Vec<Record>, Error> {
-        self.ask(|client| async move { client.fetch(fetch).await }, fetch.wait, Prefer::Follower).await
+        self.call_idempotent(|client| async move { client.fetch(fetch).await }, fetch.wait, NodePreference::Follower)
+            .await
     }
 
     /// Like [`Client::fetch_page`], but retries if a node fails.
     pub async fn fetch_page(&self, fetch: Fetch) -> Result<Page, Error> {
-        self.ask(|client| async move { client.fetch_page(fetch).await }, fetch.wait, Prefer::Follower).await
+        self.call_idempotent(
+            |client| async move { client.fetch_page(fetch).await },
+            fetch.wait,
+            NodePreference::Follower,
+        )
+        .await
     }
 
     /// Like [`Client::search`], but retries if a node fails.
@@ -326,66 +336,75 @@ impl Cluster {
         self.resolver.cluster_id()
     }
 
+    /// The id of another cluster, if only nodes of other clusters respond at the known addresses.
     pub(crate) fn replaced_by(&self) -> Option<String> {
         self.resolver.replaced_by()
     }
 
-    fn bound(&self, client: Client) -> Client {
+    /// Gives the client of a node the span, the target and the bookmarks of this client.
+    fn configure_client(&self, client: Client) -> Client {
         client.in_span(self.trace.clone()).with_target(self.target.clone()).with_bookmarks(self.bookmarks.clone())
     }
 
-    /// Makes one attempt at a node for reads.
+    /// Makes a single attempt, preferably at a follower.
     pub(crate) async fn read_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let Picked { address, client } = self.resolver.for_consume(clock::now() + self.options.call_timeout).await?;
-        let result = call(self.bound(client)).await;
-        self.resolver.noted(&address, result)
+        let ChosenNode { address, client } =
+            self.resolver.pick_for_read(clock::now() + self.options.call_timeout).await?;
+        let result = call(self.configure_client(client)).await;
+        self.resolver.note_result(&address, result)
     }
 
-    /// Makes one attempt at a node for writes.
+    /// Makes a single attempt, preferably at the leader.
     pub(crate) async fn write_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let Picked { address, client } = self.resolver.for_produce(clock::now() + self.options.call_timeout).await?;
-        let result = call(self.bound(client)).await;
-        self.resolver.noted(&address, result)
+        let ChosenNode { address, client } =
+            self.resolver.pick_for_write(clock::now() + self.options.call_timeout).await?;
+        let result = call(self.configure_client(client)).await;
+        self.resolver.note_result(&address, result)
     }
 
     pub(crate) async fn read<T, F>(&self, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        self.ask(call, Duration::ZERO, Prefer::Follower).await
+        self.call_idempotent(call, Duration::ZERO, NodePreference::Follower).await
     }
 
     async fn read_at_leader<T, F>(&self, call: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        self.ask(call, Duration::ZERO, Prefer::Leader).await
+        self.call_idempotent(call, Duration::ZERO, NodePreference::Leader).await
     }
 
     /// Makes an idempotent call, and retries after transient errors. `wait` extends the call timeout.
-    async fn ask<T, F>(&self, call: impl Fn(Client) -> F, wait: Duration, prefer: Prefer) -> Result<T, Error>
+    async fn call_idempotent<T, F>(
+        &self,
+        call: impl Fn(Client) -> F,
+        wait: Duration,
+        prefer: NodePreference,
+    ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        // A node's reason tells the caller more than the silence of the next node.
+        // If all attempts fail, an earlier "not ready" with its reason is more useful than a final connection error.
         let mut not_ready = None;
         let timeout = self.options.call_timeout;
-        let mut tries = Tries::new(if timeout.is_zero() { timeout } else { timeout + wait });
+        let mut retries = CallRetries::new(if timeout.is_zero() { timeout } else { timeout + wait });
         loop {
             let picked = match prefer {
-                Prefer::Leader => self.resolver.for_produce(tries.deadline).await?,
-                Prefer::Follower => self.resolver.for_consume(tries.deadline).await?,
+                NodePreference::Leader => self.resolver.pick_for_write(retries.deadline).await?,
+                NodePreference::Follower => self.resolver.pick_for_read(retries.deadline).await?,
             };
-            let attempt = Box::pin(call(self.bound(picked.client)));
-            let error = match tries.with_timeout(attempt).await {
+            let attempt = Box::pin(call(self.configure_client(picked.client)));
+            let error = match retries.with_timeout(attempt).await {
                 Ok(response) => {
-                    self.resolver.responded(&picked.address);
+                    self.resolver.note_success(&picked.address);
                     return Ok(response);
                 }
                 Err(error) => error,
@@ -394,9 +413,9 @@ impl Cluster {
             if !error.is_transient() {
                 return Err(error);
             }
-            self.resolver.failed(&picked.address);
+            self.resolver.note_failure(&picked.address);
 
-            if !tries.again(&self.resolver).await {
+            if !retries.wait_for_retry(&self.resolver).await {
                 return match error {
                     Error::Server(_) => Err(error),
                     _ => Err(not_ready.unwrap_or(error)),

@@ -55,8 +55,8 @@ pub struct ProducerOptions {
     /// About how long a record is retried. An attempt in progress may end later. Without `continue_on_error`: how long
     /// the producer retries without getting an acknowledgement.
     pub delivery_timeout: Duration,
-    /// Send the records after a failed one. Otherwise the first failure ends the producer, and each partition has a
-    /// prefix of its records.
+    /// Whether to keep sending after a record has failed. If not, the first failure ends the producer, and each
+    /// partition contains a prefix of its records.
     pub continue_on_error: bool,
     /// Append only if the topic's fencing token is not higher.
     pub fencing_token: Option<u64>,
@@ -80,7 +80,7 @@ impl Default for ProducerOptions {
     }
 }
 
-/// The position of a producer that runs several times with the same id, and appends only what the log lacks.
+/// Lets a producer continue after a restart with the same id, so that it appends only the records that the log lacks.
 ///
 /// The log compares sequences, not contents. So **each run must send the same records to the same partitions**, and a
 /// record without a key must name its partition if there are several. Store the topic id, too: see

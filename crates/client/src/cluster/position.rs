@@ -1,30 +1,39 @@
-//! Where a tail is in one partition. This module does no I/O.
+//! The read position of a tail in one partition, and the rules for advancing it past records and gaps. A gap is a range
+//! of offsets whose records were compacted away or aborted. This module does no I/O.
 //!
-//! A tail that waits for its first record needs an offset, whatever its start is. A later read from `Earliest`,
-//! `Latest` or a time would silently skip the records that were appended and trimmed in the meantime.
+//! A symbolic start (`Earliest`, `Latest` or a time) is resolved to an offset as early as possible, even before the
+//! first record exists. Otherwise a later read would silently skip the records that were appended and trimmed in the
+//! meantime.
 
 use crate::client::Start;
 use crate::error::Error;
-use crate::tail::Fetched;
+use crate::tail::FetchedBatches;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{Partition, Record};
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Position {
+pub(super) struct TailPosition {
     /// The next record for the caller.
     next: Start,
     /// Where the next read starts. It is ahead of `next` while fetched records wait for the caller.
     read_from: Start,
-    /// The time of the start, until a record has reached it. It still applies when the position has become an offset.
-    since_ms: Option<i64>,
+    /// The timestamp of a [`Start::Time`]. Records are dropped until one reaches it, even after the start was resolved
+    /// to an offset.
+    start_time_ms: Option<i64>,
     /// The end of the partition in the last response.
     partition_end: u64,
     replacements_end: u64,
 }
 
-impl Position {
-    pub fn new(start: Start) -> Position {
-        Position { next: start, read_from: start, since_ms: start.time_ms(), partition_end: 0, replacements_end: 0 }
+impl TailPosition {
+    pub fn new(start: Start) -> TailPosition {
+        TailPosition {
+            next: start,
+            read_from: start,
+            start_time_ms: start.time_ms(),
+            partition_end: 0,
+            replacements_end: 0,
+        }
     }
 
     /// The offset at which the caller continues, if it is known.
@@ -36,7 +45,8 @@ impl Position {
         self.read_from
     }
 
-    /// The end of the partition when the last gap was read, or 0. Any record before it may have replaced a skipped one.
+    /// The offset that a reader must reach to see the newer records that made compaction remove the skipped ones. This
+    /// is the end of the partition when the last gap was read, or 0 if there was no gap.
     pub fn replacements_end(&self) -> u64 {
         self.replacements_end
     }
@@ -61,15 +71,16 @@ impl Position {
             Start::Offset(_) => false,
             Start::Earliest => is_empty,
             Start::Latest => return self.move_to(partition.stable_end()),
-            Start::Time(since_ms) => is_empty || partition.timestamp_ms_max < since_ms,
+            Start::Time(start_time_ms) => is_empty || partition.timestamp_ms_max < start_time_ms,
         };
         if starts_at_end {
             self.move_to(partition.next_offset);
         }
     }
 
-    /// Handles a failed read. If the read only began at the end of the partition, moves there and returns true.
-    pub fn note_end(&mut self, error: &Error) -> bool {
+    /// If `error` only means that there is no record to read yet, moves to the offset at which the read began and
+    /// returns true.
+    pub fn resolve_if_at_end(&mut self, error: &Error) -> bool {
         let &Error::Server(ApiError::OffsetOutOfRange { asked, first, next, .. }) = error else { return false };
         let was_at_end = (first..=next).contains(&asked);
         if was_at_end {
@@ -79,7 +90,7 @@ impl Position {
     }
 
     /// Makes the next read start after `fetched`.
-    pub fn note_fetched(&mut self, fetched: &Fetched) {
+    pub fn note_fetched(&mut self, fetched: &FetchedBatches) {
         self.read_from = Start::Offset(fetched.next_offset);
         self.partition_end = fetched.end_offset;
     }
@@ -104,10 +115,10 @@ impl Position {
     pub fn advance(&mut self, record: &Record) -> bool {
         self.note_gap_before(record.offset);
         self.next = Start::Offset(record.offset + 1);
-        if self.since_ms <= record.timestamp_ms {
-            self.since_ms = None;
+        if self.start_time_ms <= record.timestamp_ms {
+            self.start_time_ms = None;
         }
-        self.since_ms.is_none()
+        self.start_time_ms.is_none()
     }
 }
 
@@ -121,8 +132,8 @@ mod tests {
 
     #[test]
     fn a_tail_that_waits_for_a_time_gets_an_offset_and_still_drops_older_records() {
-        let mut position = Position::new(Start::Time(100));
-        assert!(position.note_end(&out_of_range(5)));
+        let mut position = TailPosition::new(Start::Time(100));
+        assert!(position.resolve_if_at_end(&out_of_range(5)));
         assert_eq!(position.read_from(), Start::Offset(5));
 
         assert!(!position.advance(&Record { offset: 5, timestamp_ms: Some(99), ..Record::default() }));
@@ -134,9 +145,9 @@ mod tests {
     #[test]
     fn only_a_gap_makes_a_reader_continue_to_the_end_of_the_partition() {
         for (offsets, wanted) in [(&[3, 4, 5][..], 0), (&[4, 5], 9), (&[3, 5], 9), (&[3, 4], 9), (&[], 9)] {
-            let mut position = Position::new(Start::Offset(3));
+            let mut position = TailPosition::new(Start::Offset(3));
             let fetched =
-                Fetched { batches: Vec::new(), next_offset: 6, end_offset: 9, clean_end: 0, tombstones_end: 0 };
+                FetchedBatches { batches: Vec::new(), next_offset: 6, end_offset: 9, clean_end: 0, tombstones_end: 0 };
             position.note_fetched(&fetched);
             for &offset in offsets {
                 position.advance(&Record { offset, ..Record::default() });
@@ -148,8 +159,8 @@ mod tests {
 
     #[test]
     fn a_read_that_a_trim_has_overtaken_does_not_move_the_position() {
-        let mut position = Position::new(Start::Time(100));
-        assert!(!position.note_end(&out_of_range(2)));
+        let mut position = TailPosition::new(Start::Time(100));
+        assert!(!position.resolve_if_at_end(&out_of_range(2)));
         assert_eq!(position.read_from(), Start::Time(100));
     }
 }

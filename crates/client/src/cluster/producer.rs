@@ -1,9 +1,10 @@
-//! The producer of a topic: takes records, and returns the result of each one.
+//! [`Producer`]: the public handle of an idempotent producer. It puts records into the pipeline (`pipeline.rs`), from
+//! which a background task sends them (`sender_task.rs`).
 
 use super::options::{ProducerOptions, Resume};
-use super::pipeline::{Caller, Entry, Pipeline, Settled};
+use super::pipeline::{DeliveryResult, PendingRecord, Pipeline, WaitingCaller};
 use super::resolver::Resolver;
-use super::sending::{Sending, Shared};
+use super::sender_task::{ProducerState, SenderTask};
 use crate::bookmarks::Bookmarks;
 use crate::conditions::check_producer;
 use crate::error::Error;
@@ -21,9 +22,9 @@ use std::task::{Context, Poll};
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 /// About how much memory a queued record takes in addition to its encoded bytes.
-const ENTRY_BYTES: usize = 100;
+const RECORD_OVERHEAD_BYTES: usize = 100;
 /// The maximum size of a request without its records.
-const REQUEST_BYTES: usize = 2048;
+const REQUEST_OVERHEAD_BYTES: usize = 2048;
 
 /// Appends records to a topic: each record once, many at a time, and in order within each partition.
 ///
@@ -67,7 +68,7 @@ const REQUEST_BYTES: usize = 2048;
 /// ```
 #[derive(Debug)]
 pub struct Producer {
-    shared: Arc<Shared>,
+    shared: Arc<ProducerState>,
     partition: Option<u32>,
     /// One permit for each free byte of the buffer.
     memory: Arc<Semaphore>,
@@ -76,7 +77,7 @@ pub struct Producer {
 
 /// The future result of a record. A caller that does not need the result may drop it.
 #[derive(Debug)]
-pub struct Delivery(oneshot::Receiver<Settled>);
+pub struct Delivery(oneshot::Receiver<DeliveryResult>);
 
 impl Producer {
     pub(super) fn start(
@@ -99,14 +100,14 @@ impl Producer {
         }
 
         let partition = target.partition;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProducerState {
             pipeline: Mutex::new(pipeline),
-            work: Notify::new(),
+            work_available: Notify::new(),
             closed: false.into(),
-            over: Notify::new(),
+            maybe_ended: Notify::new(),
             options,
         });
-        let sending = Sending::new(resolver, shared.clone(), target, trace, bookmarks);
+        let sending = SenderTask::new(resolver, shared.clone(), target, trace, bookmarks);
         drop(seedlog_runtime::spawn(sending.run()));
         Producer { shared, partition, memory, memory_max }
     }
@@ -136,25 +137,32 @@ impl Producer {
                 what: "a tombstone must not have a value".to_owned(),
             }));
         }
-        let bytes = encoded_bytes(&record);
-        let max = MESSAGE_BYTES_MAX - REQUEST_BYTES;
+        let bytes = encoded_bytes_max(&record);
+        let max = MESSAGE_BYTES_MAX - REQUEST_OVERHEAD_BYTES;
         if bytes > max {
             return Err(Error::RequestTooLarge { bytes, max });
         }
 
-        let share = u32::try_from(bytes + ENTRY_BYTES).unwrap_or(u32::MAX).min(self.memory_max);
+        let buffer_bytes = u32::try_from(bytes + RECORD_OVERHEAD_BYTES).unwrap_or(u32::MAX).min(self.memory_max);
         // The semaphore is never closed.
-        let memory = self.memory.acquire_many(share).await.map_err(|_| Error::StreamEnded)?;
+        let memory = self.memory.acquire_many(buffer_bytes).await.map_err(|_| Error::StreamEnded)?;
 
         let deadline = clock::now() + self.shared.options.delivery_timeout;
-        let (settled, delivery) = oneshot::channel();
-        let entry = Entry { record, partition, bytes, deadline, trace, caller: Caller { settled, memory: share } };
-        let has_work = self.shared.pipeline().push(entry)?;
+        let (result_sender, delivery) = oneshot::channel();
+        let pending = PendingRecord {
+            record,
+            partition,
+            bytes,
+            deadline,
+            trace,
+            caller: WaitingCaller { result_sender, memory: buffer_bytes },
+        };
+        let has_work = self.shared.pipeline().push(pending)?;
         // The pipeline returns the permits of a whole batch at once.
         memory.forget();
 
         if has_work {
-            self.shared.work.notify_one();
+            self.shared.work_available.notify_one();
         }
         Ok(Delivery(delivery))
     }
@@ -165,7 +173,7 @@ impl Producer {
             if let Some(why) = self.shared.pipeline().ended().cloned() {
                 return why;
             }
-            self.shared.over.notified().await;
+            self.shared.maybe_ended.notified().await;
         }
     }
 
@@ -196,14 +204,14 @@ impl Producer {
 impl Drop for Producer {
     fn drop(&mut self) {
         self.shared.closed.store(true, Ordering::Release);
-        self.shared.work.notify_one();
+        self.shared.work_available.notify_one();
     }
 }
 
 impl Future for Delivery {
-    type Output = Settled;
+    type Output = DeliveryResult;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Settled> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<DeliveryResult> {
         let received = std::task::ready!(Pin::new(&mut self.0).poll(cx));
         Poll::Ready(match received {
             Ok(settled) => settled,
@@ -213,7 +221,7 @@ impl Future for Delivery {
 }
 
 /// An upper limit for the bytes of the record in a batch: its content, and the lengths and numbers around it.
-fn encoded_bytes(record: &Record) -> usize {
+fn encoded_bytes_max(record: &Record) -> usize {
     let framing_bytes = 28 + 8 * record.headers.len();
     let type_header_bytes = if record.r#type == 0 { 0 } else { 24 };
     seedlog_api::record_bytes(record) + framing_bytes + type_header_bytes

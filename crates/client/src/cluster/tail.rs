@@ -1,11 +1,11 @@
-//! Reads a partition as a stream, and continues with another node if one fails.
+//! [`ClusterTail`]: reads one partition as a stream, and fails over to another node when the stream breaks or stalls.
 
 use super::Cluster;
-use super::position::Position;
-use super::tries::Tries;
+use super::position::TailPosition;
+use super::retries::CallRetries;
 use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
-use crate::tail::{Received, Tail};
+use crate::tail::{RecordBuffer, Tail};
 use seedlog_api::v1::Record;
 use seedlog_runtime::buggify;
 use seedlog_runtime::clock::{self, Instant};
@@ -36,22 +36,22 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct ClusterTail {
     cluster: Cluster,
-    position: Position,
-    stream: Option<Stream>,
+    position: TailPosition,
+    stream: Option<NodeStream>,
 }
 
 #[derive(Debug)]
-struct Stream {
+struct NodeStream {
     address: String,
     responses: Tail,
-    received: Received,
-    /// Since when the tail waits for a response, or when another node last confirmed that there is no new record.
+    received: RecordBuffer,
+    /// When the idle timeout started. A response resets it, and so does a confirmation that there is no new record.
     idle_since: Option<Instant>,
 }
 
 impl ClusterTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> ClusterTail {
-        ClusterTail { cluster, position: Position::new(start), stream: None }
+        ClusterTail { cluster, position: TailPosition::new(start), stream: None }
     }
 
     /// Waits for the next record. Dropping the future loses no record.
@@ -74,7 +74,7 @@ impl ClusterTail {
     pub async fn next_before(&mut self, end: u64) -> Result<Option<Record>, Error> {
         // No partition reaches the largest offset, so it stands for no end.
         while end == u64::MAX || self.offset() < Some(end) {
-            // Within a batch, no timer is needed.
+            // Fast path: take a record that is already decoded, without setting up retries.
             let mut next = self.stream.as_mut().and_then(|stream| stream.received.decoded.next());
             if next.is_none() {
                 next = self.next_with_retries().await?;
@@ -99,18 +99,18 @@ impl ClusterTail {
 
     /// `None` if the tail has only moved past a gap.
     async fn next_with_retries(&mut self) -> Result<Option<Record>, Error> {
-        let mut tries = Tries::new(self.cluster.options.call_timeout);
+        let mut retries = CallRetries::new(self.cluster.options.call_timeout);
         loop {
-            let error = match self.try_next(&mut tries).await {
+            let error = match self.try_next(&mut retries).await {
                 Ok(record) => return Ok(record),
                 Err(error) => error,
             };
             if let Some(stream) = self.stream.take()
                 && error.is_transient()
             {
-                self.cluster.resolver.failed(&stream.address);
+                self.cluster.resolver.note_failure(&stream.address);
             }
-            if !error.is_transient() || !tries.again(&self.cluster.resolver).await {
+            if !error.is_transient() || !retries.wait_for_retry(&self.cluster.resolver).await {
                 return Err(error);
             }
         }
@@ -118,7 +118,7 @@ impl ClusterTail {
 
     /// Makes the record at `offset` the next one.
     pub fn seek(&mut self, offset: u64) {
-        self.position = Position::new(Start::Offset(offset));
+        self.position = TailPosition::new(Start::Offset(offset));
         self.stream = None;
     }
 
@@ -127,8 +127,9 @@ impl ClusterTail {
         self.position.offset()
     }
 
-    /// The offset that the tail must reach to miss no key of a compacted partition: the records that have replaced
-    /// the skipped ones are before it. It is 0 if the tail has skipped nothing since it was given an offset.
+    /// The offset up to which the caller must read to see every key of a compacted partition. If the tail has skipped
+    /// removed records, the newer records with their keys are before this offset. It is 0 if the tail has skipped
+    /// nothing since it was given an offset.
     pub fn replacements_end(&self) -> u64 {
         self.position.replacements_end()
     }
@@ -139,9 +140,9 @@ impl ClusterTail {
         self.cluster.target.topic_id.or(self.cluster.target.is_default().then_some(0))
     }
 
-    async fn try_next(&mut self, tries: &mut Tries) -> Result<Option<Record>, Error> {
+    async fn try_next(&mut self, retries: &mut CallRetries) -> Result<Option<Record>, Error> {
         loop {
-            let stream = self.opened(tries).await?;
+            let stream = self.take_or_open_stream(retries).await?;
             let stream = self.stream.insert(stream);
             if let Some(record) = stream.received.pop() {
                 return record.map(Some);
@@ -150,7 +151,8 @@ impl ClusterTail {
                 return Ok(None);
             }
 
-            // The caller may drop this future earlier. Then the next call continues to count.
+            // Keep the start time in the stream, so that cancelling and repeating the call does not restart the
+            // timeout.
             let idle_since = *stream.idle_since.get_or_insert_with(clock::now);
             let idle_timeout = self.cluster.options.idle_timeout;
             let receiving = stream.responses.receive(self.position.read_from().offset());
@@ -158,22 +160,22 @@ impl ClusterTail {
                 let closed = || Error::StreamBroken { why: "the node closed the stream".to_owned() };
                 let fetched = response?.ok_or_else(closed)?;
                 self.position.note_fetched(&fetched);
-                stream.received = Received::new(fetched.batches);
+                stream.received = RecordBuffer::new(fetched.batches);
                 stream.idle_since = None;
                 continue;
             }
 
-            Box::pin(self.check_silence(idle_timeout)).await?;
+            Box::pin(self.check_not_stalled(idle_timeout)).await?;
             if let Some(stream) = &mut self.stream {
                 stream.idle_since = None;
             }
-            // No call has failed, so the next failure has the full time for its tries.
-            *tries = Tries::new(self.cluster.options.call_timeout);
+            // The partition is just idle, so a later failure gets the full call timeout for its retries.
+            *retries = CallRetries::new(self.cluster.options.call_timeout);
         }
     }
 
     /// Returns the current stream, or opens a new one.
-    async fn opened(&mut self, tries: &Tries) -> Result<Stream, Error> {
+    async fn take_or_open_stream(&mut self, retries: &CallRetries) -> Result<NodeStream, Error> {
         if let Some(stream) = self.stream.take() {
             return Ok(stream);
         }
@@ -187,18 +189,23 @@ impl ClusterTail {
             self.position.move_to(end);
         }
 
-        let picked = Box::pin(self.cluster.resolver.for_consume(tries.deadline)).await?;
+        let picked = Box::pin(self.cluster.resolver.pick_for_read(retries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
-        let client = self.cluster.bound(picked.client);
+        let client = self.cluster.configure_client(picked.client);
         let opening = Box::pin(open_stream(client, &mut self.position));
-        match tries.with_timeout(opening).await {
+        match retries.with_timeout(opening).await {
             Ok(responses) => {
-                self.cluster.resolver.responded(&picked.address);
-                Ok(Stream { address: picked.address, responses, received: Received::default(), idle_since: None })
+                self.cluster.resolver.note_success(&picked.address);
+                Ok(NodeStream {
+                    address: picked.address,
+                    responses,
+                    received: RecordBuffer::default(),
+                    idle_since: None,
+                })
             }
             Err(error) => {
                 if error.is_transient() {
-                    self.cluster.resolver.failed(&picked.address);
+                    self.cluster.resolver.note_failure(&picked.address);
                 }
                 Err(error)
             }
@@ -209,7 +216,7 @@ impl ClusterTail {
     ///
     /// # Errors
     /// If there is one, so that the stream should have returned it.
-    async fn check_silence(&mut self, idle_timeout: Duration) -> Result<(), Error> {
+    async fn check_not_stalled(&mut self, idle_timeout: Duration) -> Result<(), Error> {
         let error = match self.cluster.fetch_page(probe(&self.position)).await {
             Ok(_) => return Err(Error::Deadline { after: idle_timeout }),
             Err(error) => error,
@@ -226,19 +233,19 @@ impl ClusterTail {
     }
 }
 
-/// Opens a stream at `position`. If the tail will wait for its first record, the position becomes an offset first,
-/// unless the node does not respond soon, as without a leader.
-async fn open_stream(client: Client, position: &mut Position) -> Result<Tail, Error> {
+/// Opens a stream at `position`. If the start is symbolic and has no record yet, first tries to resolve it to an
+/// offset. That attempt is brief, because the node cannot answer without a leader.
+async fn open_stream(client: Client, position: &mut TailPosition) -> Result<Tail, Error> {
     if position.offset().is_none() {
         let probed = clock::timeout(Duration::from_secs(1), client.fetch_batches(probe(position))).await;
         if let Ok(Err(error)) = probed {
-            position.note_end(&error);
+            position.resolve_if_at_end(&error);
         }
     }
     client.consume_stream(position.read_from()).await
 }
 
 /// A read that only finds out whether there is a record at `position`.
-fn probe(position: &Position) -> Fetch {
+fn probe(position: &TailPosition) -> Fetch {
     Fetch { start: position.read_from(), records_max: 1, bytes_max: 0, wait: Duration::ZERO }
 }

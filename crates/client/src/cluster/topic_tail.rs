@@ -1,13 +1,16 @@
 //! Reads all partitions of a topic, with a bounded number of calls.
 //!
-//! A stream for each partition would exceed the node's limit of streams, and unread streams would fill the window of
-//! their connection. So each read is a call, and a task receives its response.
+//! One stream per partition would exceed the node's stream limit, and unread streams would fill the flow-control window
+//! of the connection. So each read is a single call in a task of its own.
+//!
+//! With up to [`READS_MAX`] partitions, each has a read that long-polls for new records. With more, the tail describes
+//! the topic frequently, and reads only the partitions that have grown.
 
-use super::position::Position;
-use super::{Cluster, Prefer};
+use super::position::TailPosition;
+use super::{Cluster, NodePreference};
 use crate::client::{Fetch, Start};
 use crate::error::Error;
-use crate::tail::{Fetched, Received};
+use crate::tail::{FetchedBatches, RecordBuffer};
 use seedlog_api::v1::{Partition, Record, Topic};
 use seedlog_runtime::Task;
 use seedlog_runtime::clock;
@@ -18,19 +21,19 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// The most reads at a time. With at most so many partitions, a read waits at the end of each one.
+/// The maximum number of concurrent reads.
 const READS_MAX: usize = 16;
 const READ_BYTES: u32 = 512 << 10;
 /// How often the tail asks for added partitions.
-const ASK_FOR_PARTITIONS: Duration = Duration::from_secs(1);
+const NEW_PARTITIONS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// With more than `READS_MAX` partitions: how often the tail asks which of them have new records.
-const ASK_FOR_RECORDS: Duration = Duration::from_millis(100);
+const NEW_RECORDS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why a [`TopicTail`] has no next record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}{error}", partition.map_or(String::new(), |number| format!("partition {number}: ")))]
 pub struct TailError {
-    /// The partition whose read failed. `None` if the question for the partitions failed.
+    /// The partition whose read failed. `None` if the error concerns no particular partition.
     pub partition: Option<u32>,
     pub error: Error,
 }
@@ -39,23 +42,24 @@ pub struct TailError {
 /// and those of one partition come in order. The tail keeps at most 17 responses, each of about 512 KiB or one batch.
 pub struct TopicTail {
     cluster: Cluster,
-    /// Where a partition starts that the tail learns of.
-    start: Position,
-    places: BTreeMap<u32, Place>,
-    /// The partitions that wait for a read, and the reads under way, the oldest first.
-    due: VecDeque<u32>,
-    reads: VecDeque<(u32, Task<Read>)>,
-    asking: Option<Task<Result<Topic, Error>>>,
+    /// The initial position in a newly discovered partition.
+    start: TailPosition,
+    cursors: BTreeMap<u32, PartitionCursor>,
+    /// The partitions that wait for their next read, oldest first.
+    read_queue: VecDeque<u32>,
+    /// The reads in progress, each with its partition, oldest first.
+    reads: VecDeque<(u32, Task<ReadResult>)>,
+    describe_task: Option<Task<Result<Topic, Error>>>,
     is_described: bool,
-    /// The tail reads only the partitions that the caller seeks in.
+    /// Whether the tail reads only the partitions that [`TopicTail::seek`] has added, as for a group member.
     is_selective: bool,
     /// The response from which the next records come, and its partition.
-    received: Received,
-    current: u32,
+    received: RecordBuffer,
+    current_partition: u32,
 }
 
-/// How a tail has moved.
-pub(crate) enum Step {
+/// What the tail has found at its position.
+pub(crate) enum TailItem {
     Record(Record),
     /// Compaction has removed the partition's next records, up to the offset `end`.
     Gap {
@@ -64,32 +68,32 @@ pub(crate) enum Step {
     },
 }
 
-type Read = Result<Fetched, Error>;
+type ReadResult = Result<FetchedBatches, Error>;
 
 /// The state of one partition.
-struct Place {
-    position: Position,
+struct PartitionCursor {
+    position: TailPosition,
     /// The caller has named the offset, and only a read can tell whether the partition has it.
     is_unchecked: bool,
     /// The first offset of the partition when the tail learnt of it.
     first: u64,
     /// The end of the partition in the last description.
     end: u64,
-    /// The partition is in `due` or in `reads`.
-    is_planned: bool,
+    /// The partition is in `read_queue` or in `reads`.
+    is_scheduled: bool,
 }
 
-impl Place {
-    fn at(offset: u64) -> Place {
-        let position = Position::new(Start::Offset(offset));
-        Place { position, is_unchecked: true, first: 0, end: 0, is_planned: false }
+impl PartitionCursor {
+    fn at(offset: u64) -> PartitionCursor {
+        let position = TailPosition::new(Start::Offset(offset));
+        PartitionCursor { position, is_unchecked: true, first: 0, end: 0, is_scheduled: false }
     }
 
-    fn described(mut position: Position, partition: &Partition) -> Place {
+    fn from_description(mut position: TailPosition, partition: &Partition) -> PartitionCursor {
         position.note_description(partition);
         let end = partition.stable_end();
         let is_unchecked = position.offset().is_some_and(|offset| offset > end);
-        Place { position, is_unchecked, first: partition.first_offset, end, is_planned: false }
+        PartitionCursor { position, is_unchecked, first: partition.first_offset, end, is_scheduled: false }
     }
 
     /// Whether a read would return records or an error without waiting.
@@ -102,15 +106,15 @@ impl TopicTail {
     pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
         TopicTail {
             cluster,
-            start: Position::new(start),
-            places: BTreeMap::new(),
-            due: VecDeque::new(),
+            start: TailPosition::new(start),
+            cursors: BTreeMap::new(),
+            read_queue: VecDeque::new(),
             reads: VecDeque::new(),
-            asking: None,
+            describe_task: None,
             is_described: false,
             is_selective: false,
-            received: Received::default(),
-            current: 0,
+            received: RecordBuffer::default(),
+            current_partition: 0,
         }
     }
 
@@ -126,23 +130,25 @@ impl TopicTail {
     /// [`TopicTail::seek`].
     pub async fn next(&mut self) -> Result<Record, TailError> {
         loop {
-            if let Step::Record(record) = self.step().await? {
+            if let TailItem::Record(record) = self.next_item().await? {
                 return Ok(record);
             }
         }
     }
 
     /// Like [`TopicTail::next`], but also returns after a gap that no received record follows.
-    pub(crate) async fn step(&mut self) -> Result<Step, TailError> {
+    pub(crate) async fn next_item(&mut self) -> Result<TailItem, TailError> {
         loop {
             while let Some(record) = self.received.pop() {
-                let record = record.map_err(|error| TailError { partition: Some(self.current), error })?;
-                if self.place(self.current).position.advance(&record) {
-                    return Ok(Step::Record(record));
+                let record = record.map_err(|error| TailError { partition: Some(self.current_partition), error })?;
+                if self.cursor(self.current_partition).position.advance(&record) {
+                    return Ok(TailItem::Record(record));
                 }
             }
-            if let Some(end) = self.places.get_mut(&self.current).and_then(|place| place.position.skip_gap()) {
-                return Ok(Step::Gap { partition: self.current, end });
+            if let Some(end) =
+                self.cursors.get_mut(&self.current_partition).and_then(|cursor| cursor.position.skip_gap())
+            {
+                return Ok(TailItem::Gap { partition: self.current_partition, end });
             }
 
             poll_fn(|context| self.poll_response(context)).await?;
@@ -157,7 +163,7 @@ impl TopicTail {
         let known_count = records.len();
         records.extend(received.take(count_max.saturating_sub(known_count)));
 
-        let position = &mut self.place(self.current).position;
+        let position = &mut self.cursor(self.current_partition).position;
         for record in &records[known_count..] {
             position.advance(record);
         }
@@ -165,38 +171,38 @@ impl TopicTail {
 
     /// Makes the record at `offset` the next one of its partition.
     pub fn seek(&mut self, partition: u32, offset: u64) {
-        self.drop_place(partition);
-        self.places.insert(partition, Place::at(offset));
-        self.plan(partition);
+        self.remove_cursor(partition);
+        self.cursors.insert(partition, PartitionCursor::at(offset));
+        self.schedule_read(partition);
     }
 
     /// A selective tail no longer reads the partition.
     pub(crate) fn forget(&mut self, partition: u32) {
-        self.drop_place(partition);
-        if self.places.len() == READS_MAX {
-            self.plan_all();
+        self.remove_cursor(partition);
+        if self.cursors.len() == READS_MAX {
+            self.schedule_all_reads();
         }
     }
 
-    fn drop_place(&mut self, partition: u32) {
-        let place = self.places.remove(&partition);
-        if place.is_some() {
-            self.due.retain(|due| *due != partition);
+    fn remove_cursor(&mut self, partition: u32) {
+        let cursor = self.cursors.remove(&partition);
+        if cursor.is_some() {
+            self.read_queue.retain(|queued| *queued != partition);
             self.reads.retain(|(read, _)| *read != partition);
         }
-        if self.current == partition {
-            self.received = Received::default();
+        if self.current_partition == partition {
+            self.received = RecordBuffer::default();
         }
     }
 
     /// The offset at which the tail continues in the partition, if it is known.
     pub fn offset(&self, partition: u32) -> Option<u64> {
-        self.places.get(&partition)?.position.offset()
+        self.cursors.get(&partition)?.position.offset()
     }
 
     /// See [`ClusterTail::replacements_end`](super::ClusterTail::replacements_end).
     pub(crate) fn replacements_end(&self, partition: u32) -> u64 {
-        self.places.get(&partition).map_or(0, |place| place.position.replacements_end())
+        self.cursors.get(&partition).map_or(0, |cursor| cursor.position.replacements_end())
     }
 
     /// The id of the topic, once it is known. The tail never reads another topic with the same name.
@@ -204,47 +210,56 @@ impl TopicTail {
         self.cluster.target.topic_id
     }
 
-    fn place(&mut self, partition: u32) -> &mut Place {
-        self.places.get_mut(&partition).expect("a removed place has no read and no records")
+    fn cursor(&mut self, partition: u32) -> &mut PartitionCursor {
+        self.cursors.get_mut(&partition).expect("a removed place has no read and no records")
     }
 
-    fn reads_wait(&self) -> bool {
-        self.places.len() <= READS_MAX
+    fn uses_long_polls(&self) -> bool {
+        self.cursors.len() <= READS_MAX
     }
 
-    fn plan_all(&mut self) {
-        self.places.keys().copied().collect::<Vec<_>>().into_iter().for_each(|partition| self.plan(partition));
+    fn schedule_all_reads(&mut self) {
+        self.cursors
+            .keys()
+            .copied()
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|partition| self.schedule_read(partition));
     }
 
     /// Queues a read of the partition, if it needs one.
-    fn plan(&mut self, partition: u32) {
-        let reads_wait = self.reads_wait();
-        let place = self.place(partition);
-        if !place.is_planned && (reads_wait || place.needs_read()) {
-            place.is_planned = true;
-            self.due.push_back(partition);
+    fn schedule_read(&mut self, partition: u32) {
+        let uses_long_polls = self.uses_long_polls();
+        let cursor = self.cursor(partition);
+        if !cursor.is_scheduled && (uses_long_polls || cursor.needs_read()) {
+            cursor.is_scheduled = true;
+            self.read_queue.push_back(partition);
         }
     }
 
     fn begin_reads(&mut self) {
         let options = &self.cluster.options;
         let wait = match options.call_timeout {
-            _ if !self.reads_wait() => Duration::ZERO,
+            _ if !self.uses_long_polls() => Duration::ZERO,
             Duration::ZERO => options.idle_timeout,
-            // Each try of the call waits again.
+            // Each retry waits again, so leave time for several within the call timeout.
             call_timeout => options.idle_timeout.min(call_timeout / 4),
         };
         while self.is_described
             && self.reads.len() < READS_MAX
-            && let Some(partition) = self.due.pop_front()
+            && let Some(partition) = self.read_queue.pop_front()
         {
             let cluster = self.cluster.partition(partition);
-            let start = self.places[&partition].position.read_from();
+            let start = self.cursors[&partition].position.read_from();
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let first = self.places[&partition].first;
+            let first = self.cursors[&partition].first;
             let reading = Task::spawn(async move {
                 let read = cluster
-                    .ask(|client| async move { client.fetch_batches(fetch).await }, wait, Prefer::Follower)
+                    .call_idempotent(
+                        |client| async move { client.fetch_batches(fetch).await },
+                        wait,
+                        NodePreference::Follower,
+                    )
                     .await;
                 if let Some(end) = end_of_trimmed(&cluster, start, first, &read).await {
                     tracing::warn!(partition, "offsets {first}..{end} were deleted before this read");
@@ -258,28 +273,28 @@ impl TopicTail {
     /// Handles the next description or the next response to a read.
     fn poll_response(&mut self, context: &mut Context<'_>) -> Poll<Result<(), TailError>> {
         self.begin_reads();
-        if !(self.is_selective && self.reads_wait())
+        if !(self.is_selective && self.uses_long_polls())
             && let Poll::Ready(topic) = self.poll_description(context)
         {
-            self.asking = None;
+            self.describe_task = None;
             return Poll::Ready(
-                topic.map(|topic| self.described(&topic)).map_err(|error| TailError { partition: None, error }),
+                topic.map(|topic| self.apply_description(&topic)).map_err(|error| TailError { partition: None, error }),
             );
         }
         for (index, (partition, task)) in self.reads.iter_mut().enumerate() {
             let partition = *partition;
             let Poll::Ready(read) = Pin::new(task).poll(context) else { continue };
             self.reads.remove(index);
-            let taken = self.take(partition, read);
-            self.plan(partition);
-            return Poll::Ready(taken.map_err(|error| TailError { partition: Some(partition), error }));
+            let handled = self.handle_read(partition, read);
+            self.schedule_read(partition);
+            return Poll::Ready(handled.map_err(|error| TailError { partition: Some(partition), error }));
         }
         Poll::Pending
     }
 
     fn poll_description(&mut self, context: &mut Context<'_>) -> Poll<Result<Topic, Error>> {
-        let pause = if self.reads_wait() { ASK_FOR_PARTITIONS } else { ASK_FOR_RECORDS };
-        let asking = self.asking.get_or_insert_with(|| {
+        let pause = if self.uses_long_polls() { NEW_PARTITIONS_POLL_INTERVAL } else { NEW_RECORDS_POLL_INTERVAL };
+        let describe_task = self.describe_task.get_or_insert_with(|| {
             let cluster = self.cluster.clone();
             let pauses = self.is_described;
             Task::spawn(async move {
@@ -289,48 +304,50 @@ impl TopicTail {
                 cluster.info().await
             })
         });
-        Pin::new(asking).poll(context)
+        Pin::new(describe_task).poll(context)
     }
 
-    fn described(&mut self, topic: &Topic) {
+    fn apply_description(&mut self, topic: &Topic) {
         self.cluster.target.topic_id = Some(topic.id);
         for (number, partition) in (0..).zip(&topic.partitions) {
-            if self.is_selective && !self.places.contains_key(&number) {
+            if self.is_selective && !self.cursors.contains_key(&number) {
                 continue;
             }
-            let place = self.places.entry(number).or_insert_with(|| Place::described(self.start, partition));
-            place.end = partition.stable_end();
+            let cursor =
+                self.cursors.entry(number).or_insert_with(|| PartitionCursor::from_description(self.start, partition));
+            cursor.end = partition.stable_end();
         }
-        self.plan_all();
+        self.schedule_all_reads();
         // All records of a partition that is added later are new.
         self.start.move_to(0);
         self.is_described = true;
     }
 
-    fn take(&mut self, partition: u32, read: Read) -> Result<(), Error> {
-        let place = self.place(partition);
-        place.is_planned = false;
+    fn handle_read(&mut self, partition: u32, read: ReadResult) -> Result<(), Error> {
+        let cursor = self.cursor(partition);
+        cursor.is_scheduled = false;
         match read {
             Ok(fetched) => {
-                place.position.note_fetched(&fetched);
-                place.is_unchecked = false;
-                self.received = Received::new(fetched.batches);
-                self.current = partition;
+                cursor.position.note_fetched(&fetched);
+                cursor.is_unchecked = false;
+                self.received = RecordBuffer::new(fetched.batches);
+                self.current_partition = partition;
             }
             Err(error) => {
-                let was_at_end = place.position.note_end(&error);
+                let was_at_end = cursor.position.resolve_if_at_end(&error);
                 if !was_at_end {
                     return Err(error);
                 }
-                place.is_unchecked = false;
+                cursor.is_unchecked = false;
             }
         }
         Ok(())
     }
 }
 
-/// The offset at which a first read began, if a trim may have moved it there. The partition began at `first` before.
-async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &Read) -> Option<u64> {
+/// Detects records that were trimmed between the description of a partition, when it began at `first`, and the first
+/// read from a symbolic start. Returns the end of the offsets that the tail may have missed.
+async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &ReadResult) -> Option<u64> {
     let began = match read {
         Ok(fetched) => fetched.batches.first().map_or(fetched.next_offset, |it| it.first_offset + u64::from(it.skip)),
         Err(error) => error.out_of_range()?.start,

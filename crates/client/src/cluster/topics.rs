@@ -1,6 +1,6 @@
 //! The topic and producer calls of [`Client`], with failover between nodes.
 
-use super::{Cluster, Retry};
+use super::{Cluster, RetryPolicy};
 use crate::client::Client;
 use crate::error::Error;
 use seedlog_api::v1::{DescribeTopicResponse, ListTopicsResponse, Topic, TopicChange};
@@ -35,24 +35,28 @@ impl Cluster {
     /// Like [`Client::create_topic`]. An attempt with an unknown outcome is not retried.
     pub async fn create_topic(&self, settings: TopicChange) -> Result<Topic, Error> {
         let settings = &settings;
-        self.write(|client: Client| async move { client.create_topic(settings.clone()).await }, Retry::IfNotWritten)
-            .await
+        self.write(
+            |client: Client| async move { client.create_topic(settings.clone()).await },
+            RetryPolicy::IfNotWritten,
+        )
+        .await
     }
 
     /// Like [`Client::set_topic`]. An attempt with an unknown outcome is not retried.
     pub async fn set_topic(&self, change: TopicChange) -> Result<Topic, Error> {
         let change = &change;
-        self.write(|client: Client| async move { client.set_topic(change.clone()).await }, Retry::IfNotWritten).await
+        self.write(|client: Client| async move { client.set_topic(change.clone()).await }, RetryPolicy::IfNotWritten)
+            .await
     }
 
     /// Like [`Client::delete_topic`]. An attempt with an unknown outcome is not retried.
     pub async fn delete_topic(&self) -> Result<Topic, Error> {
-        self.write(|client: Client| async move { client.delete_topic().await }, Retry::IfNotWritten).await
+        self.write(|client: Client| async move { client.delete_topic().await }, RetryPolicy::IfNotWritten).await
     }
 
     /// Like [`Client::trim`]. An attempt with an unknown outcome is not retried.
     pub async fn trim(&self, first_offset: u64) -> Result<u64, Error> {
-        self.write(|client: Client| async move { client.trim(first_offset).await }, Retry::IfNotWritten).await
+        self.write(|client: Client| async move { client.trim(first_offset).await }, RetryPolicy::IfNotWritten).await
     }
 
     /// Like [`Client::continue_at`]. An attempt with an unknown outcome is not retried.
@@ -67,6 +71,6 @@ impl Cluster {
         let call = |client: Client| async move {
             client.continue_at(offset, expected_offset, fencing_token, mirror_claim, source_clean_end).await
         };
-        self.write(call, Retry::IfNotWritten).await
+        self.write(call, RetryPolicy::IfNotWritten).await
     }
 }

@@ -1,10 +1,11 @@
-//! Combines the responses of the nodes about their cluster. This module does no I/O and reads no clock.
+//! The client's view of the cluster: the addresses of the leader and of the other members. Nodes may disagree, so the
+//! client keeps the newest view that any of them reports. This module does no I/O and reads no clock.
 
 use seedlog_api::v1::{Role, Server};
 
 /// The cluster as the client knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct View {
+pub(crate) struct ClusterView {
     /// The cluster id. Empty if the node does not send it.
     pub cluster_id: String,
     /// The term of the leader below.
@@ -15,17 +16,17 @@ pub(crate) struct View {
     /// How far the responding node had applied the log. Of two responses with the same leader, the higher index is
     /// newer.
     applied_index: u64,
-    /// Addresses can change without a new log entry. Then the leader's response is newer than a follower's, and a later
-    /// response of a node is newer than its earlier one.
+    /// This field and the next break ties, because addresses can change without a new log entry. The leader's response
+    /// wins over a follower's, and a node's later response wins over its own earlier one.
     reported_by_leader: bool,
     reported_by: String,
 }
 
-impl View {
+impl ClusterView {
     /// Reads the response of one node. Returns `None` if the node knows no leader, or not its own term.
     ///
     /// Only the responding node has a term in the list: the term of the leader that it names.
-    pub fn of_servers(servers: &[Server]) -> Option<View> {
+    pub fn of_servers(servers: &[Server]) -> Option<ClusterView> {
         let own = servers.iter().find(|server| server.term > 0)?;
         let is_usable = |server: &&Server| !server.rpc_addr.is_empty() && server.role() != Role::Unspecified;
         let mut members: Vec<&Server> = servers.iter().filter(is_usable).collect();
@@ -33,7 +34,7 @@ impl View {
         let leader = members.iter().find(|server| server.is_leader)?.rpc_addr.clone();
         let others = members.iter().map(|server| server.rpc_addr.clone()).filter(|addr| *addr != leader).collect();
 
-        Some(View {
+        Some(ClusterView {
             cluster_id: own.cluster_id.clone(),
             term: own.term,
             leader: Some(leader),
@@ -44,15 +45,15 @@ impl View {
         })
     }
 
-    fn rank(&self) -> (u64, u64, bool) {
+    fn freshness(&self) -> (u64, u64, bool) {
         (self.term, self.applied_index, self.reported_by_leader)
     }
 
     /// Adopts a reported view if it is newer. Returns whether the leader or the members have changed. A leader that was
     /// cut off still claims to lead, so the higher term wins.
-    pub fn learn(&mut self, reported: View) -> bool {
-        let is_newer = reported.rank() > self.rank()
-            || (reported.rank() == self.rank() && reported.reported_by == self.reported_by);
+    pub fn adopt_if_newer(&mut self, reported: ClusterView) -> bool {
+        let is_newer = reported.freshness() > self.freshness()
+            || (reported.freshness() == self.freshness() && reported.reported_by == self.reported_by);
         if !is_newer {
             return false;
         }
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     /// The response of the node `by`, one of a, b and c.
-    fn reported(by: &str, term: u64, leader: &str, applied_index: u64) -> Option<View> {
+    fn reported(by: &str, term: u64, leader: &str, applied_index: u64) -> Option<ClusterView> {
         let server = |id: &str| {
             let role = if id == leader { Role::Leader } else { Role::Voter };
             let server = Server {
@@ -84,7 +85,7 @@ mod tests {
             };
             if id == by { Server { term, applied_index, ..server } } else { server }
         };
-        View::of_servers(&["c", "a", "b"].map(server))
+        ClusterView::of_servers(&["c", "a", "b"].map(server))
     }
 
     #[test]
@@ -101,10 +102,10 @@ mod tests {
 
     #[test]
     fn a_former_leader_does_not_replace_its_successor() {
-        let mut view = View::default();
-        assert!(view.learn(reported("a", 3, "a", 7).unwrap()));
-        assert!(view.learn(reported("b", 4, "c", 5).unwrap()));
-        assert!(!view.learn(reported("a", 3, "a", 9).unwrap()));
+        let mut view = ClusterView::default();
+        assert!(view.adopt_if_newer(reported("a", 3, "a", 7).unwrap()));
+        assert!(view.adopt_if_newer(reported("b", 4, "c", 5).unwrap()));
+        assert!(!view.adopt_if_newer(reported("a", 3, "a", 9).unwrap()));
         assert_eq!((view.term, view.leader.as_deref()), (4, Some("c:1")));
     }
 
@@ -116,19 +117,19 @@ mod tests {
             view
         };
         let mut view = reported("b", 3, "a", 7).unwrap();
-        assert!(!view.learn(moved("c")), "which of the two followers is right is not known");
-        assert!(view.learn(moved("b")));
-        assert!(!view.learn(reported("c", 3, "a", 7).unwrap()));
+        assert!(!view.adopt_if_newer(moved("c")), "which of the two followers is right is not known");
+        assert!(view.adopt_if_newer(moved("b")));
+        assert!(!view.adopt_if_newer(reported("c", 3, "a", 7).unwrap()));
         let mut view = reported("b", 3, "a", 7).unwrap();
-        assert!(view.learn(moved("a")), "the leader knows better");
-        assert!(!view.learn(reported("b", 3, "a", 7).unwrap()));
-        assert!(view.learn(reported("a", 3, "a", 7).unwrap()), "it has moved back");
+        assert!(view.adopt_if_newer(moved("a")), "the leader knows better");
+        assert!(!view.adopt_if_newer(reported("b", 3, "a", 7).unwrap()));
+        assert!(view.adopt_if_newer(reported("a", 3, "a", 7).unwrap()), "it has moved back");
     }
 
     #[test]
     fn a_response_without_news_changes_nothing() {
         let mut view = reported("a", 3, "a", 7).unwrap();
-        assert!(!view.learn(reported("b", 3, "a", 6).unwrap()), "it is behind");
-        assert!(!view.learn(reported("a", 3, "a", 8).unwrap()), "it says the same");
+        assert!(!view.adopt_if_newer(reported("b", 3, "a", 6).unwrap()), "it is behind");
+        assert!(!view.adopt_if_newer(reported("a", 3, "a", 8).unwrap()), "it says the same");
     }
 }

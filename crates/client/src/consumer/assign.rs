@@ -8,7 +8,7 @@ use seedlog_kafka::messages::ByTopic;
 use std::collections::BTreeMap;
 
 /// The number of partitions of each topic that exists.
-pub type Counts = BTreeMap<String, usize>;
+pub type PartitionCounts = BTreeMap<String, usize>;
 /// A topic and a partition number.
 type TopicPartition<'a> = (&'a str, i32);
 /// For each partition, the index of its member.
@@ -17,7 +17,7 @@ type Owners<'a> = BTreeMap<TopicPartition<'a>, usize>;
 type Subscribers<'a> = BTreeMap<&'a str, Vec<usize>>;
 
 /// Returns one assignment for each of `members`.
-pub fn assign(strategy: Strategy, members: &[Subscription], counts: &Counts) -> Vec<Assignment> {
+pub fn assign(strategy: Strategy, members: &[Subscription], counts: &PartitionCounts) -> Vec<Assignment> {
     let mut subscribers = Subscribers::new();
     let mut partitions = Vec::new();
     for (topic, count) in counts {
@@ -46,7 +46,7 @@ pub fn assign(strategy: Strategy, members: &[Subscription], counts: &Counts) -> 
     assignments
 }
 
-fn range<'a>(partitions: &[TopicPartition<'a>], subscribers: &Subscribers<'_>, counts: &Counts) -> Owners<'a> {
+fn range<'a>(partitions: &[TopicPartition<'a>], subscribers: &Subscribers<'_>, counts: &PartitionCounts) -> Owners<'a> {
     let mut owners = Owners::new();
     for &(topic, number) in partitions {
         let owner = range_owner(number as usize, counts[topic], &subscribers[topic]);
@@ -81,7 +81,8 @@ fn round_robin<'a>(partitions: &[TopicPartition<'a>], subscribers: &Subscribers<
     owners
 }
 
-/// A partition that moves gets no owner. Its old owner revokes it and rejoins, and the next generation assigns it.
+/// The cooperative sticky strategy: members keep their partitions as far as the balance allows. A partition that must
+/// move gets no owner in this generation. Its old owner revokes it and rejoins, and the next generation assigns it.
 fn sticky<'a>(
     partitions: &[TopicPartition<'a>],
     subscribers: &Subscribers<'_>,

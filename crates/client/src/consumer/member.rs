@@ -4,8 +4,8 @@
 //! the processed records, and it rejoins. So the next owner starts exactly where this member stopped.
 
 use super::options::Strategy;
-use super::progress::{Position, Shared, is_stale};
-use super::session::{Session, Setback};
+use super::progress::{ConsumerState, PartitionProgress, is_stale_member};
+use super::session::{GroupSession, SessionInterruption};
 use crate::client::{Fetch, Start};
 use crate::error::Error;
 use seedlog_api::ApiError;
@@ -21,13 +21,14 @@ use tokio::sync::{mpsc, oneshot};
 const HEARTBEAT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How often the group leader asks for the partitions of the topics.
 const CHECK_PARTITIONS_EVERY: Duration = Duration::from_secs(2);
-/// How long a group leader may take to learn of a topic, and to begin the next rebalance.
-const UNASSIGNED_MAX: Duration = Duration::from_secs(10);
+/// How long the topic may be assigned to no member before the consumer fails. The group leader needs time to discover a
+/// new topic and to start a rebalance.
+const UNASSIGNED_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after all attempts of a call have failed.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A message from the task to the consumer.
-pub enum Change {
+pub enum AssignmentChange {
     /// A generation has begun, and has added these partitions.
     Assigned(Vec<AddedPartition>),
     /// The consumer replies when it has recorded its processed offsets.
@@ -44,27 +45,27 @@ pub struct AddedPartition {
     pub stable_end: u64,
 }
 
-struct Member {
-    session: Session,
-    changes: mpsc::UnboundedSender<Change>,
+struct MemberTask {
+    session: GroupSession,
+    changes: mpsc::UnboundedSender<AssignmentChange>,
     transient_errors: mpsc::Sender<Error>,
 }
 
-/// Returns only after a permanent error.
+/// Maintains the group membership and commits periodically. Returns only after a permanent error.
 pub async fn run(
-    session: Session,
-    changes: mpsc::UnboundedSender<Change>,
+    session: GroupSession,
+    changes: mpsc::UnboundedSender<AssignmentChange>,
     transient_errors: mpsc::Sender<Error>,
 ) -> Error {
     let shared = session.shared.clone();
-    let every = session.options.commit_every;
-    let mut member = Member { session, changes, transient_errors: transient_errors.clone() };
+    let commit_interval = session.options.commit_every;
+    let mut member = MemberTask { session, changes, transient_errors: transient_errors.clone() };
 
     let commits = async {
         loop {
-            clock::sleep(every).await;
+            clock::sleep(commit_interval).await;
             let result = shared.commit_once().await.result;
-            if !is_stale(&result)
+            if !is_stale_member(&result)
                 && let Err(error) = result
             {
                 report_if_transient(error, &transient_errors)?;
@@ -88,24 +89,25 @@ fn report_if_transient(error: Error, transient_errors: &mpsc::Sender<Error>) -> 
     Ok(())
 }
 
-impl Member {
+impl MemberTask {
     async fn run(&mut self) -> Result<Infallible, Error> {
         let is_cooperative = self.session.options.strategies == [Strategy::CooperativeSticky];
         let shared = self.session.shared.clone();
         loop {
-            let Err(mut setback) = self.generation().await;
+            let Err(mut interruption) = self.run_generation().await;
             let owned: Vec<u32> = shared.progress.borrow().partitions.keys().copied().collect();
             // In an eager rebalance, a member gives up all its partitions before it rejoins.
-            let must_revoke =
-                matches!(setback, Setback::Rebalance) && !is_cooperative && !shared.progress.borrow().is_joining;
-            if must_revoke && let Err(failed) = self.give_up(owned.clone()).await {
-                setback = failed;
+            let must_revoke = matches!(interruption, SessionInterruption::Rebalance)
+                && !is_cooperative
+                && !shared.progress.borrow().is_joining;
+            if must_revoke && let Err(failed) = self.release_partitions(owned.clone()).await {
+                interruption = failed;
             }
 
-            match setback {
-                Setback::Rebalance => {}
-                Setback::Removed => self.reset_after_removal(owned).await,
-                Setback::Failed(error) => self.pause_after(error).await?,
+            match interruption {
+                SessionInterruption::Rebalance => {}
+                SessionInterruption::Removed => self.reset_after_removal(owned).await,
+                SessionInterruption::Failed(error) => self.pause_after(error).await?,
             }
         }
     }
@@ -122,7 +124,7 @@ impl Member {
                 group,
                 "this member was removed from the group, which continues from its last commit; rejoining"
             );
-            // A consumer that no longer polls must not get partitions again.
+            // Wait for the next poll, so that a consumer that has stopped polling does not rejoin.
             revoke(&self.changes, owned).await;
         }
 
@@ -136,12 +138,12 @@ impl Member {
 
     async fn pause_after(&mut self, error: Error) -> Result<(), Error> {
         report_if_transient(error, &self.transient_errors)?;
-        clock::sleep(PAUSE).await;
+        clock::sleep(RETRY_PAUSE).await;
         Ok(())
     }
 
     /// Joins, and stays in that generation as long as possible.
-    async fn generation(&mut self) -> Result<Infallible, Setback> {
+    async fn run_generation(&mut self) -> Result<Infallible, SessionInterruption> {
         let shared = self.session.shared.clone();
         shared.progress.send_modify(|progress| progress.is_joining = true);
         let (generation, assigned) = self.session.join().await?;
@@ -158,35 +160,36 @@ impl Member {
         if assigned.is_empty() && moved.is_empty() {
             self.wait_for_another_reader().await?;
         }
-        let _ = self.changes.send(Change::Assigned(starts));
+        let _ = self.changes.send(AssignmentChange::Assigned(starts));
 
         if !moved.is_empty() {
-            self.give_up(moved).await?;
-            return Err(Setback::Rebalance);
+            self.release_partitions(moved).await?;
+            return Err(SessionInterruption::Rebalance);
         }
 
-        let mut checked = clock::now();
+        let mut checked_at = clock::now();
         loop {
             let mut result = self.heartbeat_after_pause().await;
-            if result.is_ok() && clock::now() >= checked + CHECK_PARTITIONS_EVERY {
+            if result.is_ok() && clock::now() >= checked_at + CHECK_PARTITIONS_EVERY {
                 result = self.session.check_partitions().await;
-                checked = clock::now();
+                checked_at = clock::now();
             }
             match result {
-                Err(Setback::Failed(error)) => report_if_transient(error, &self.transient_errors)?,
+                Err(SessionInterruption::Failed(error)) => report_if_transient(error, &self.transient_errors)?,
                 result => result?,
             }
         }
     }
 
-    /// A member without partitions has nothing to do only if other members read its topic. The group leader assigns
-    /// no topic that it cannot see.
-    async fn wait_for_another_reader(&mut self) -> Result<(), Setback> {
+    /// Called when this member got no partitions: waits until another member is assigned the topic, and fails if none
+    /// is. That happens if the group leader may not see the topic, and the consumer would otherwise stay idle forever.
+    async fn wait_for_another_reader(&mut self) -> Result<(), SessionInterruption> {
         let shared = self.session.shared.clone();
         let options = &self.session.options;
-        // In a cooperative rebalance, a partition has no member until its last one has joined again.
+        // In a cooperative rebalance, a partition is unassigned until its previous owner has rejoined.
         let is_cooperative = options.strategies.contains(&Strategy::CooperativeSticky);
-        let longest = if is_cooperative { UNASSIGNED_MAX.max(options.rebalance_timeout) } else { UNASSIGNED_MAX };
+        let timeout =
+            if is_cooperative { UNASSIGNED_TIMEOUT.max(options.rebalance_timeout) } else { UNASSIGNED_TIMEOUT };
 
         // The time in which the cluster does not respond does not count.
         let mut waited = Duration::ZERO;
@@ -199,7 +202,7 @@ impl Member {
 
             self.heartbeat_after_pause().await?;
             waited += self.heartbeat_pause();
-            if waited > longest {
+            if waited > timeout {
                 let what = format!(
                     "its leader assigns the topic {:?} to no member; let all members read this topic, or use another \
                      group",
@@ -214,12 +217,12 @@ impl Member {
         HEARTBEAT_PAUSE_MAX.min(self.session.options.session_timeout / 6)
     }
 
-    async fn heartbeat_after_pause(&mut self) -> Result<(), Setback> {
+    async fn heartbeat_after_pause(&mut self) -> Result<(), SessionInterruption> {
         clock::sleep(self.heartbeat_pause()).await;
         self.session.heartbeat().await
     }
 
-    async fn give_up(&mut self, partitions: Vec<u32>) -> Result<(), Setback> {
+    async fn release_partitions(&mut self, partitions: Vec<u32>) -> Result<(), SessionInterruption> {
         let shared = self.session.shared.clone();
         let changes = self.changes.clone();
         let revoked = || async {
@@ -232,7 +235,7 @@ impl Member {
     }
 
     /// Retries `work` until it succeeds, and keeps the session meanwhile.
-    async fn with_heartbeats<T, F>(&mut self, work: impl Fn() -> F) -> Result<T, Setback>
+    async fn with_heartbeats<T, F>(&mut self, work: impl Fn() -> F) -> Result<T, SessionInterruption>
     where
         F: Future<Output = Result<T, Error>>,
     {
@@ -240,20 +243,22 @@ impl Member {
             let heartbeats = async {
                 loop {
                     match self.heartbeat_after_pause().await {
-                        Err(Setback::Removed) => break Setback::Removed,
-                        Err(Setback::Failed(error)) if error.is_login_refused() => break Setback::Failed(error),
+                        Err(SessionInterruption::Removed) => break SessionInterruption::Removed,
+                        Err(SessionInterruption::Failed(error)) if error.is_login_refused() => {
+                            break SessionInterruption::Failed(error);
+                        }
                         _ => {}
                     }
                 }
             };
             let result = select! {
                 result = work() => result,
-                setback = heartbeats => return Err(setback),
+                interruption = heartbeats => return Err(interruption),
             };
             match result {
                 Ok(done) => return Ok(done),
                 Err(Error::Server(ApiError::StaleMember { .. } | ApiError::UnknownGroup { .. })) => {
-                    return Err(Setback::Removed);
+                    return Err(SessionInterruption::Removed);
                 }
                 Err(error) => self.pause_after(error).await?,
             }
@@ -262,17 +267,19 @@ impl Member {
 }
 
 /// Returns when the consumer no longer delivers these partitions.
-async fn revoke(changes: &mpsc::UnboundedSender<Change>, partitions: Vec<u32>) {
+async fn revoke(changes: &mpsc::UnboundedSender<AssignmentChange>, partitions: Vec<u32>) {
     let (done, revoked) = oneshot::channel();
-    // The task ends with the consumer.
-    let _ = changes.send(Change::Revoke(partitions, done));
+    // These calls fail only if the consumer was dropped, which also ends this task.
+    let _ = changes.send(AssignmentChange::Revoke(partitions, done));
     let _ = revoked.await;
 }
 
-/// Finds where the new partitions start. A start that is not a committed offset is committed before the first delivery,
-/// so that the next member does not choose a later one. `start` counts only for a new group, and is committed for all
-/// partitions at once. So a partition that has no offset later was added since, and all its records are new.
-async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result<Vec<AddedPartition>, Error> {
+/// Determines the start offsets of the newly assigned partitions, and commits them before any record is delivered, so
+/// that a later owner cannot start further on.
+///
+/// `start` applies only if the group has no committed offset in the topic, and then to all partitions at once. A
+/// partition that lacks an offset later must have been added since, and is read from its beginning.
+async fn take_partitions(shared: &ConsumerState, added: &[u32], start: Start) -> Result<Vec<AddedPartition>, Error> {
     // A join has neither bookmarks nor the topic id. This call detects a rollback and a deleted topic, also for a
     // member that reads nothing.
     let partitions = shared.cluster.committed(&shared.group).await?.partitions;
@@ -280,39 +287,42 @@ async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result
         return Ok(Vec::new());
     }
 
-    let is_new = partitions.iter().all(|found| found.offset.is_none());
-    let start = if is_new { start } else { Start::Earliest };
+    let is_new_group = partitions.iter().all(|described| described.offset.is_none());
+    let start = if is_new_group { start } else { Start::Earliest };
     let mut reached = shared.progress.borrow().reached.clone();
     let has_lost_offsets = start != Start::Earliest && !reached.is_empty();
 
     let mut starts = Vec::new();
     let mut positions = Vec::new();
-    let mut others = Vec::new();
-    for found in partitions {
-        let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = found;
+    let mut other_starts = Vec::new();
+    for described in partitions {
+        let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = described;
         let processed = if has_lost_offsets {
             reached.get(&partition).copied().unwrap_or(first_offset)
         } else if let Some(committed) = committed {
             committed
         } else {
-            resolve_start(shared, partition, start, first_offset..found.stable_end()).await?
+            resolve_start(shared, partition, start, first_offset..described.stable_end()).await?
         };
 
         let reached_before = reached.insert(partition, processed);
         // An existing group should read a partition that is new to it from offset 0.
-        let known = if is_new { reached_before } else { reached_before.or(Some(0)) };
+        let expected_start = if is_new_group { reached_before } else { reached_before.or(Some(0)) };
         if added.binary_search(&partition).is_ok() {
-            if let Some(known) = known
-                && known < processed
+            if let Some(expected_start) = expected_start
+                && expected_start < processed
                 && committed.is_none()
             {
-                tracing::warn!(partition, "offsets {known}..{processed} were deleted before the group read them");
+                tracing::warn!(
+                    partition,
+                    "offsets {expected_start}..{processed} were deleted before the group read them"
+                );
             }
             let offsets = first_offset..next_offset;
-            starts.push(AddedPartition { partition, start: processed, offsets, stable_end: found.stable_end() });
-            positions.push((partition, Position { processed, committed }));
+            starts.push(AddedPartition { partition, start: processed, offsets, stable_end: described.stable_end() });
+            positions.push((partition, PartitionProgress { processed, committed }));
         } else if start != Start::Earliest {
-            others.push((partition, processed));
+            other_starts.push((partition, processed));
         }
     }
 
@@ -325,12 +335,17 @@ async fn take_partitions(shared: &Shared, added: &[u32], start: Start) -> Result
     if added.is_empty() {
         return Ok(starts);
     }
-    shared.commit_with(others).await.result?;
+    shared.commit_with(other_starts).await.result?;
     Ok(starts)
 }
 
 /// The offset that `start` stands for in a partition with these `offsets`.
-async fn resolve_start(shared: &Shared, partition: u32, start: Start, offsets: Range<u64>) -> Result<u64, Error> {
+async fn resolve_start(
+    shared: &ConsumerState,
+    partition: u32,
+    start: Start,
+    offsets: Range<u64>,
+) -> Result<u64, Error> {
     match start {
         Start::Offset(offset) => Ok(offset.min(offsets.end).max(offsets.start)),
         Start::Earliest => Ok(offsets.start),

@@ -9,14 +9,14 @@ mod session;
 
 pub use options::{ConsumerOptions, Strategy};
 
-use crate::cluster::{Cluster, Coordinator, Step, TailError, TopicTail};
+use crate::cluster::{Cluster, CoordinatorClient, TailError, TailItem, TopicTail};
 use crate::error::Error;
-use member::{AddedPartition, Change};
-use progress::Shared;
+use member::{AddedPartition, AssignmentChange};
+use progress::ConsumerState;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{GroupTopic, Record};
 use seedlog_runtime::{Task, clock, select, watch};
-use session::Session;
+use session::GroupSession;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -57,18 +57,19 @@ use tokio::sync::mpsc;
 /// # }
 /// ```
 pub struct Consumer {
-    shared: Arc<Shared>,
+    shared: Arc<ConsumerState>,
     session_timeout: Duration,
-    /// The error, after the task has ended.
+    /// The background task (`member.rs`), or the error with which it has ended.
     task: Result<Task<Error>, Error>,
-    changes: mpsc::UnboundedReceiver<Change>,
+    changes: mpsc::UnboundedReceiver<AssignmentChange>,
     /// The task's last transient error.
     transient_errors: mpsc::Receiver<Error>,
     tail: TopicTail,
-    /// The partitions of this member, and where each ended when the member got it or last read a gap in it.
+    /// The assigned partitions, each with the offset that [`Consumer::is_at_end`] waits for: its end when it was
+    /// assigned, or when the consumer last skipped a gap in it.
     ends: BTreeMap<u32, u64>,
     /// The errors for committed offsets that were past the end of their partitions.
-    past_the_end: Vec<TailError>,
+    past_end_errors: Vec<TailError>,
     /// The member has its partitions, and knows of no rebalance that takes them.
     is_assigned: bool,
     /// The partition of the last poll, and the offset after its records.
@@ -79,17 +80,22 @@ impl Consumer {
     pub(crate) fn start(cluster: Cluster, group: &str, topic: &GroupTopic, options: ConsumerOptions) -> Consumer {
         let cluster = cluster.topic(&topic.name).topic_id(topic.id);
         let session_timeout = options.session_timeout;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ConsumerState {
             cluster: cluster.clone(),
             group: group.to_owned(),
             progress: watch::channel(Default::default()).0,
             session_end: watch::channel(None).0,
-            committing: Default::default(),
+            commit_lock: Default::default(),
         });
 
-        let coordinator = Coordinator::new(cluster.clone(), session_timeout);
-        let session =
-            Session { shared: shared.clone(), topic: topic.name.clone(), options, coordinator, assigned_from: None };
+        let coordinator = CoordinatorClient::new(cluster.clone(), session_timeout);
+        let session = GroupSession {
+            shared: shared.clone(),
+            topic: topic.name.clone(),
+            options,
+            coordinator,
+            assignment_inputs: None,
+        };
         let (change_sender, changes) = mpsc::unbounded_channel();
         let (error_sender, transient_errors) = mpsc::channel(1);
         let task = Task::spawn(member::run(session, change_sender, error_sender));
@@ -102,7 +108,7 @@ impl Consumer {
             transient_errors,
             tail: TopicTail::selective(cluster),
             ends: BTreeMap::new(),
-            past_the_end: Vec::new(),
+            past_end_errors: Vec::new(),
             is_assigned: false,
             delivered: None,
         }
@@ -119,8 +125,8 @@ impl Consumer {
     /// again.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<Record>, TailError> {
         self.note_processed();
-        if let Some(failed) = self.past_the_end.pop() {
-            self.skip(&failed);
+        if let Some(failed) = self.past_end_errors.pop() {
+            self.seek_to_valid_offset(&failed);
             return Err(failed);
         }
 
@@ -129,7 +135,7 @@ impl Consumer {
         loop {
             let task = self.task.as_mut().map_err(|error| failed(error.clone()))?;
             let has_session = session_end.borrow_and_update().is_some_and(|end| clock::now() < end);
-            let step = select! {
+            let item = select! {
                 error = task => {
                     self.task = Err(error);
                     continue;
@@ -139,12 +145,12 @@ impl Consumer {
                     return Ok(Vec::new());
                 }
                 Some(error) = self.transient_errors.recv() => return Err(failed(error)),
-                step = self.tail.step(), if has_session => step.inspect_err(|failed| self.skip(failed))?,
+                item = self.tail.next_item(), if has_session => item.inspect_err(|failed| self.seek_to_valid_offset(failed))?,
                 _ = session_end.changed(), if !has_session => continue,
             };
-            let first = match step {
-                Step::Record(first) => first,
-                Step::Gap { partition, end } => {
+            let first = match item {
+                TailItem::Record(first) => first,
+                TailItem::Gap { partition, end } => {
                     self.extend_end(partition);
                     self.delivered = Some((partition, end));
                     return Ok(Vec::new());
@@ -184,7 +190,7 @@ impl Consumer {
     /// has removed some of these, the polls must also have returned the records that replaced them.
     pub fn is_at_end(&self) -> bool {
         self.is_assigned
-            && self.past_the_end.is_empty()
+            && self.past_end_errors.is_empty()
             && self.ends.iter().all(|(partition, end)| self.tail.offset(*partition) >= Some(*end))
     }
 
@@ -219,7 +225,7 @@ impl Consumer {
 
         let member_id = shared.progress.borrow().member_id.clone();
         if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_transient) {
-            let mut coordinator = Coordinator::new(shared.cluster.clone(), session_timeout);
+            let mut coordinator = CoordinatorClient::new(shared.cluster.clone(), session_timeout);
             // If the request fails, the session ends by itself.
             let _ = clock::timeout(session_timeout, session::leave(&mut coordinator, &shared.group, member_id)).await;
         }
@@ -239,9 +245,9 @@ impl Consumer {
         });
     }
 
-    fn apply(&mut self, change: Change) {
+    fn apply(&mut self, change: AssignmentChange) {
         match change {
-            Change::Assigned(added) => {
+            AssignmentChange::Assigned(added) => {
                 for AddedPartition { partition, start, offsets, stable_end } in added {
                     self.tail.seek(partition, start);
                     self.ends.insert(partition, stable_end);
@@ -252,12 +258,12 @@ impl Consumer {
                             next: offsets.end,
                             bookmark: None,
                         });
-                        self.past_the_end.push(TailError { partition: Some(partition), error });
+                        self.past_end_errors.push(TailError { partition: Some(partition), error });
                     }
                 }
                 self.is_assigned = true;
             }
-            Change::Revoke(partitions, done) => {
+            AssignmentChange::Revoke(partitions, done) => {
                 for partition in partitions {
                     self.tail.forget(partition);
                     self.ends.remove(&partition);
@@ -268,8 +274,8 @@ impl Consumer {
         }
     }
 
-    /// Goes to the nearest offset that the partition has.
-    fn skip(&mut self, failed: &TailError) {
+    /// After an "offset out of range" error, moves to the nearest offset that the partition has.
+    fn seek_to_valid_offset(&mut self, failed: &TailError) {
         let Some(partition) = failed.partition else { return };
         let Some(kept) = failed.error.out_of_range() else { return };
 

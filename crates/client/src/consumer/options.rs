@@ -39,7 +39,8 @@ pub enum Strategy {
     Range,
     /// The members get the partitions of all topics in turn.
     RoundRobin,
-    /// Few partitions move. If this is its only strategy, a member reads the others during the rebalance.
+    /// Moves as few partitions as possible. A member that has only this strategy keeps reading the partitions that it
+    /// retains during a rebalance.
     CooperativeSticky,
 }
 

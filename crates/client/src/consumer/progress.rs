@@ -1,4 +1,5 @@
-//! The processed and the committed offsets of a consumer. The consumer and its task share them.
+//! The state that a consumer shares with its background task (`member.rs`), and the commit of its offsets. The consumer
+//! advances the processed offsets at each poll; both of them can commit.
 
 use crate::cluster::Cluster;
 use crate::error::Error;
@@ -8,33 +9,34 @@ use seedlog_runtime::clock::Instant;
 use seedlog_runtime::watch;
 use std::collections::BTreeMap;
 
-pub struct Shared {
-    /// Has the topic id, and shares its bookmarks with the tail.
+pub struct ConsumerState {
+    /// The client for the topic. It is pinned to the topic id, and shares its bookmarks with the tail.
     pub cluster: Cluster,
     pub group: String,
-    pub progress: watch::Sender<Progress>,
-    /// Until when the group certainly counts this member. Later, another member may have its partitions.
+    pub progress: watch::Sender<MemberProgress>,
+    /// The earliest time at which the session can expire. After that, another member may own the partitions.
     pub session_end: watch::Sender<Option<Instant>>,
-    /// An earlier commit must not overtake a later one.
-    pub committing: tokio::sync::Mutex<()>,
+    /// Held during a commit, so that commits are sent one at a time and in order.
+    pub commit_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
-pub struct Progress {
+pub struct MemberProgress {
     /// Empty until the group has given the member an id.
     pub member_id: String,
     /// The generation that assigned the partitions.
     pub generation: i32,
-    pub partitions: BTreeMap<u32, Position>,
+    pub partitions: BTreeMap<u32, PartitionProgress>,
     /// The member waits for the next generation.
     pub is_joining: bool,
-    /// For each partition, an offset that the group has reached. If the group loses its offsets, as when it expires
-    /// while the member is cut off, the member continues from here. A second use of its start would skip records.
+    /// For each partition, an offset that the group is known to have reached. The member continues there if the group
+    /// loses its offsets, for example by expiring while the member is disconnected. Applying the configured start again
+    /// could skip records.
     pub reached: BTreeMap<u32, u64>,
 }
 
-/// Each offset is that of the next record.
-pub struct Position {
+/// The progress in one partition. As in Kafka, both values are the offset of the next record to read.
+pub struct PartitionProgress {
     pub processed: u64,
     pub committed: Option<u64>,
 }
@@ -45,7 +47,7 @@ pub struct CommitAttempt {
     pub result: Result<(), Error>,
 }
 
-impl Shared {
+impl ConsumerState {
     /// Commits the processed records. During a cooperative rebalance, the call may wait for the next generation.
     ///
     /// # Errors
@@ -53,7 +55,7 @@ impl Shared {
     pub async fn commit(&self) -> Result<(), Error> {
         loop {
             let CommitAttempt { generation, result } = self.commit_once().await;
-            if !is_stale(&result) {
+            if !is_stale_member(&result) {
                 return result;
             }
 
@@ -70,9 +72,9 @@ impl Shared {
         self.commit_with(Vec::new()).await
     }
 
-    /// As [`Shared::commit_once`], with offsets for the partitions of other members.
+    /// As [`ConsumerState::commit_once`], with offsets for the partitions of other members.
     pub async fn commit_with(&self, others: Vec<(u32, u64)>) -> CommitAttempt {
-        let _turn = self.committing.lock().await;
+        let _guard = self.commit_lock.lock().await;
 
         let member_id;
         let generation;
@@ -133,6 +135,6 @@ impl Shared {
     }
 }
 
-pub fn is_stale(result: &Result<(), Error>) -> bool {
+pub fn is_stale_member(result: &Result<(), Error>) -> bool {
     matches!(result, Err(Error::Server(ApiError::StaleMember { .. })))
 }

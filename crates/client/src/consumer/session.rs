@@ -1,9 +1,10 @@
-//! The requests of one member: join, sync, heartbeat and leave. `member.rs` decides when to send them.
+//! The Kafka requests of one consumer group member: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. `member.rs` decides
+//! when to send them.
 
-use super::assign::{Counts, assign};
+use super::assign::{PartitionCounts, assign};
 use super::options::{ConsumerOptions, Strategy};
-use super::progress::Shared;
-use crate::cluster::Coordinator;
+use super::progress::ConsumerState;
+use crate::cluster::CoordinatorClient;
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
@@ -17,17 +18,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub struct Session {
-    pub shared: Arc<Shared>,
+pub struct GroupSession {
+    pub shared: Arc<ConsumerState>,
     pub topic: String,
     pub options: ConsumerOptions,
-    pub coordinator: Coordinator,
-    /// If this member leads the group: the topics of all members, and their partitions at the assignment.
-    pub assigned_from: Option<(BTreeSet<String>, Counts)>,
+    pub coordinator: CoordinatorClient,
+    /// Set if this member is the group leader: the topics that the members subscribe to, and the partition counts from
+    /// which it computed the assignment.
+    pub assignment_inputs: Option<(BTreeSet<String>, PartitionCounts)>,
 }
 
 /// Why the member is not part of the current generation.
-pub enum Setback {
+pub enum SessionInterruption {
     /// The group rebalances, and waits for this member.
     Rebalance,
     /// The group has continued without this member.
@@ -35,15 +37,15 @@ pub enum Setback {
     Failed(Error),
 }
 
-impl From<Error> for Setback {
-    fn from(error: Error) -> Setback {
-        Setback::Failed(error)
+impl From<Error> for SessionInterruption {
+    fn from(error: Error) -> SessionInterruption {
+        SessionInterruption::Failed(error)
     }
 }
 
-impl Session {
-    /// Returns the generation, and the member's partitions in it.
-    pub async fn join(&mut self) -> Result<(i32, BTreeSet<u32>), Setback> {
+impl GroupSession {
+    /// Joins the group and syncs. Returns the new generation, and the partitions assigned to this member.
+    pub async fn join(&mut self) -> Result<(i32, BTreeSet<u32>), SessionInterruption> {
         let joined = loop {
             let request = self.join_request();
             let (joined, _) = self.coordinator.call(&request, true, |it| (it.error, &it.protocol)).await?;
@@ -55,7 +57,7 @@ impl Session {
         self.check_code(joined.error, &joined.protocol)?;
 
         let request = SyncGroupRequest {
-            assignments: self.assignments(&joined).await?,
+            assignments: self.compute_assignments(&joined).await?,
             group: self.shared.group.clone(),
             generation: joined.generation,
             member_id: joined.member_id,
@@ -63,9 +65,9 @@ impl Session {
             protocol_type: Some(consumer::PROTOCOL_TYPE.to_owned()),
             protocol: Some(joined.protocol),
         };
-        let (synced, sent) = self.coordinator.call(&request, true, |it| (it.error, "")).await?;
+        let (synced, sent_at) = self.coordinator.call(&request, true, |it| (it.error, "")).await?;
         self.check_code(synced.error, "")?;
-        self.renew(sent);
+        self.renew(sent_at);
 
         let assignment: Assignment = consumer::decode(&synced.assignment).unwrap_or_default();
         let own = assignment.topics.into_iter().filter(|topic| topic.name == self.topic);
@@ -100,10 +102,11 @@ impl Session {
         }
     }
 
-    /// Only the group leader gets the members.
-    async fn assignments(&mut self, joined: &JoinGroupResponse) -> Result<Vec<MemberAssignment>, Error> {
+    /// Computes the assignments for SyncGroup. The result is empty unless this member is the group leader, because only
+    /// the leader receives the list of members.
+    async fn compute_assignments(&mut self, joined: &JoinGroupResponse) -> Result<Vec<MemberAssignment>, Error> {
         if joined.leader_id != joined.member_id {
-            self.assigned_from = None;
+            self.assignment_inputs = None;
         }
         if joined.members.is_empty() {
             return Ok(Vec::new());
@@ -113,18 +116,18 @@ impl Session {
         let members: Vec<Subscription> =
             joined.members.iter().map(|member| consumer::decode(&member.subscription).unwrap_or_default()).collect();
         let topics: BTreeSet<String> = members.iter().flat_map(|member| member.topics.clone()).collect();
-        let counts = self.counts(&topics).await?;
+        let counts = self.fetch_partition_counts(&topics).await?;
 
         let assignments = assign(strategy, &members, &counts);
         let assigned = joined.members.iter().zip(assignments).map(|(member, assignment)| MemberAssignment {
             member_id: member.member_id.clone(),
             assignment: assignment.to_bytes(),
         });
-        self.assigned_from = Some((topics, counts));
+        self.assignment_inputs = Some((topics, counts));
         Ok(assigned.collect())
     }
 
-    async fn counts(&mut self, topics: &BTreeSet<String>) -> Result<Counts, Error> {
+    async fn fetch_partition_counts(&mut self, topics: &BTreeSet<String>) -> Result<PartitionCounts, Error> {
         let topics = Some(topics.iter().map(MetadataTopic::named).collect());
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
         let (response, _) = self.coordinator.call(&request, false, |_| (ErrorCode::NONE, "")).await?;
@@ -132,14 +135,14 @@ impl Session {
     }
 
     /// The group leader asks for a rebalance if a topic has more partitions than it has assigned.
-    pub async fn check_partitions(&mut self) -> Result<(), Setback> {
-        let Some((topics, before)) = self.assigned_from.clone() else { return Ok(()) };
-        let now = self.counts(&topics).await?;
+    pub async fn check_partitions(&mut self) -> Result<(), SessionInterruption> {
+        let Some((topics, before)) = self.assignment_inputs.clone() else { return Ok(()) };
+        let now = self.fetch_partition_counts(&topics).await?;
         let has_grown = now.iter().any(|(topic, count)| before.get(topic).is_none_or(|before| count > before));
-        if has_grown { Err(Setback::Rebalance) } else { Ok(()) }
+        if has_grown { Err(SessionInterruption::Rebalance) } else { Ok(()) }
     }
 
-    pub async fn heartbeat(&mut self) -> Result<(), Setback> {
+    pub async fn heartbeat(&mut self) -> Result<(), SessionInterruption> {
         let request = {
             let progress = self.shared.progress.borrow();
             HeartbeatRequest {
@@ -150,23 +153,23 @@ impl Session {
             }
         };
 
-        let (response, sent) = self.coordinator.call(&request, false, |it| (it.error, "")).await?;
+        let (response, sent_at) = self.coordinator.call(&request, false, |it| (it.error, "")).await?;
         if matches!(response.error, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS) {
-            self.renew(sent);
+            self.renew(sent_at);
         }
         self.check_code(response.error, "")
     }
 
-    fn renew(&self, sent: Instant) {
-        self.shared.session_end.send(Some(sent + self.options.session_timeout));
+    fn renew(&self, sent_at: Instant) {
+        self.shared.session_end.send(Some(sent_at + self.options.session_timeout));
     }
 
-    fn check_code(&self, code: ErrorCode, reason: &str) -> Result<(), Setback> {
+    fn check_code(&self, code: ErrorCode, reason: &str) -> Result<(), SessionInterruption> {
         let what = || if reason.is_empty() { code.name().to_owned() } else { reason.to_owned() };
         Err(match code {
             ErrorCode::NONE => return Ok(()),
-            ErrorCode::REBALANCE_IN_PROGRESS => Setback::Rebalance,
-            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION => Setback::Removed,
+            ErrorCode::REBALANCE_IN_PROGRESS => SessionInterruption::Rebalance,
+            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION => SessionInterruption::Removed,
             ErrorCode::GROUP_AUTHORIZATION_FAILED => {
                 Error::Server(ApiError::PermissionDenied { what: what() }).at_node(self.coordinator.address()).into()
             }
@@ -176,7 +179,7 @@ impl Session {
 }
 
 /// Ends the session of a member at once. If the group no longer has the member, nothing happens.
-pub async fn leave(coordinator: &mut Coordinator, group: &str, member_id: String) -> Result<(), Error> {
+pub async fn leave(coordinator: &mut CoordinatorClient, group: &str, member_id: String) -> Result<(), Error> {
     let members = vec![LeavingMember { member_id, instance_id: None }];
     let request = LeaveGroupRequest { group: group.to_owned(), members, ..LeaveGroupRequest::default() };
     coordinator.call(&request, false, |it| (it.error, "")).await.map(drop)

@@ -1,10 +1,12 @@
-//! One turn of one partition: reads batches from the source, and appends them to the copy at the same offsets.
+//! Copies the records of one partition: reads batches from the source, and appends them to the destination at the same
+//! offsets. Each round of the mirror (`run.rs`) does this for a limited number of reads per partition.
 //!
-//! No call of a turn is retried. After a failure, the next round finds the position and compares the records there.
+//! Failed reads and appends are not retried here. The next round determines the end of the copy again, and compares its
+//! last record with the source.
 
-use super::first_ends::FirstEnds;
-use super::pair::{Pair, PartitionStatus};
-use super::piece::{Piece, pieces};
+use super::goals::CopyGoals;
+use super::pair::{PartitionStatus, TopicPair};
+use super::piece::{CopyPiece, pieces};
 use super::{Mirror, MirrorError, Side};
 use crate::client::{Client, Fetch, Start};
 use crate::cluster::Cluster;
@@ -17,31 +19,32 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
-/// A turn ends after this many reads, so that other partitions do not wait for a long one.
-const READS_MAX: usize = 16;
+/// The most reads of one partition in a round, so that a large backlog does not starve other partitions.
+const READS_PER_ROUND_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Consecutive batches, and the offsets that they cover with their gaps.
-struct Batches {
-    batches: VecDeque<Piece>,
+struct BatchesToCopy {
+    batches: VecDeque<CopyPiece>,
     offsets: Range<u64>,
 }
 
 impl Mirror {
-    pub(super) async fn copy(
+    /// Copies the next records of a partition. Each read overlaps with the write of the previous one.
+    pub(super) async fn copy_partition(
         &self,
-        pair: &Pair,
+        pair: &TopicPair,
         status: &PartitionStatus,
-        first_ends: &FirstEnds,
+        goals: &CopyGoals,
     ) -> Result<(), MirrorError> {
-        self.compare(pair, status).await?;
-        let (from, to) = self.sides(pair, status.partition);
+        self.check_not_diverged(pair, status).await?;
+        let (from, to) = self.partition_clients(pair, status.partition);
 
-        let read = |wanted| self.read(&from, pair, status.partition, first_ends, wanted);
+        let read = |wanted| self.read(&from, pair, status.partition, goals, wanted);
         let mut next = read(status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
-            let rest = if reads < READS_MAX { batches.offsets.end..status.source.end } else { 0..0 };
+            let rest = if reads < READS_PER_ROUND_MAX { batches.offsets.end..status.source.end } else { 0..0 };
             let writing = self.write(&to, self.conditions(pair.existing_copy()), status, batches);
             let (written, read_ahead) = join(writing, read(rest)).await;
             written?;
@@ -50,15 +53,16 @@ impl Mirror {
         Ok(())
     }
 
-    /// Reads the first batches of `wanted`. `None` ends the turn.
+    /// Reads the first batches in the offset range `wanted`. Returns `None` if nothing more can be copied in this
+    /// round.
     async fn read(
         &self,
         from: &Cluster,
-        pair: &Pair,
+        pair: &TopicPair,
         partition: u32,
-        first_ends: &FirstEnds,
+        goals: &CopyGoals,
         wanted: Range<u64>,
-    ) -> Result<Option<Batches>, MirrorError> {
+    ) -> Result<Option<BatchesToCopy>, MirrorError> {
         if wanted.is_empty() {
             return Ok(None);
         }
@@ -66,7 +70,8 @@ impl Mirror {
         let fetch =
             Fetch { start: Start::Offset(wanted.start), records_max: u32::MAX, bytes_max, wait: Duration::ZERO };
 
-        // A node that lags may still have values whose tombstones the copy is allowed to miss.
+        // Reject a node that has not applied the known compaction yet. It could serve a deleted value whose tombstone
+        // expires before it is copied.
         let clean_end_min = pair.source_clean_end(partition).min(pair.source.partitions[partition as usize].clean_end);
         let read = from.read_once(|client| async move {
             let fetched = client.fetch_batches(fetch).await?;
@@ -76,20 +81,21 @@ impl Mirror {
             }
             Ok(fetched)
         });
-        let fetched = read.await.map_err(MirrorError::at(Side::Source))?;
+        let fetched = read.await.map_err(MirrorError::from_call(Side::Source))?;
 
-        // The next round reports this, unless the copy is still empty or another mirror has got further.
+        // Tombstones have expired before they were copied. The next round reports the error, unless the copy is still
+        // empty or another mirror has advanced it.
         if pair.has_missed_deletions(partition, wanted.start, fetched.tombstones_end) {
             return Ok(None);
         }
         if pair.source.is_compacted() || fetched.clean_end > wanted.start {
-            first_ends.extend(pair.source.id, partition, fetched.end_offset);
+            goals.extend(pair.source.id, partition, fetched.end_offset);
         }
 
         let offsets = wanted.start..fetched.next_offset;
         let batches =
-            pieces(fetched.batches, offsets.clone()).map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?;
-        Ok(Some(Batches { batches, offsets }))
+            pieces(fetched.batches, offsets.clone()).map_err(|_| MirrorError::from_call(Side::Source)(UNDECODABLE))?;
+        Ok(Some(BatchesToCopy { batches, offsets }))
     }
 
     async fn write(
@@ -97,7 +103,7 @@ impl Mirror {
         to: &Cluster,
         conditions: MirrorConditions,
         status: &PartitionStatus,
-        mut rest: Batches,
+        mut rest: BatchesToCopy,
     ) -> Result<(), MirrorError> {
         loop {
             let appended = to.write_once(|client| self.append(client, conditions, &mut rest)).await;
@@ -109,14 +115,15 @@ impl Mirror {
                 && let Some(piece) = rest.batches.pop_front()
             {
                 if piece.batch.count() > 1 {
-                    let [first, second] = piece.halves().map_err(|_| MirrorError::at(Side::Source)(UNDECODABLE))?;
+                    let [first, second] =
+                        piece.split_in_half().map_err(|_| MirrorError::from_call(Side::Source)(UNDECODABLE))?;
                     rest.batches.push_front(second);
                     rest.batches.push_front(first);
                     continue;
                 }
                 offset += piece.span() - 1;
             }
-            return Err(match MirrorError::at(Side::Destination)(error) {
+            return Err(match MirrorError::from_call(Side::Destination)(error) {
                 MirrorError::Call { error, .. } if !error.is_transient() => {
                     let topic = status.topic.clone();
                     let partition = status.partition;
@@ -129,7 +136,12 @@ impl Mirror {
 
     /// Appends the batches over one stream, and removes those that the destination has acknowledged. Each request
     /// expects its offset, so neither a late request nor one after a failure can put a record at another place.
-    async fn append(&self, client: Client, conditions: MirrorConditions, rest: &mut Batches) -> Result<(), Error> {
+    async fn append(
+        &self,
+        client: Client,
+        conditions: MirrorConditions,
+        rest: &mut BatchesToCopy,
+    ) -> Result<(), Error> {
         let (mut sender, mut results) = client.produce_stream().await?;
         let batches = rest.batches.clone();
         let mut offset = rest.offsets.start;
@@ -145,7 +157,7 @@ impl Mirror {
                     ..ProduceRequest::default()
                 };
                 match sender.send_request(request).await {
-                    // The result of an earlier request has the reason.
+                    // The receiving half reports why the stream has ended.
                     Err(Error::StreamEnded) => break,
                     sent => sent?,
                 }
@@ -165,7 +177,7 @@ impl Mirror {
 
                 rest.batches.pop_front();
                 rest.offsets.start += span;
-                let mut progress = self.locked();
+                let mut progress = self.lock_progress();
                 progress.copied += count;
                 progress.lag = progress.lag.map(|lag| lag.saturating_sub(span));
             }

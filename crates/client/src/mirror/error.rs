@@ -89,7 +89,8 @@ pub enum MirrorError {
 }
 
 impl MirrorError {
-    pub(super) fn at(side: Side) -> impl Fn(Error) -> MirrorError {
+    /// Returns a function that converts the error of a call to the cluster `side`.
+    pub(super) fn from_call(side: Side) -> impl Fn(Error) -> MirrorError {
         use ApiError::*;
         move |error| match error {
             Error::Server(

@@ -1,6 +1,7 @@
-//! Keeps the failure of one topic from stopping the others.
+//! Keeps the failure of one topic from stopping the whole mirror. Each round (`run.rs`) collects the topics that fail,
+//! skips them from then on, and publishes them in the mirror's progress at its end.
 
-use super::pair::Pair;
+use super::pair::TopicPair;
 use super::{Mirror, MirrorError, MirrorEvent};
 use crate::error::Error;
 use seedlog_api::ApiError;
@@ -13,11 +14,11 @@ pub type FailedTopics = BTreeMap<String, MirrorError>;
 
 /// The topics that the rest of a round leaves out.
 #[derive(Default)]
-pub(super) struct Failures(Mutex<FailedTopics>);
+pub(super) struct RoundFailures(Mutex<FailedTopics>);
 
-impl Failures {
-    pub fn starting_with(failed: FailedTopics) -> Failures {
-        Failures(Mutex::new(failed))
+impl RoundFailures {
+    pub fn starting_with(failed: FailedTopics) -> RoundFailures {
+        RoundFailures(Mutex::new(failed))
     }
 
     pub fn topics(&self) -> MutexGuard<'_, FailedTopics> {
@@ -35,11 +36,16 @@ impl Failures {
 
 impl Mirror {
     /// Adds an error that concerns only the topic of `pair` to `failures`, and returns any other error.
-    pub(super) fn isolate(&self, failures: &Failures, pair: &Pair, error: MirrorError) -> Result<(), MirrorError> {
+    pub(super) fn isolate_failure(
+        &self,
+        failures: &RoundFailures,
+        pair: &TopicPair,
+        error: MirrorError,
+    ) -> Result<(), MirrorError> {
         let concerns_only_this_topic = match &error {
             // If this source has lost records that it once had, any other topic may have lost some unnoticed.
             MirrorError::SourceIsShorter { .. } | MirrorError::Diverged { .. } => pair.foreign_copy().is_some(),
-            // A damaged batch may stay unreadable for long.
+            // The cause may be a damaged batch, which can stay unreadable for a long time.
             MirrorError::Call { error: Error::Server(ApiError::Internal { .. }), .. } => !self.options.ends_at_end,
             error => !error.is_transient() && !error.stops_the_mirror(),
         };
@@ -50,8 +56,14 @@ impl Mirror {
         Ok(())
     }
 
-    /// Makes the failures of a round visible. Only a round that `is_complete` shows that a topic has recovered.
-    pub(super) fn publish(&self, failures: &Failures, is_complete: bool, report: &mut dyn FnMut(MirrorEvent)) {
+    /// Stores the failed topics in the mirror's progress, and reports the changes as events. A topic counts as
+    /// recovered only if the round `is_complete`, because an interrupted round may not have tried it.
+    pub(super) fn publish_failures(
+        &self,
+        failures: &RoundFailures,
+        is_complete: bool,
+        report: &mut dyn FnMut(MirrorEvent),
+    ) {
         let mut failed = failures.topics().clone();
         let before = self.progress().failed_topics;
         for (topic, error) in &failed {
@@ -67,6 +79,6 @@ impl Mirror {
                 report(MirrorEvent::TopicRecovered { topic });
             }
         }
-        self.locked().failed_topics = failed;
+        self.lock_progress().failed_topics = failed;
     }
 }

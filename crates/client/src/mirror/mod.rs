@@ -6,13 +6,14 @@
 //! but do no harm. Batches stay whole and compressed. Only the term and the append time are those of the destination.
 //! The mirror also copies the committed offsets of consumer groups, about once a second.
 //!
-//! If one topic cannot be copied, the others continue, but no group offsets are copied until it recovers or is excluded.
+//! If one topic cannot be copied, the others continue, but no group offsets are copied until it recovers or is
+//! excluded.
 
 mod compare;
 mod copy;
 mod error;
 mod failures;
-mod first_ends;
+mod goals;
 mod offsets;
 mod pair;
 mod piece;
@@ -95,9 +96,9 @@ pub struct Progress {
     /// The number of offsets that are still to be copied, as last seen. `None`: not known yet, or the last round
     /// failed.
     pub lag: Option<u64>,
-    /// While there are any, no group offsets are copied.
+    /// The topics that cannot be copied at present. While there are any, no group offsets are copied.
     pub failed_topics: FailedTopics,
-    /// When the source had the group offsets that were copied last.
+    /// When the most recently copied group offsets were read from the source.
     pub offsets_read_at: Option<Instant>,
     /// The number of groups whose offsets the destination refused in that copy.
     pub refused_groups: u64,
@@ -108,7 +109,8 @@ pub struct Progress {
 pub enum MirrorEvent {
     /// The mirror starts or continues to copy.
     Began(MirrorStatus),
-    /// A mirror that ends waits for an open transaction of the source, because acknowledged records may follow it.
+    /// With [`MirrorOptions::ends_at_end`], the mirror is waiting for an open transaction at the source, because
+    /// acknowledged records may follow it.
     HeldBack(PartitionStatus),
     /// The source deleted these offsets before they were copied, and the mirror skips them.
     Skipped { topic: String, partition: u32, trimmed: Range<u64> },
@@ -165,25 +167,27 @@ pub struct Mirror {
 
 impl Mirror {
     pub fn new(source: Cluster, destination: Cluster, options: MirrorOptions) -> Mirror {
-        // All reads stay in one history. Comparing records is not enough, because the source may have trimmed them.
+        // Bookmarks detect a rollback of the source. Comparing records is not enough, because the source may have
+        // trimmed them.
         let source = source.with_bookmarks(Bookmarks::default());
         Mirror { source, destination, options, progress: Mutex::default() }
     }
 
     pub fn progress(&self) -> Progress {
-        self.locked().clone()
+        self.lock_progress().clone()
     }
 
-    /// Works on several partitions at a time. Each may hold two reads of 1 MiB. Ends at the first error.
-    async fn for_each<'a, T, F>(&self, partitions: &'a [T], work: impl Fn(&'a T) -> F) -> Result<(), MirrorError>
+    /// Runs `work` for each item, and stops at the first error. The buffer size limits the concurrency, because copying
+    /// a partition can hold two reads of 1 MiB.
+    async fn for_each_concurrent<'a, T, F>(&self, items: &'a [T], work: impl Fn(&'a T) -> F) -> Result<(), MirrorError>
     where
         F: Future<Output = Result<(), MirrorError>>,
     {
         let bytes_per_partition = 2 << 20;
-        let at_once = (self.options.buffer_bytes_max / bytes_per_partition).clamp(1, 64);
+        let concurrency = (self.options.buffer_bytes_max / bytes_per_partition).clamp(1, 64);
 
-        let mut waiting = partitions.iter();
-        let mut running: FuturesUnordered<F> = waiting.by_ref().take(at_once).map(&work).collect();
+        let mut waiting = items.iter();
+        let mut running: FuturesUnordered<F> = waiting.by_ref().take(concurrency).map(&work).collect();
         while let Some(done) = running.next().await {
             done?;
             running.extend(waiting.next().map(&work));
@@ -191,7 +195,7 @@ impl Mirror {
         Ok(())
     }
 
-    fn locked(&self) -> MutexGuard<'_, Progress> {
+    fn lock_progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,10 +1,11 @@
 //! Copies the committed offsets of consumer groups. Records keep their offsets, so a group can continue at the
 //! destination.
 //!
-//! A commit can mean that the outputs of its records are written, in any topic. So offsets reach the destination only
-//! after all records that the source had when they were read. Otherwise a moved application would lose outputs.
+//! An application often commits an offset after it has written its results to other topics. So offsets are copied only
+//! after all records that the source had when the offsets were read. Otherwise an application that moves to the
+//! destination could skip inputs whose results were never copied.
 
-use super::pair::Pair;
+use super::pair::TopicPair;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::error::Error;
 use seedlog_api::ApiError;
@@ -23,8 +24,8 @@ pub(super) struct SourceOffsets {
 
 impl SourceOffsets {
     /// Whether the copy has all records that precede the offsets. `pairs` must have been listed after the groups.
-    pub fn are_reached(&mut self, pairs: &[Pair]) -> bool {
-        let ends_of = |pair: &Pair| pair.source.partitions.iter().map(|it| it.next_offset).collect();
+    pub fn are_reached(&mut self, pairs: &[TopicPair]) -> bool {
+        let ends_of = |pair: &TopicPair| pair.source.partitions.iter().map(|it| it.next_offset).collect();
         let ends = self.ends.get_or_insert_with(|| pairs.iter().map(|pair| (pair.source.id, ends_of(pair))).collect());
         pairs.iter().all(|pair| {
             let wanted = ends.get(&pair.source.id).into_iter().flatten();
@@ -35,28 +36,31 @@ impl SourceOffsets {
 
 impl Mirror {
     pub(super) async fn source_offsets(&self) -> Result<SourceOffsets, MirrorError> {
-        let groups = self.source.list_groups().await.map_err(MirrorError::at(Side::Source))?;
+        let groups = self.source.list_groups().await.map_err(MirrorError::from_call(Side::Source))?;
         Ok(SourceOffsets { groups, read_at: clock::now(), ends: None })
     }
 
-    /// `refused` has the groups whose refusal was reported. A refused group stops neither the records nor other groups.
+    /// Commits the offsets at the destination. A group that the destination refuses stops neither the records nor other
+    /// groups. `refused` remembers such groups between calls, so that each is reported only once.
     pub(super) async fn copy_offsets(
         &self,
         SourceOffsets { groups, .. }: &SourceOffsets,
-        pairs: &[Pair],
+        pairs: &[TopicPair],
         refused: &mut BTreeSet<String>,
         report: &mut (dyn FnMut(MirrorEvent) + Send),
     ) -> Result<(), MirrorError> {
         if groups.is_empty() {
             return Ok(());
         }
-        let copies = self.destination.list_groups().await.map_err(MirrorError::at(Side::Destination))?;
+        let copies = self.destination.list_groups().await.map_err(MirrorError::from_call(Side::Destination))?;
         let copy_of = |group: &Group| copies.binary_search_by(|it| it.name.cmp(&group.name)).ok().map(|at| &copies[at]);
 
         let mut commits = Vec::new();
         let mut refusals = Vec::new();
         for group in groups {
-            let Some(commit) = commit(group, copy_of(group), pairs, self.options.fencing_token) else { continue };
+            let Some(commit) = commit_request(group, copy_of(group), pairs, self.options.fencing_token) else {
+                continue;
+            };
             if copy_of(group).is_none_or(|copy| copy.members.is_empty()) {
                 commits.push(commit);
             } else {
@@ -75,14 +79,14 @@ impl Mirror {
                 Ok(())
             }
             Err(Error::Unsettled { last }) => Err(MirrorError::OutOfStep { error: *last }),
-            sent => sent.map_err(MirrorError::at(Side::Destination)),
+            sent => sent.map_err(MirrorError::from_call(Side::Destination)),
         };
-        self.for_each(&commits, &send).await?;
+        self.for_each_concurrent(&commits, &send).await?;
 
-        let logged = std::mem::take(refused);
+        let already_reported = std::mem::take(refused);
         for (group, error) in refusals.into_inner().unwrap_or_default() {
             refused.insert(group.clone());
-            if !logged.contains(&group) {
+            if !already_reported.contains(&group) {
                 report(MirrorEvent::OffsetsRefused { group, error });
             }
         }
@@ -90,11 +94,12 @@ impl Mirror {
     }
 }
 
-/// The group's offsets that the destination lacks. An offset that a consumer has committed there stays.
-fn commit(
+/// Builds the request for the group's offsets that the destination lacks, if any. It leaves out the partitions for
+/// which a consumer has committed at the destination.
+fn commit_request(
     group: &Group,
     copy: Option<&Group>,
-    pairs: &[Pair],
+    pairs: &[TopicPair],
     fencing_token: Option<u64>,
 ) -> Option<CommitOffsetsRequest> {
     let topics: Vec<_> = group.topics.iter().filter_map(|topic| missing_offsets(topic, copy, pairs)).collect();
@@ -104,8 +109,8 @@ fn commit(
     Some(CommitOffsetsRequest { group: group.name.clone(), topics, fencing_token, ..Default::default() })
 }
 
-/// The part of [`commit`] for one topic. `copy` is the group at the destination.
-fn missing_offsets(topic: &GroupTopic, copy: Option<&Group>, pairs: &[Pair]) -> Option<TopicOffsets> {
+/// The offsets of one topic that the destination lacks. `copy` is the group at the destination.
+fn missing_offsets(topic: &GroupTopic, copy: Option<&Group>, pairs: &[TopicPair]) -> Option<TopicOffsets> {
     let index = pairs.binary_search_by(|pair| pair.source.name.cmp(&topic.name)).ok()?;
     let pair = &pairs[index];
     if pair.source.id != topic.id {

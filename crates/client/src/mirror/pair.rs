@@ -31,17 +31,18 @@ impl PartitionStatus {
     }
 }
 
+/// The description of a source topic, and that of the topic with the same name at the destination, if it exists.
 #[derive(Debug)]
-pub(super) struct Pair {
+pub(super) struct TopicPair {
     pub source: Topic,
     pub copy: Option<Topic>,
     /// What the copy has in `mirror_of`: `CLUSTER_ID/TOPIC_ID` of the source.
     pub mirror_of: String,
 }
 
-impl Pair {
-    pub fn new(source_id: &str, source: Topic, copy: Option<Topic>) -> Pair {
-        Pair { mirror_of: format!("{source_id}/{}", source.id), source, copy }
+impl TopicPair {
+    pub fn new(source_id: &str, source: Topic, copy: Option<Topic>) -> TopicPair {
+        TopicPair { mirror_of: format!("{source_id}/{}", source.id), source, copy }
     }
 
     pub fn partitions(&self) -> impl Iterator<Item = PartitionStatus> {
@@ -61,8 +62,9 @@ impl Pair {
         copy.map_or(0, |copy| copy.source_clean_end)
     }
 
-    /// Whether a copy that ends at `position` may have a value whose tombstone has expired at the source. The values of
-    /// the tombstones before [`Pair::source_clean_end`] were gone before the copy began.
+    /// Whether a copy that ends at `position` may have missed a deletion, given that the source has expired tombstones
+    /// up to `tombstones_end`. Tombstones before [`TopicPair::source_clean_end`] do not matter, because the values that
+    /// they delete were removed before the copy began.
     pub fn has_missed_deletions(&self, partition: u32, position: u64, tombstones_end: u64) -> bool {
         tombstones_end > position.max(self.source_clean_end(partition))
     }
@@ -87,7 +89,8 @@ impl Pair {
         self.copy.as_ref().is_none_or(|copy| copy.mirror_of.is_empty() && !was_written(copy))
     }
 
-    /// Each cluster has the topic `default`. While the source does not use its own, the destination's stays as it is.
+    /// Whether this is the topic `default`, never written at the source and not mirrored yet. Every cluster has this
+    /// topic, so the mirror leaves an unused one alone.
     pub fn is_unused_default(&self) -> bool {
         let is_mirrored = self.copy.as_ref().is_some_and(|copy| !copy.mirror_of.is_empty());
         self.source.name == crate::DEFAULT_TOPIC && !was_written(&self.source) && !is_mirrored
@@ -103,7 +106,8 @@ impl Pair {
         Ok(())
     }
 
-    /// Checks all but the records. `claimed` is the id of the copy that this run of the mirror has written to.
+    /// Checks that the mirror may continue this copy, as far as the topics' descriptions show; `compare.rs` checks the
+    /// records. `claimed` is the id of the copy that this run has claimed earlier, if any.
     pub fn check(&self, destination_id: &str, claimed: Option<u32>) -> Result<(), MirrorError> {
         let topic = self.source.name.clone();
         let Some(copy) = &self.copy else { return Ok(()) };
@@ -191,7 +195,7 @@ mod tests {
             (topic("a/7", &[0, 0, 0]), None, "MorePartitions"),
             (topic("c/7", &[5, 6]), None, "SourceIsShorter"),
         ] {
-            let checked = Pair::new("a", topic("", &[5, 5]), Some(copy)).check("b", claimed);
+            let checked = TopicPair::new("a", topic("", &[5, 5]), Some(copy)).check("b", claimed);
             assert!(format!("{checked:?}").contains(wanted), "{wanted}: {checked:?}");
         }
     }
@@ -204,7 +208,7 @@ mod tests {
             let mut copy = topic("a/7", &[position]);
             copy.partitions[0].source_clean_end = source_clean_end;
 
-            let checked = Pair::new("a", source, Some(copy)).check("b", None);
+            let checked = TopicPair::new("a", source, Some(copy)).check("b", None);
             assert_eq!(checked.is_err(), has_missed, "{position}, {source_clean_end}: {checked:?}");
         }
     }

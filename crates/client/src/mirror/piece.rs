@@ -1,4 +1,6 @@
-//! Turns the batches of the source into appends that keep the offset of each record. This module does no I/O.
+//! Converts the batches that a mirror has read from the source into pieces, one for each produce request to the
+//! destination. A piece says how many offsets to skip before its batch, so that each record keeps its offset even if
+//! the source has gaps. This module does no I/O.
 
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::StoredBatch;
@@ -11,48 +13,48 @@ const GAP_MAX: u32 = i32::MAX.cast_unsigned();
 
 /// What one request appends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Piece {
+pub(super) struct CopyPiece {
     /// The number of offsets before the batch whose records were removed by compaction, or aborted.
     pub gap: u32,
-    /// Has no producer. After a gap, it may be empty.
+    /// The records, without a producer id. The batch is empty if the piece only skips offsets.
     pub batch: Batch,
 }
 
-impl Piece {
+impl CopyPiece {
     /// The number of offsets, with the gap.
     pub fn span(&self) -> u64 {
         u64::from(self.gap) + u64::from(self.batch.span())
     }
 
     /// Splits a piece of several records.
-    pub fn halves(&self) -> Result<[Piece; 2], BadBatch> {
+    pub fn split_in_half(&self) -> Result<[CopyPiece; 2], BadBatch> {
         let mut middle = 0;
-        for record in self.batch.records(DECOMPRESSED_BYTES_MAX)?.from(0).take(self.batch.count() as usize / 2) {
+        for record in self.batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(0).take(self.batch.count() as usize / 2) {
             middle = record?.offset_delta + 1;
         }
 
-        let first = Piece { gap: self.gap, batch: cut(&self.batch, 0..middle)? };
-        let second = Piece { gap: 0, batch: cut(&self.batch, middle..self.batch.span())? };
+        let first = CopyPiece { gap: self.gap, batch: slice_batch(&self.batch, 0..middle)? };
+        let second = CopyPiece { gap: 0, batch: slice_batch(&self.batch, middle..self.batch.span())? };
         Ok([first, second])
     }
 }
 
 /// The pieces that cover `offsets`. The `batches` must be in order and within these offsets.
-pub(super) fn pieces(batches: Vec<StoredBatch>, offsets: Range<u64>) -> Result<VecDeque<Piece>, BadBatch> {
+pub(super) fn pieces(batches: Vec<StoredBatch>, offsets: Range<u64>) -> Result<VecDeque<CopyPiece>, BadBatch> {
     let mut pieces = VecDeque::new();
     let mut push = |mut gap: u64, batch| {
         while gap > GAP_MAX.into() {
-            pieces.push_back(Piece { gap: GAP_MAX, batch: Batch::empty() });
+            pieces.push_back(CopyPiece { gap: GAP_MAX, batch: Batch::empty() });
             gap -= u64::from(GAP_MAX);
         }
-        pieces.push_back(Piece { gap: gap as u32, batch });
+        pieces.push_back(CopyPiece { gap: gap as u32, batch });
     };
 
     let mut next = offsets.start;
     for stored in batches {
         let gap = stored.first_offset + u64::from(stored.skip) - next;
         next = stored.first_offset + u64::from(Batch::span_of(&stored.batch)?);
-        push(gap, copied(stored)?);
+        push(gap, batch_for_destination(stored)?);
     }
     if next < offsets.end {
         push(offsets.end - next, Batch::empty());
@@ -61,16 +63,16 @@ pub(super) fn pieces(batches: Vec<StoredBatch>, offsets: Range<u64>) -> Result<V
 }
 
 /// The batch for the destination, which does not know the producers of the source.
-fn copied(stored: StoredBatch) -> Result<Batch, BadBatch> {
+fn batch_for_destination(stored: StoredBatch) -> Result<Batch, BadBatch> {
     let batch = Batch::parse(stored.batch)?;
-    if stored.skip == 0 { Ok(batch.with_producer(None)) } else { cut(&batch, stored.skip..batch.span()) }
+    if stored.skip == 0 { Ok(batch.with_producer(None)) } else { slice_batch(&batch, stored.skip..batch.span()) }
 }
 
 /// The records with the offset deltas `kept` as a new batch with the same codec. Its deltas count from `kept.start`.
-fn cut(batch: &Batch, kept: Range<u32>) -> Result<Batch, BadBatch> {
+fn slice_batch(batch: &Batch, kept: Range<u32>) -> Result<Batch, BadBatch> {
     let mut builder = Builder::with_capacity(0);
     let mut next_delta = kept.start;
-    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(kept.start) {
+    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(kept.start) {
         let record = record?;
         if record.offset_delta >= kept.end {
             break;
@@ -88,7 +90,7 @@ mod tests {
     use seedlog_records::{Compression, ProducerSequence};
 
     /// A digit is a record with this timestamp, and `_` is a removed record.
-    fn piece(gap: u32, records: &str) -> Piece {
+    fn piece(gap: u32, records: &str) -> CopyPiece {
         let mut builder = Builder::with_capacity(0);
         for record in records.chars() {
             match record.to_digit(10) {
@@ -96,7 +98,7 @@ mod tests {
                 None => builder.skip(1),
             }
         }
-        Piece { gap, batch: builder.finish(Compression::Zstd) }
+        CopyPiece { gap, batch: builder.finish(Compression::Zstd) }
     }
 
     fn stored(first_offset: u64, skip: u32, records: &str) -> StoredBatch {
@@ -119,6 +121,6 @@ mod tests {
 
     #[test]
     fn halves_keep_the_offsets() {
-        assert_eq!(piece(7, "_____5_7_9").halves().unwrap(), [piece(7, "_____5"), piece(0, "_7_9")]);
+        assert_eq!(piece(7, "_____5_7_9").split_in_half().unwrap(), [piece(7, "_____5"), piece(0, "_7_9")]);
     }
 }

@@ -1,10 +1,14 @@
-//! Runs a mirror in rounds. Each round asks both clusters for their topics, and gives each partition that lags a turn.
+//! The main loop of a mirror, which works in rounds.
+//!
+//! A round lists and checks the topics of both clusters, creates or claims the copies, copies some records of each
+//! partition that lags, and then copies the group offsets if their records have arrived. A *one-shot* mirror, which has
+//! `ends_at_end` set, returns when it has reached its goals (`goals.rs`).
 
-use super::failures::Failures;
-use super::first_ends::FirstEnds;
+use super::failures::RoundFailures;
+use super::goals::CopyGoals;
 use super::offsets::SourceOffsets;
-use super::pair::{Pair, PartitionStatus};
-use super::status::Claimed;
+use super::pair::{PartitionStatus, TopicPair};
+use super::status::ClaimedCopies;
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
 use futures_util::TryFutureExt as _;
@@ -16,8 +20,9 @@ use std::future::ready;
 use std::time::Duration;
 
 const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
-/// Calls for group offsets that keep timing out take one part of the time in this many.
-const FAILING_OFFSETS_TIME_PARTS: u32 = 5;
+/// After a failed call for group offsets, the mirror waits at least this many times as long as the call took. Calls
+/// that keep timing out then leave most of the time for copying records.
+const OFFSETS_BACKOFF_FACTOR: u32 = 4;
 const RETRY_TOPICS_EVERY: Duration = Duration::from_secs(2);
 /// The settings that a new copy of a compacted topic gets, besides the cleanup policy.
 const COMPACTION_SETTINGS: [&str; 6] = [
@@ -29,33 +34,33 @@ const COMPACTION_SETTINGS: [&str; 6] = [
     "segment.ms",
 ];
 
-type Report<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
+type EventCallback<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
 
 /// What a run knows from its earlier rounds.
 #[derive(Default)]
-struct Run {
-    claimed: Claimed,
+struct RunState {
+    claimed: ClaimedCopies,
     /// `None` before the first list of the topics.
-    first_ends: Option<FirstEnds>,
+    goals: Option<CopyGoals>,
     /// The last records of all partitions were compared, and nothing has failed since.
     is_compared: bool,
-    /// The copies that this run has begun, until they have moved to the first offsets of their sources.
+    /// The copies that this run has started, but not yet advanced to the first offsets of their sources.
     new_copies: BTreeSet<String>,
-    /// The group offsets that wait for their records.
+    /// Group offsets that were read from the source, and wait until the records before them are copied.
     offsets: Option<SourceOffsets>,
     /// When to read the group offsets again. `None`: at once.
     offsets_due_at: Option<clock::Instant>,
-    /// Why a mirror that ends has not copied the group offsets.
+    /// Why a one-shot mirror could not copy the group offsets.
     offsets_error: Option<MirrorError>,
     topics_retried_at: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
-    /// A partition that, in the last round, had not reached its first end because of an open transaction.
+    /// A partition that, in the last round, had not reached its goal because of an open transaction.
     held_back: Option<PartitionStatus>,
 }
 
-impl Run {
+impl RunState {
     /// Forgets and reports the claimed topics that the source no longer lists.
-    fn forget_deleted(&mut self, pairs: &[Pair], report: Report<'_>) {
+    fn forget_deleted(&mut self, pairs: &[TopicPair], report: EventCallback<'_>) {
         let is_deleted = |topic: &String| pairs.binary_search_by(|pair| pair.source.name.cmp(topic)).is_err();
         for (topic, _) in self.claimed.extract_if(.., |topic, _| is_deleted(topic)) {
             report(MirrorEvent::SourceDeleted { topic });
@@ -69,17 +74,17 @@ impl Mirror {
     /// next mirror continues where the destination ends.
     ///
     /// # Errors
-    /// If no topic can continue, and trying again cannot help. A mirror that ends also returns the error of a failed
-    /// topic or of the group offsets, after it has copied all other records.
+    /// If no topic can continue, and trying again cannot help. With `ends_at_end`, it also returns the error of a
+    /// failed topic or of the group offsets, after it has copied all other records.
     pub async fn run(&self, mut report: impl FnMut(MirrorEvent) + Send) -> Result<(), MirrorError> {
         let mut pause = BACKOFF_MIN;
-        let mut run = Run::default();
-        self.locked().failed_topics.clear();
+        let mut run = RunState::default();
+        self.lock_progress().failed_topics.clear();
         loop {
             let before = self.progress().copied;
             let failures = self.topics_to_leave_out(&mut run);
-            let round = self.round(&mut run, &failures, &mut report).await;
-            self.publish(&failures, round.is_ok(), &mut report);
+            let round = self.run_round(&mut run, &failures, &mut report).await;
+            self.publish_failures(&failures, round.is_ok(), &mut report);
             if round.is_ok() || self.progress().copied > before {
                 pause = BACKOFF_MIN;
             }
@@ -101,7 +106,7 @@ impl Mirror {
                 Err(error) => {
                     run.is_compared = false;
                     run.offsets_due_at = run.offsets_due_at.min(Some(clock::now() + COPY_OFFSETS_EVERY));
-                    self.locked().lag = None;
+                    self.lock_progress().lag = None;
                     report(MirrorEvent::Trouble { error });
                     clock::sleep(next_backoff(&mut pause)).await;
                 }
@@ -110,46 +115,51 @@ impl Mirror {
     }
 
     /// The failed topics, unless it is time to try them again.
-    fn topics_to_leave_out(&self, run: &mut Run) -> Failures {
+    fn topics_to_leave_out(&self, run: &mut RunState) -> RoundFailures {
         let is_due = run.topics_retried_at.is_none_or(|at| at.elapsed() >= RETRY_TOPICS_EVERY);
         if is_due && !self.options.ends_at_end {
             run.topics_retried_at = Some(clock::now());
-            return Failures::default();
+            return RoundFailures::default();
         }
-        Failures::starting_with(self.progress().failed_topics)
+        RoundFailures::starting_with(self.progress().failed_topics)
     }
 
-    /// Returns the number of partitions that had records to copy.
-    async fn round(&self, run: &mut Run, failures: &Failures, report: Report<'_>) -> Result<usize, MirrorError> {
+    /// Runs one round. Returns the number of partitions that had records to copy.
+    async fn run_round(
+        &self,
+        run: &mut RunState,
+        failures: &RoundFailures,
+        report: EventCallback<'_>,
+    ) -> Result<usize, MirrorError> {
         self.read_offsets_if_due(run, report).await?;
         let mut pairs = self.checked_pairs(run, failures, report).await?;
         run.forget_deleted(&pairs, report);
 
         run.held_back = None;
-        let mut turns = Vec::new();
+        let mut partitions_to_copy = Vec::new();
         for pair in pairs.iter_mut().filter(|pair| !failures.contains(&pair.source.name)) {
-            let prepared = self.prepare(run, pair, report).await;
+            let prepared = self.prepare_copy(run, pair, report).await;
             let pair = &*pair;
             match prepared {
-                Ok(lagging) => turns.extend(lagging.into_iter().map(|status| (pair, status))),
-                Err(error) => self.isolate(failures, pair, error)?,
+                Ok(lagging) => partitions_to_copy.extend(lagging.into_iter().map(|status| (pair, status))),
+                Err(error) => self.isolate_failure(failures, pair, error)?,
             }
         }
-        let first_ends = run.first_ends.as_ref().expect("the topics were listed");
-        self.for_each(&turns, |(pair, status)| {
-            self.copy(pair, status, first_ends).or_else(|error| ready(self.isolate(failures, pair, error)))
+        let goals = run.goals.as_ref().expect("the topics were listed");
+        self.for_each_concurrent(&partitions_to_copy, |(pair, status)| {
+            self.copy_partition(pair, status, goals).or_else(|error| ready(self.isolate_failure(failures, pair, error)))
         })
         .await?;
-        let turn_count = turns.len();
+        let lagging_count = partitions_to_copy.len();
 
-        // Any commit may stand for records of a failed topic.
+        // Hold back all group offsets while a topic has failed, because any group may have written its results there.
         if failures.topics().is_empty() {
-            self.copy_offsets_if_reached(run, &pairs, turn_count, report).await?;
+            self.copy_offsets_if_reached(run, &pairs, lagging_count, report).await?;
         }
-        Ok(turn_count)
+        Ok(lagging_count)
     }
 
-    async fn read_offsets_if_due(&self, run: &mut Run, report: Report<'_>) -> Result<(), MirrorError> {
+    async fn read_offsets_if_due(&self, run: &mut RunState, report: EventCallback<'_>) -> Result<(), MirrorError> {
         let began = clock::now();
         if run.offsets.is_some() || run.offsets_error.is_some() || run.offsets_due_at > Some(began) {
             return Ok(());
@@ -163,15 +173,15 @@ impl Mirror {
 
     async fn copy_offsets_if_reached(
         &self,
-        run: &mut Run,
-        pairs: &[Pair],
-        turn_count: usize,
-        report: Report<'_>,
+        run: &mut RunState,
+        pairs: &[TopicPair],
+        lagging_count: usize,
+        report: EventCallback<'_>,
     ) -> Result<(), MirrorError> {
         let Some(offsets) = &mut run.offsets else { return Ok(()) };
         let are_reached = if self.options.ends_at_end {
-            // The offsets were read before the first ends.
-            turn_count == 0 && run.held_back.is_none()
+            // The offsets were read before the goals were set, so reaching the goals is sufficient.
+            lagging_count == 0 && run.held_back.is_none()
         } else {
             offsets.are_reached(pairs)
         };
@@ -183,28 +193,29 @@ impl Mirror {
         if let Err(error) = self.copy_offsets(offsets, pairs, &mut run.refused_groups, report).await {
             return self.postpone_offsets(run, error, began, report);
         }
-        self.locked().offsets_read_at = Some(offsets.read_at);
-        self.locked().refused_groups = run.refused_groups.len() as u64;
+        self.lock_progress().offsets_read_at = Some(offsets.read_at);
+        self.lock_progress().refused_groups = run.refused_groups.len() as u64;
         run.offsets = None;
-        // Many groups take long, and the records must get their turn in between.
+        // Count the interval from now, so that a slow copy of many groups leaves time for the records.
         run.offsets_due_at = Some(clock::now() + COPY_OFFSETS_EVERY);
         Ok(())
     }
 
-    /// Lets the records continue after a call for the group offsets has failed, which `began` at this time.
+    /// Handles the failure of a call for group offsets that started at `began`: schedules another attempt, so that the
+    /// copying of records can continue.
     fn postpone_offsets(
         &self,
-        run: &mut Run,
+        run: &mut RunState,
         error: MirrorError,
         began: clock::Instant,
-        report: Report<'_>,
+        report: EventCallback<'_>,
     ) -> Result<(), MirrorError> {
-        // A mirror that ends cannot read the offsets later, because they must precede its first ends.
+        // A one-shot mirror cannot postpone the offsets, because it must read them before it sets its goals.
         if error.stops_the_mirror() || (self.options.ends_at_end && error.is_transient()) {
             return Err(error);
         }
 
-        let pause = COPY_OFFSETS_EVERY.max((FAILING_OFFSETS_TIME_PARTS - 1) * began.elapsed());
+        let pause = COPY_OFFSETS_EVERY.max(OFFSETS_BACKOFF_FACTOR * began.elapsed());
         run.offsets_due_at = Some(clock::now() + pause);
         run.offsets = None;
         if self.options.ends_at_end {
@@ -218,35 +229,35 @@ impl Mirror {
     /// Lists the topics to copy, and checks that this run may continue each copy.
     async fn checked_pairs(
         &self,
-        run: &mut Run,
-        failures: &Failures,
-        report: Report<'_>,
-    ) -> Result<Vec<Pair>, MirrorError> {
-        let first_ends = match &mut run.first_ends {
-            Some(first_ends) => first_ends,
-            None => run.first_ends.insert(self.first_ends().await?),
+        run: &mut RunState,
+        failures: &RoundFailures,
+        report: EventCallback<'_>,
+    ) -> Result<Vec<TopicPair>, MirrorError> {
+        let goals = match &mut run.goals {
+            Some(goals) => goals,
+            None => run.goals.insert(self.read_goals().await?),
         };
         let (status, pairs) = self.list_pairs(&run.claimed, !run.is_compared, failures).await?;
         for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             pair.check_fence(self.options.fencing_token)?;
         }
 
-        self.locked().lag = Some(status.lag());
+        self.lock_progress().lag = Some(status.lag());
         if !run.is_compared {
             run.is_compared = true;
             report(MirrorEvent::Began(status));
         }
 
-        first_ends.update(&pairs, failures)?;
+        goals.update(&pairs, failures)?;
         Ok(pairs)
     }
 
     /// Claims the copy and skips the trimmed records. Returns the partitions that lag.
-    async fn prepare(
+    async fn prepare_copy(
         &self,
-        run: &mut Run,
-        pair: &mut Pair,
-        report: Report<'_>,
+        run: &mut RunState,
+        pair: &mut TopicPair,
+        report: EventCallback<'_>,
     ) -> Result<Vec<PartitionStatus>, MirrorError> {
         if pair.is_new_copy() {
             run.new_copies.insert(pair.source.name.clone());
@@ -257,8 +268,8 @@ impl Mirror {
 
         let mut lagging = Vec::new();
         for mut status in pair.partitions() {
-            let goal = match &run.first_ends {
-                Some(first_ends) if self.options.ends_at_end => first_ends.end(pair.source.id, status.partition),
+            let goal = match &run.goals {
+                Some(goals) if self.options.ends_at_end => goals.end(pair.source.id, status.partition),
                 _ => status.source.end,
             };
             if (status.source.end..goal).contains(&status.destination.end) {
@@ -276,8 +287,8 @@ impl Mirror {
         Ok(lagging)
     }
 
-    /// Makes the copy exist, name its source and have all partitions.
-    async fn claim(&self, pair: &mut Pair) -> Result<(), MirrorError> {
+    /// Creates the copy, or takes it over from another source, and adds the missing partitions.
+    async fn claim(&self, pair: &mut TopicPair) -> Result<(), MirrorError> {
         let partitions = pair.source.partitions.len();
         let is_takeover = pair.foreign_copy().is_some();
         if !is_takeover && pair.copy.as_ref().is_some_and(|copy| copy.partitions.len() == partitions) {
@@ -308,13 +319,13 @@ impl Mirror {
                 topic.topic_id(copy.id).set_topic(change).await
             }
         };
-        pair.copy = Some(claimed.map_err(MirrorError::at(Side::Destination))?);
+        pair.copy = Some(claimed.map_err(MirrorError::from_call(Side::Destination))?);
         Ok(())
     }
 
     async fn settings_to_copy(&self, source: &Topic) -> Result<Vec<ConfigChange>, MirrorError> {
         let topic = self.source.topic(&source.name).topic_id(source.id);
-        let described = topic.describe().await.map_err(MirrorError::at(Side::Source))?;
+        let described = topic.describe().await.map_err(MirrorError::from_call(Side::Source))?;
 
         let setting = |name: &str| {
             let config = described.configs.iter().find(|config| config.name == name);
@@ -328,8 +339,9 @@ impl Mirror {
         Ok(settings)
     }
 
-    /// Stores the source's clean end in a partition of the copy that has no records: see [`Pair::has_missed_deletions`].
-    async fn store_clean_end(&self, pair: &mut Pair, status: &PartitionStatus) -> Result<(), MirrorError> {
+    /// Stores the source's clean end in a partition of the copy that has no records: see
+    /// [`TopicPair::has_missed_deletions`].
+    async fn store_clean_end(&self, pair: &mut TopicPair, status: &PartitionStatus) -> Result<(), MirrorError> {
         let index = status.partition as usize;
         let source = &pair.source.partitions[index];
         let clean_end = source.clean_end.max(source.tombstones_end);
@@ -337,11 +349,11 @@ impl Mirror {
             return Ok(());
         }
 
-        let (_, copy) = self.sides(pair, status.partition);
+        let (_, copy) = self.partition_clients(pair, status.partition);
         let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
         let position = status.destination.end;
         let stored = copy.continue_at(position, Some(position), fencing_token, claim, Some(clean_end)).await;
-        stored.map_err(MirrorError::at(Side::Destination))?;
+        stored.map_err(MirrorError::from_call(Side::Destination))?;
 
         if let Some(partition) = pair.copy.as_mut().and_then(|copy| copy.partitions.get_mut(index)) {
             partition.source_clean_end = clean_end;
@@ -357,10 +369,10 @@ impl Mirror {
     /// Moves the copy to the first offset of the source, if the copy ends before it.
     async fn skip_trimmed(
         &self,
-        pair: &Pair,
+        pair: &TopicPair,
         status: &mut PartitionStatus,
         is_new_copy: bool,
-        report: Report<'_>,
+        report: EventCallback<'_>,
     ) -> Result<(), MirrorError> {
         let Some(trimmed) = status.trimmed() else { return Ok(()) };
         let topic = status.topic.clone();
@@ -376,9 +388,9 @@ impl Mirror {
         report(MirrorEvent::Skipped { topic, partition, trimmed: trimmed.clone() });
         status.destination = trimmed.end..trimmed.end;
 
-        let (_, copy) = self.sides(pair, partition);
+        let (_, copy) = self.partition_clients(pair, partition);
         let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
         let continued = copy.continue_at(trimmed.end, Some(trimmed.start), fencing_token, claim, None).await;
-        continued.map_err(MirrorError::at(Side::Destination))
+        continued.map_err(MirrorError::from_call(Side::Destination))
     }
 }

@@ -1,8 +1,9 @@
-//! Asks both clusters for their topics, and how far the copies are. This module changes nothing.
+//! Lists the topics of both clusters, pairs each source topic with its copy, and checks the pairs. Both
+//! [`Mirror::status`] and each round of a running mirror start with this. This module only reads.
 
-use super::failures::{FailedTopics, Failures};
-use super::first_ends::FirstEnds;
-use super::pair::{Pair, PartitionStatus, was_written};
+use super::failures::{FailedTopics, RoundFailures};
+use super::goals::CopyGoals;
+use super::pair::{PartitionStatus, TopicPair, was_written};
 use super::{Mirror, MirrorError, Side};
 use crate::cluster::Cluster;
 use crate::error::Error;
@@ -31,7 +32,7 @@ impl MirrorStatus {
 }
 
 /// The ids of the copies that one run of the mirror has written to, by the name of the topic.
-pub(super) type Claimed = BTreeMap<String, u32>;
+pub(super) type ClaimedCopies = BTreeMap<String, u32>;
 
 impl Mirror {
     /// Asks both clusters how far the copy is.
@@ -39,94 +40,103 @@ impl Mirror {
     /// # Errors
     /// If a cluster does not respond, or if the mirror could continue no topic: see [`MirrorError`].
     pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
-        self.find_named().await?;
-        let (status, _) = self.list_pairs(&Claimed::new(), true, &Failures::default()).await?;
+        self.check_named_topics().await?;
+        let (status, _) = self.list_pairs(&ClaimedCopies::new(), true, &RoundFailures::default()).await?;
         Ok(status)
     }
 
-    /// What a mirror that ends must copy. Asks only the source, because the destination may respond much later.
-    pub(super) async fn first_ends(&self) -> Result<FirstEnds, MirrorError> {
+    /// Determines how far a mirror with `ends_at_end` must copy. The goals depend only on the source, because the
+    /// destination may become reachable much later.
+    pub(super) async fn read_goals(&self) -> Result<CopyGoals, MirrorError> {
         let mut topics = BTreeMap::new();
         if self.options.ends_at_end {
-            topics = list(&self.source, Side::Source).await?.1;
+            topics = list_topics_by_name(&self.source, Side::Source).await?.1;
         }
-        self.find_named().await?;
+        self.check_named_topics().await?;
         let is_wanted = |topic: &Topic| was_written(topic) && self.options.selects(&topic.name);
-        Ok(FirstEnds::of(topics.into_values().filter(is_wanted)))
+        Ok(CopyGoals::of(topics.into_values().filter(is_wanted)))
     }
 
-    /// Checks that the source has the topics that the options name. A mirror that keeps running accepts a topic that the
-    /// source has deleted since it was copied.
-    async fn find_named(&self) -> Result<(), MirrorError> {
+    /// Checks that the source has the topics that the options name. A mirror that keeps running accepts a topic that
+    /// the source has deleted since it was copied.
+    async fn check_named_topics(&self) -> Result<(), MirrorError> {
         for name in self.options.topics.iter().filter(|name| self.options.selects(name)) {
             let Err(error) = self.source.topic(name).info().await else { continue };
             if matches!(error, Error::Server(ApiError::UnknownTopic { .. })) && !self.options.ends_at_end {
-                let (_, copies) = list(&self.destination, Side::Destination).await?;
+                let (_, copies) = list_topics_by_name(&self.destination, Side::Destination).await?;
                 if copies.get(name).is_some_and(|copy| !copy.mirror_of.is_empty()) {
                     continue;
                 }
             }
-            return Err(MirrorError::at(Side::Source)(error));
+            return Err(MirrorError::from_call(Side::Source)(error));
         }
         Ok(())
     }
 
-    /// Lists and checks the topics to copy. Compares the last records of copies that have failed or are from another
-    /// source, or of all. The result includes the topics that fail.
+    /// Lists and checks the topics to copy. The result includes those that fail the checks.
+    ///
+    /// With `compares_all`, the last records of all copies are compared with the source. Otherwise this is done only
+    /// for copies that have failed before or were made from another source.
     pub(super) async fn list_pairs(
         &self,
-        claimed: &Claimed,
+        claimed: &ClaimedCopies,
         compares_all: bool,
-        failures: &Failures,
-    ) -> Result<(MirrorStatus, Vec<Pair>), MirrorError> {
+        failures: &RoundFailures,
+    ) -> Result<(MirrorStatus, Vec<TopicPair>), MirrorError> {
         // The destination must be asked first. Otherwise it could seem to have more records than the source.
-        let (destination_id, mut copies) = list(&self.destination, Side::Destination).await?;
-        let (source_id, topics) = list(&self.source, Side::Source).await?;
+        let (destination_id, mut copies) = list_topics_by_name(&self.destination, Side::Destination).await?;
+        let (source_id, topics) = list_topics_by_name(&self.source, Side::Source).await?;
         if source_id == destination_id {
             return Err(MirrorError::SameCluster { cluster_id: source_id });
         }
 
         let mut pairs = Vec::new();
         for (name, topic) in topics {
-            let pair = Pair::new(&source_id, topic, copies.remove(&name));
+            let pair = TopicPair::new(&source_id, topic, copies.remove(&name));
             let is_unused = self.options.topics.is_empty() && pair.is_unused_default();
             if self.options.selects(&name) && !is_unused {
                 pairs.push(pair);
             }
         }
 
-        // Before its first copy, a conflict suggests a wrong address, and the mirror must not change the destination.
-        let is_established = !claimed.is_empty() || pairs.iter().any(Pair::is_copied_from_this_cluster);
-        let fail = |pair, error| if is_established { self.isolate(failures, pair, error) } else { Err(error) };
+        // If nothing was ever copied from this source, a conflict suggests a wrong address. It then stops the whole
+        // mirror before it changes the destination.
+        let is_established = !claimed.is_empty() || pairs.iter().any(TopicPair::is_copied_from_this_cluster);
+        let fail = |pair, error| if is_established { self.isolate_failure(failures, pair, error) } else { Err(error) };
         let mut comparisons = Vec::new();
         for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             let name = &pair.source.name;
             if let Err(error) = pair.check(&destination_id, claimed.get(name).copied()) {
                 fail(pair, error)?;
-            } else if compares_all || pair.foreign_copy().is_some() || self.locked().failed_topics.contains_key(name) {
+            } else if compares_all
+                || pair.foreign_copy().is_some()
+                || self.lock_progress().failed_topics.contains_key(name)
+            {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
-        self.for_each(&comparisons, |(pair, status)| {
-            self.compare(pair, status).or_else(move |error| ready(fail(pair, error)))
+        self.for_each_concurrent(&comparisons, |(pair, status)| {
+            self.check_not_diverged(pair, status).or_else(move |error| ready(fail(pair, error)))
         })
         .await?;
 
-        // A running mirror judges gaps later, because it knows which copies it has only just begun.
+        // Report trimmed records only in the status. A running mirror checks them later, because only it knows which
+        // copies it has just started.
         let mut failed_topics = failures.topics().clone();
-        let must_be_complete = |pair: &&Pair| !pair.is_new_copy() && !self.options.skips_trimmed(&pair.source.name);
-        for status in pairs.iter().filter(must_be_complete).flat_map(Pair::partitions) {
+        let must_be_complete =
+            |pair: &&TopicPair| !pair.is_new_copy() && !self.options.skips_trimmed(&pair.source.name);
+        for status in pairs.iter().filter(must_be_complete).flat_map(TopicPair::partitions) {
             let Some(trimmed) = status.trimmed() else { continue };
             let PartitionStatus { topic, partition, .. } = status;
             failed_topics.entry(topic.clone()).or_insert(MirrorError::Trimmed { topic, partition, trimmed });
         }
 
-        let partitions = pairs.iter().flat_map(Pair::partitions).collect();
+        let partitions = pairs.iter().flat_map(TopicPair::partitions).collect();
         Ok((MirrorStatus { source_id, destination_id, partitions, failed_topics }, pairs))
     }
 
     /// The clients of one partition at the source and at the destination. The copy must exist.
-    pub(super) fn sides(&self, pair: &Pair, partition: u32) -> (Cluster, Cluster) {
+    pub(super) fn partition_clients(&self, pair: &TopicPair, partition: u32) -> (Cluster, Cluster) {
         let bound =
             |cluster: &Cluster, topic: &Topic| cluster.topic(&topic.name).topic_id(topic.id).partition(partition);
         (bound(&self.source, &pair.source), bound(&self.destination, pair.existing_copy()))
@@ -134,7 +144,7 @@ impl Mirror {
 }
 
 /// The cluster id, and its topics by name.
-async fn list(cluster: &Cluster, side: Side) -> Result<(String, BTreeMap<String, Topic>), MirrorError> {
+async fn list_topics_by_name(cluster: &Cluster, side: Side) -> Result<(String, BTreeMap<String, Topic>), MirrorError> {
     let failed = |error: Error| match (cluster.id(), cluster.replaced_by()) {
         (Some(was), Some(is)) => MirrorError::ClusterChanged { side, was, is },
         _ => MirrorError::Call { side, error },

@@ -79,8 +79,8 @@ async fn three_nodes_find_each_other_and_know_which_node_answered_at_which_addre
     let (nodes, addrs) = three().await;
     until(&nodes[1], "both answered", |members| members.join.values().all(|contact| contact.has_responded())).await;
     let members = nodes[1].members().borrow().clone();
-    assert_eq!(members.join[&addrs[1].to_string()].found[&addrs[1]], Some(2), "its own address");
-    assert_eq!(members.join[&format!("localhost:{}", addrs[0].port())].found[&addrs[0]], Some(1));
+    assert_eq!(members.join[&addrs[1].to_string()].responders[&addrs[1]], Some(2), "its own address");
+    assert_eq!(members.join[&format!("localhost:{}", addrs[0].port())].responders[&addrs[0]], Some(1));
     let one = &members.get(1).unwrap().member;
     assert_eq!((one.name.as_str(), one.rpc_addr.as_str(), one.gossip_addr), ("node-1", "127.0.0.1:9001", addrs[0]));
 }

@@ -3,7 +3,7 @@
 use crate::wire::messages;
 
 messages! {
-    /// One element for each of some partitions of a topic.
+    /// A topic name with one element for each partition that the message concerns.
     ByTopic<P> {
         name: String,
         partitions: Vec<P>,

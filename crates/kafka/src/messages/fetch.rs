@@ -69,7 +69,7 @@ messages! {
     OffsetQuery {
         partition: i32,
         current_leader_epoch: i32 [4..] = -1,
-        /// Or [`LATEST`], [`EARLIEST`] or [`MAX_TIMESTAMP`].
+        /// The timestamp to search for, or one of [`LATEST`], [`EARLIEST`] and [`MAX_TIMESTAMP`].
         timestamp: i64,
         max_offsets: i32 [..=0] = 1,
     }

@@ -1,5 +1,7 @@
-//! The messages of all APIs, with their fields in the order of the wire. Times are milliseconds, and timestamps count
-//! from 1970. A number that is not known is -1.
+//! The messages of all APIs, with their fields in wire order.
+//!
+//! A field is declared as `name: Type [versions] = default`. It is encoded only in the given API versions, and has its
+//! default value in the others. Times are in milliseconds, timestamps count from 1970, and -1 means unknown.
 
 mod access;
 mod by_topic;

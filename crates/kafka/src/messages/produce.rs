@@ -29,7 +29,7 @@ messages! {
     /// The fields before the records. A node decodes the request in parts, because it can be very large.
     ProduceOptions {
         transactional_id: Option<String> [3..],
-        /// -1 or 1. With 0, the request gets no response.
+        /// -1, 0 or 1. With 0, the request gets no response.
         acks: i16 = -1,
         timeout_ms: i32,
     }

@@ -1,13 +1,14 @@
-//! Where a pass without keys drops the most ranges of aborted transactions for the bytes that it writes.
+//! Chooses where to remove the batches of aborted transactions.
 //!
-//! A range stays in the state until its batches are gone. A topic that keeps its records would so collect ranges for
-//! ever.
+//! The state remembers the offset range of an aborted transaction until its batches are gone, so a topic that keeps its
+//! records would accumulate ranges forever. A special compaction pass removes only those batches. This module ranks the
+//! partitions by the bytes that such a pass must write for each range that it drops.
 
 use seedlog_state::topics::{PartitionState, Topics};
-use seedlog_state::transactions::Ranges;
+use seedlog_state::transactions::TransactionRanges;
 use std::ops::Range;
 
-/// What each pass costs besides its records. With it, a partition collects some ranges before it gets a pass.
+/// The fixed cost of a pass, expressed in bytes. It favours partitions that have accumulated several ranges.
 const PASS_COST_BYTES: u64 = 64 << 10;
 
 /// The offsets of a partition that a pass must rewrite to remove its aborted transactions.
@@ -17,12 +18,12 @@ pub struct AbortedStretch {
     pub offsets: Range<u64>,
     /// The number of ranges that the pass drops.
     pub ranges: usize,
-    /// About the length of the frames with these offsets.
+    /// The approximate length of the frames with these offsets.
     bytes: u64,
 }
 
 impl AbortedStretch {
-    /// The stretches of all partitions, the most rewarding one first.
+    /// Returns the stretches of all partitions, starting with the lowest cost per dropped range.
     pub fn all(topics: &Topics) -> Vec<AbortedStretch> {
         let found =
             topics.with_ranges().filter_map(|(partition, ranges)| AbortedStretch::of(topics, partition, ranges));
@@ -31,13 +32,13 @@ impl AbortedStretch {
         stretches
     }
 
-    fn of(topics: &Topics, partition: &PartitionState, ranges: &Ranges) -> Option<AbortedStretch> {
+    fn of(topics: &Topics, partition: &PartitionState, ranges: &TransactionRanges) -> Option<AbortedStretch> {
         let stable = || ranges.aborted().filter(|aborted| aborted.end <= partition.stable_end());
         let end = stable().map(|aborted| aborted.end).max()?;
 
         // The extents of a partition leave no gap, so the records before the first aborted batch must move, too.
         let first_aborted = ranges.aborted().map(|aborted| aborted.start).min()?;
-        let start = first_aborted.min(topics.first_in_place(partition)).max(partition.first_offset);
+        let start = first_aborted.min(topics.first_unrelocated_offset(partition)).max(partition.first_offset);
 
         let bytes = u128::from(partition.kept_bytes) * u128::from(end - start) / u128::from(partition.kept_records());
         Some(AbortedStretch {

@@ -1,39 +1,40 @@
-//! The dirty records that are old enough for compaction.
+//! Determines which dirty records a compaction pass may process: those that are old enough and lie before the stable
+//! end of their partition.
 
 use crate::error::ReadError;
 use crate::reader::Reader;
-use seedlog_state::cleaner::Location;
+use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::PartitionState;
 use std::ops::Range;
 
 /// The dirty records of a partition before `end`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cleanable {
+pub struct CleanableRecords {
     pub end: u64,
-    /// About the length of their frames.
+    /// The approximate length of their frames.
     pub bytes: u64,
 }
 
-impl Cleanable {
+impl CleanableRecords {
     /// All dirty records before the stable end. A value of an open transaction must not replace a committed one.
-    pub fn all(partition: &PartitionState) -> Cleanable {
+    pub fn all(partition: &PartitionState) -> CleanableRecords {
         let dirty = partition.dirty_offsets();
         let end = partition.stable_end();
         let stable_offsets = u128::from(end.saturating_sub(dirty.start));
         let bytes = u128::from(partition.dirty_bytes()) * stable_offsets / u128::from(dirty.end - dirty.start).max(1);
-        Cleanable { end, bytes: bytes as u64 }
+        CleanableRecords { end, bytes: bytes as u64 }
     }
 }
 
 impl Reader {
-    /// The first of `offsets` from which the partition has at most `bytes_max` bytes, or the end of `offsets`.
+    /// Returns the lowest of `offsets` that is within `bytes_max` bytes of the partition's end, or `offsets.end`.
     ///
     /// # Errors
-    /// As [`Reader::batches`].
+    /// The same as for [`Reader::batches`].
     pub fn start_of_last_bytes(
         &self,
         partition: &PartitionState,
-        location: &Location,
+        location: &PartitionLocation,
         mut offsets: Range<u64>,
         bytes_max: u64,
     ) -> Result<u64, ReadError> {
@@ -51,23 +52,23 @@ impl Reader {
     /// The dirty records that entries before `aged_index` have appended.
     ///
     /// # Errors
-    /// As [`Reader::age_point`].
+    /// The same as for [`Reader::trim_point_by_age`].
     pub fn cleanable(
         &self,
         partition: &PartitionState,
-        location: &Location,
+        location: &PartitionLocation,
         aged_index: u64,
-    ) -> Result<Cleanable, ReadError> {
+    ) -> Result<CleanableRecords, ReadError> {
         let dirty = partition.dirty_offsets();
-        let end = self.age_point(partition, location, aged_index)?;
+        let end = self.trim_point_by_age(partition, location, aged_index)?;
         if end <= dirty.start {
-            return Ok(Cleanable { end: dirty.start, bytes: 0 });
+            return Ok(CleanableRecords { end: dirty.start, bytes: 0 });
         }
         if end >= partition.stable_end() {
-            return Ok(Cleanable::all(partition));
+            return Ok(CleanableRecords::all(partition));
         }
 
         let young_bytes = partition.bytes_after(self.bytes_before_offset(location, end, false)?);
-        Ok(Cleanable { end, bytes: partition.dirty_bytes().saturating_sub(young_bytes) })
+        Ok(CleanableRecords { end, bytes: partition.dirty_bytes().saturating_sub(young_bytes) })
     }
 }

@@ -1,10 +1,11 @@
-//! The newest offset of each dirty key.
+//! Maps each key in the dirty records to its newest offset, so that a compaction pass can recognize overwritten
+//! records.
 
 use siphasher::sip128::SipHasher13;
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 
-/// A hash, an offset, and the control byte of the standard library's table.
+/// The size of one slot of the `HashMap`: a 16-byte hash, an 8-byte offset and a control byte.
 const SLOT_BYTES: usize = 25;
 
 /// How many keys fit into `bytes`. The table has a power of two of slots, and fills seven eighths of them.

@@ -1,5 +1,5 @@
-//! Log compaction by key: reads a partition, and builds the entries that store it again without its overwritten records.
-//! This is the only part of the log that looks at records. docs/internals/compaction.md has the design.
+//! Log compaction: reads a partition, and builds entries that store it again without its overwritten records. This is
+//! the only part of the log that decodes records. See docs/internals/compaction.md for the design.
 
 mod aborted;
 mod cleanable;
@@ -8,6 +8,6 @@ mod output;
 mod pass;
 
 pub use aborted::AbortedStretch;
-pub use cleanable::Cleanable;
+pub use cleanable::CleanableRecords;
 pub use output::CompactionEntry;
-pub use pass::{Pass, PassError, PassPlan};
+pub use pass::{CompactionPass, PassError, PassPlan};

@@ -1,13 +1,14 @@
-//! Collects the frames of one compacting entry.
+//! Builds the entries that a compaction pass writes. Each replaces consecutive frames of a partition by new frames that
+//! hold only the surviving records.
 //!
-//! Records have gaps, but frames have none: a frame also covers the removed offsets before its batch. An empty frame
-//! covers those that no record follows in the entry.
+//! The new frames must cover all replaced offsets, so that a lookup finds a frame for each offset. A frame therefore
+//! also covers the removed offsets before its batch, and an empty frame covers those at the end of the entry.
 
 use crate::relocate::encode_relocation;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader, crc32c};
 use bytes::Bytes;
 use seedlog_records::{Batch, HEADER_BYTES};
-use seedlog_state::cleaner::{Compacted, Location, PassEnd, Relocation};
+use seedlog_state::cleaner::{CompactionSummary, PartitionLocation, PassEnd, Relocation};
 use seedlog_state::entry::{Append, Conditions};
 use seedlog_state::topics::{BytePosition, Placement};
 
@@ -24,17 +25,17 @@ pub struct CompactionEntry {
     pub body: Bytes,
 }
 
-/// What remains of a frame.
-pub(super) struct Filtered {
+/// A frame's original header, and its batch without the records that the pass removes.
+pub(super) struct FilteredFrame {
     pub header: FrameHeader,
     pub base_offset: u64,
     pub batch: Batch,
     pub has_changed: bool,
-    /// See [`Compacted::tombstones_end`].
+    /// See [`CompactionSummary::tombstones_end`].
     pub tombstones_end: u64,
 }
 
-pub(super) struct Output {
+pub(super) struct EntryBuilder {
     from: u64,
     bytes_before: BytePosition,
     /// The last replaced frame.
@@ -47,10 +48,10 @@ pub(super) struct Output {
     frame_bytes: usize,
 }
 
-impl Output {
+impl EntryBuilder {
     /// `first` is the first frame to replace, and `bytes_before` is its position.
-    pub fn new(first: FrameHeader, bytes_before: BytePosition) -> Output {
-        Output {
+    pub fn new(first: FrameHeader, bytes_before: BytePosition) -> EntryBuilder {
+        EntryBuilder {
             from: first.placement.first_offset,
             bytes_before,
             last: first,
@@ -62,15 +63,16 @@ impl Output {
         }
     }
 
-    /// Only the bytes that stay fill an entry, because each entry becomes an extent.
-    pub fn has_room_for(&self, next: &Filtered, bytes_max: usize) -> bool {
-        let adds_frame = next.batch.count() > 0 || self.is_too_far(next);
+    /// Whether `next` fits into an entry of `bytes_max` bytes. Removed records do not count: each entry becomes an
+    /// extent in the state, so entries should be few and full.
+    pub fn has_room_for(&self, next: &FilteredFrame, bytes_max: usize) -> bool {
+        let adds_frame = next.batch.count() > 0 || self.exceeds_frame_span(next);
         let added_bytes = FRAME_OVERHEAD_BYTES + next.batch.bytes().len() + 2 * EMPTY_FRAME_BYTES;
         self.frames.is_empty() || !adds_frame || self.frame_bytes + added_bytes <= bytes_max
     }
 
-    pub fn add(&mut self, next: Filtered) {
-        if self.is_too_far(&next) {
+    pub fn add(&mut self, next: FilteredFrame) {
+        if self.exceeds_frame_span(&next) {
             self.close_gap();
         }
 
@@ -90,15 +92,15 @@ impl Output {
         self.bytes_before.saturating_add_unsigned(self.replaced_bytes)
     }
 
-    /// Whether the partition already has exactly these records in a few extents.
-    pub fn is_redundant(&self, location: &Location) -> bool {
+    /// Whether the entry can be skipped, because it removes nothing and its records already lie in a few extents.
+    pub fn is_redundant(&self, location: &PartitionLocation) -> bool {
         let to = self.last.placement.next_offset();
         let Some(extents) = location.relocated(to - 1) else { return false };
         let overlapping = extents.spans().filter(|span| span.offsets.start < to && self.from < span.offsets.end);
         !self.has_changed && overlapping.count() <= SKIPPED_EXTENTS_MAX
     }
 
-    /// `aborted_end` and `pass_end` are those of [`Compacted`].
+    /// `aborted_end` and `pass_end` are those of [`CompactionSummary`].
     pub fn finish(mut self, revision: u64, aborted_end: u64, pass_end: Option<PassEnd>) -> CompactionEntry {
         self.close_gap();
         let (mut relocation, body) = encode_relocation(&self.frames, self.bytes_before);
@@ -108,7 +110,7 @@ impl Output {
         let removed_bytes = self.replaced_bytes.cast_signed() - relocation.bytes.cast_signed();
         relocation.revision = revision;
         let tombstones_end = self.tombstones_end;
-        relocation.compacted = Some(Compacted { removed_bytes, tombstones_end, aborted_end, pass_end });
+        relocation.compacted = Some(CompactionSummary { removed_bytes, tombstones_end, aborted_end, pass_end });
         CompactionEntry { relocation, body }
     }
 
@@ -117,8 +119,8 @@ impl Output {
         self.frames.last().map_or(self.from, |frame| frame.header.placement.next_offset())
     }
 
-    /// A frame covers fewer than 2^32 offsets.
-    fn is_too_far(&self, next: &Filtered) -> bool {
+    /// Whether a frame that reaches to the end of `next` would cover more offsets than its 32-bit count can hold.
+    fn exceeds_frame_span(&self, next: &FilteredFrame) -> bool {
         next.header.placement.next_offset() - self.covered_end() > u32::MAX.into()
     }
 

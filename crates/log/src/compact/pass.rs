@@ -5,17 +5,17 @@
 //! also removes the batches of aborted transactions.
 
 use super::key_map::KeyMap;
-use super::output::{CompactionEntry, Filtered, Output};
+use super::output::{CompactionEntry, EntryBuilder, FilteredFrame};
 use crate::error::ReadError;
 use crate::find::StoredBatch;
 use crate::reader::Reader;
 use crate::segment::format::{Frame, PAYLOAD_BYTES_MAX};
 use seedlog_records::{BadBatch, Batch, Record};
-use seedlog_state::cleaner::{Location, PassEnd};
+use seedlog_state::cleaner::{PartitionLocation, PassEnd};
 use seedlog_state::topics::{BytePosition, PartitionId, PartitionState, Topics};
 use std::ops::Range;
 
-/// The least and the most bytes that one step reads.
+/// The bounds for the number of bytes that one step reads.
 const STEP_BYTES_MIN: usize = 4 << 10;
 const STEP_BYTES_MAX: usize = 1 << 20;
 /// The most segments or extents that one step visits.
@@ -26,13 +26,14 @@ const STEP_SEGMENTS_MAX: usize = 64;
 pub struct PassPlan {
     /// The pass ends at this offset, or earlier if its key map is full. It must not exceed the stable end.
     pub cleanable_end: u64,
-    /// Tombstones before this offset are removed. See [`CompactionState::expired_end`](seedlog_state::cleaner::CompactionState::expired_end).
+    /// Tombstones before this offset are removed. See
+    /// [`CompactionState::expired_end`](seedlog_state::cleaner::CompactionState::expired_end).
     pub expired_end: u64,
     /// The map takes at least one batch, and further ones up to this many keys.
     pub keys_max: usize,
     /// An entry takes at least one batch, and further ones up to this many bytes.
     pub entry_bytes_max: usize,
-    /// Random bytes that no client can guess.
+    /// The hash key of the key map. It must be random, so that clients cannot craft collisions.
     pub secret: [u8; 16],
 }
 
@@ -47,57 +48,58 @@ pub enum PassError {
     Outdated,
 }
 
-pub struct Pass {
+/// A pass in progress. The caller runs [`CompactionPass::step`] and commits the returned entries until it is complete.
+pub struct CompactionPass {
     partition: PartitionId,
     revision: u64,
     plan: PassPlan,
-    newest: KeyMap,
+    newest_offsets: KeyMap,
     /// The map has the dirty records before this offset.
     map_end: u64,
     is_map_complete: bool,
 
-    scope: Scope,
+    scope: PassScope,
     /// The next offset to rewrite.
     next_offset: u64,
-    /// Its position, if an output has ended there.
+    /// The byte position of `next_offset`, if the previous entry ended there.
     next_position: Option<BytePosition>,
-    output: Option<Output>,
+    output: Option<EntryBuilder>,
     has_kept_tombstones: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
+enum PassScope {
     Whole,
-    /// See [`Pass::partial`].
+    /// See [`CompactionPass::partial`].
     Partial {
         end: u64,
     },
-    /// See [`Pass::without_keys`].
+    /// See [`CompactionPass::without_keys`].
     WithoutKeys,
 }
 
 /// What happens to a record.
 #[derive(PartialEq, Eq)]
-enum Verdict {
+enum RecordVerdict {
     Kept,
     KeptTombstone,
     Obsolete,
     ExpiredTombstone,
 }
 
-impl Pass {
-    /// `plan` must follow from the state that has `partition`.
-    pub fn new(partition: &PartitionState, plan: PassPlan) -> Pass {
+impl CompactionPass {
+    /// Starts a pass over the whole partition. `plan` and `partition` must come from the same state.
+    pub fn new(partition: &PartitionState, plan: PassPlan) -> CompactionPass {
         let dirty_start = partition.dirty_offsets().start;
         let capacity = plan.cleanable_end.saturating_sub(dirty_start).min(plan.keys_max as u64);
-        Pass {
+        CompactionPass {
             partition: partition.id,
             revision: partition.compaction.revision,
             plan,
-            newest: KeyMap::new(plan.secret, capacity as usize),
+            newest_offsets: KeyMap::new(plan.secret, capacity as usize),
             map_end: dirty_start,
             is_map_complete: false,
-            scope: Scope::Whole,
+            scope: PassScope::Whole,
             next_offset: partition.first_offset,
             next_position: None,
             output: None,
@@ -107,20 +109,25 @@ impl Pass {
 
     /// A pass that rewrites exactly the frames with `offsets`, even if nothing changes, so that their segment can be
     /// purged. It removes only overwritten records, which is safe in any order, and does not move the clean end.
-    pub fn partial(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> Pass {
-        let whole = Pass::new(partition, PassPlan { expired_end: 0, ..plan });
+    pub fn partial(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> CompactionPass {
+        let whole = CompactionPass::new(partition, PassPlan { expired_end: 0, ..plan });
         let map_start = whole.map_end.max(offsets.start).min(plan.cleanable_end);
-        Pass { map_end: map_start, scope: Scope::Partial { end: offsets.end }, next_offset: offsets.start, ..whole }
+        CompactionPass {
+            map_end: map_start,
+            scope: PassScope::Partial { end: offsets.end },
+            next_offset: offsets.start,
+            ..whole
+        }
     }
 
     /// A pass over a partition of any topic that removes only the batches of aborted transactions, so that the state
     /// machine can drop their ranges. `offsets` are those of an [`AbortedStretch`](crate::AbortedStretch).
-    pub fn without_keys(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> Pass {
-        let whole = Pass::new(partition, PassPlan { expired_end: 0, keys_max: 0, ..plan });
-        Pass {
+    pub fn without_keys(partition: &PartitionState, plan: PassPlan, offsets: Range<u64>) -> CompactionPass {
+        let whole = CompactionPass::new(partition, PassPlan { expired_end: 0, keys_max: 0, ..plan });
+        CompactionPass {
             map_end: offsets.end,
             is_map_complete: true,
-            scope: Scope::WithoutKeys,
+            scope: PassScope::WithoutKeys,
             next_offset: offsets.start,
             ..whole
         }
@@ -129,8 +136,8 @@ impl Pass {
     /// Where the rewrite ends. Final once the pass has returned an entry.
     pub fn end(&self) -> u64 {
         match self.scope {
-            Scope::Partial { end } => end,
-            Scope::Whole | Scope::WithoutKeys => self.map_end,
+            PassScope::Partial { end } => end,
+            PassScope::Whole | PassScope::WithoutKeys => self.map_end,
         }
     }
 
@@ -140,7 +147,7 @@ impl Pass {
     }
 
     /// Reads the next frames. `topics` is the state after a committed and durable entry. If this returns an entry, the
-    /// pass may continue only after [`Pass::applied`].
+    /// pass may continue only after [`CompactionPass::confirm_applied`].
     ///
     /// # Errors
     /// All errors except [`PassError::Read`] end the pass.
@@ -161,7 +168,7 @@ impl Pass {
             return Err(PassError::Outdated);
         }
         if partition.first_offset >= self.next_offset {
-            // A trim has deleted all that the output has.
+            // A trim has overtaken the pass, so discard the frames collected so far.
             self.next_offset = partition.first_offset;
             self.next_position = None;
             self.output = None;
@@ -169,8 +176,8 @@ impl Pass {
         self.rewrite(reader, partition, &location)
     }
 
-    /// The state machine has accepted the last entry, and has given the partition this `revision`.
-    pub fn applied(&mut self, revision: u64) {
+    /// Tells the pass that its last entry was applied, and that the partition now has this `revision`.
+    pub fn confirm_applied(&mut self, revision: u64) {
         self.revision = revision;
     }
 
@@ -179,11 +186,11 @@ impl Pass {
     }
 
     /// Adds the next dirty batches to the map, and returns whether it is complete.
-    fn map_keys(&mut self, reader: &Reader, location: &Location) -> Result<bool, PassError> {
+    fn map_keys(&mut self, reader: &Reader, location: &PartitionLocation) -> Result<bool, PassError> {
         let offsets = self.map_end..self.plan.cleanable_end;
         for frame in reader.record_frames(location, offsets, self.step_bytes(), STEP_SEGMENTS_MAX)? {
             let stored = StoredBatch::from_frame(&frame);
-            let keys = self.newest.len();
+            let keys = self.newest_offsets.len();
             let may_overflow = keys > 0 && keys + stored.batch.count() as usize > self.plan.keys_max;
             if may_overflow || stored.next_offset() > self.plan.cleanable_end {
                 return Ok(true);
@@ -196,10 +203,10 @@ impl Pass {
 
             let invalid = |error| PassError::Batch { offset: stored.first_offset, error };
             let records = stored.batch.records(PAYLOAD_BYTES_MAX).map_err(invalid)?;
-            for record in records.from(0) {
+            for record in records.iter_from(0) {
                 let record = record.map_err(invalid)?;
                 if let Some(key) = record.key {
-                    self.newest.insert(key, stored.first_offset + u64::from(record.offset_delta));
+                    self.newest_offsets.insert(key, stored.first_offset + u64::from(record.offset_delta));
                 }
             }
             self.map_end = stored.next_offset();
@@ -207,19 +214,21 @@ impl Pass {
         Ok(self.map_end >= self.plan.cleanable_end)
     }
 
+    /// Filters the next frames into the current entry. Returns the entry once it is full or the pass is complete,
+    /// unless it can be skipped.
     fn rewrite(
         &mut self,
         reader: &Reader,
         partition: &PartitionState,
-        location: &Location,
+        location: &PartitionLocation,
     ) -> Result<Option<CompactionEntry>, PassError> {
         let frames =
             reader.record_frames(location, self.next_offset..self.end(), self.step_bytes(), STEP_SEGMENTS_MAX)?;
         let mut output = match (self.output.take(), self.next_position) {
             (Some(output), _) => output,
-            (None, Some(position)) => Output::new(frames[0].header, position),
+            (None, Some(position)) => EntryBuilder::new(frames[0].header, position),
             (None, None) => {
-                Output::new(frames[0].header, reader.bytes_before_offset(location, self.next_offset, true)?)
+                EntryBuilder::new(frames[0].header, reader.bytes_before_offset(location, self.next_offset, true)?)
             }
         };
 
@@ -227,7 +236,7 @@ impl Pass {
             let filtered = self.filter(frame, location, partition.first_offset)?;
             if !output.has_room_for(&filtered, self.plan.entry_bytes_max) {
                 self.next_position = Some(output.bytes_after());
-                let is_needed = matches!(self.scope, Scope::Partial { .. }) || !output.is_redundant(location);
+                let is_needed = matches!(self.scope, PassScope::Partial { .. }) || !output.is_redundant(location);
                 return Ok(is_needed.then(|| output.finish(self.revision, 0, None)));
             }
             output.add(filtered);
@@ -244,49 +253,60 @@ impl Pass {
             has_kept_tombstones: self.has_kept_tombstones,
         };
         Ok(Some(match self.scope {
-            Scope::Whole => output.finish(self.revision, self.map_end, Some(pass_end)),
-            Scope::WithoutKeys => output.finish(self.revision, self.map_end, None),
-            Scope::Partial { .. } => output.finish(self.revision, 0, None),
+            PassScope::Whole => output.finish(self.revision, self.map_end, Some(pass_end)),
+            PassScope::WithoutKeys => output.finish(self.revision, self.map_end, None),
+            PassScope::Partial { .. } => output.finish(self.revision, 0, None),
         }))
     }
 
-    fn filter(&mut self, frame: &Frame, location: &Location, first_offset: u64) -> Result<Filtered, PassError> {
+    fn filter(
+        &mut self,
+        frame: &Frame,
+        location: &PartitionLocation,
+        first_offset: u64,
+    ) -> Result<FilteredFrame, PassError> {
         let StoredBatch { first_offset: base_offset, batch: old, .. } = StoredBatch::from_frame(frame);
         let header = frame.header;
         if location.is_aborted(&old, base_offset) {
-            return Ok(Filtered { header, base_offset, batch: Batch::empty(), has_changed: true, tombstones_end: 0 });
+            return Ok(FilteredFrame {
+                header,
+                base_offset,
+                batch: Batch::empty(),
+                has_changed: true,
+                tombstones_end: 0,
+            });
         }
-        if self.scope == Scope::WithoutKeys {
-            return Ok(Filtered { header, base_offset, batch: old, has_changed: false, tombstones_end: 0 });
+        if self.scope == PassScope::WithoutKeys {
+            return Ok(FilteredFrame { header, base_offset, batch: old, has_changed: false, tombstones_end: 0 });
         }
 
         let mut tombstones_end = 0;
         let keep = |record: &Record<'_>| {
             let offset = base_offset + u64::from(record.offset_delta);
-            let verdict = if offset < first_offset { Verdict::Obsolete } else { self.verdict(record, offset) };
-            self.has_kept_tombstones |= verdict == Verdict::KeptTombstone;
-            if verdict == Verdict::ExpiredTombstone {
+            let verdict = if offset < first_offset { RecordVerdict::Obsolete } else { self.verdict(record, offset) };
+            self.has_kept_tombstones |= verdict == RecordVerdict::KeptTombstone;
+            if verdict == RecordVerdict::ExpiredTombstone {
                 tombstones_end = offset + 1;
             }
-            matches!(verdict, Verdict::Kept | Verdict::KeptTombstone)
+            matches!(verdict, RecordVerdict::Kept | RecordVerdict::KeptTombstone)
         };
 
         let batch =
             old.filter(PAYLOAD_BYTES_MAX, keep).map_err(|error| PassError::Batch { offset: base_offset, error })?;
         let has_changed = batch.count() != old.count();
-        Ok(Filtered { header, base_offset, batch, has_changed, tombstones_end })
+        Ok(FilteredFrame { header, base_offset, batch, has_changed, tombstones_end })
     }
 
-    fn verdict(&self, record: &Record<'_>, offset: u64) -> Verdict {
-        let Some(key) = record.key else { return Verdict::Kept };
-        if self.newest.has_newer(key, offset) {
-            return Verdict::Obsolete;
+    fn verdict(&self, record: &Record<'_>, offset: u64) -> RecordVerdict {
+        let Some(key) = record.key else { return RecordVerdict::Kept };
+        if self.newest_offsets.has_newer(key, offset) {
+            return RecordVerdict::Obsolete;
         }
 
         // The last record stays even if it is a tombstone, so that Kafka consumers reach the end of the partition.
         if record.value.is_some() || offset + 1 >= self.map_end {
-            return Verdict::Kept;
+            return RecordVerdict::Kept;
         }
-        if offset < self.plan.expired_end { Verdict::ExpiredTombstone } else { Verdict::KeptTombstone }
+        if offset < self.plan.expired_end { RecordVerdict::ExpiredTombstone } else { RecordVerdict::KeptTombstone }
     }
 }

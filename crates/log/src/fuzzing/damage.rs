@@ -1,23 +1,23 @@
 //! Fuzz target: damages some bytes of a sound log, and checks that the log notices it.
 
 use super::Input;
-use super::reopen::{check_opens, dir, disk_of, files, tiny};
-use crate::Value;
+use super::reopen::{check_opens, dir, disk_of, files, tiny_config};
+use crate::StoredValue;
 use crate::config::Config;
 use crate::open::open;
 use bytes::Bytes;
 use seedlog_runtime::disk::{Disk, SimDisk};
 use seedlog_state::Command;
-use seedlog_state::entry::{Append, Entry, EntryId, Kind};
+use seedlog_state::entry::{Append, Entry, EntryId, EntryKind};
 use std::sync::{Arc, OnceLock};
 
 /// Two sound logs. The second one was also truncated and purged.
-static LOGS: OnceLock<[Log; 2]> = OnceLock::new();
+static LOGS: OnceLock<[SampleLog; 2]> = OnceLock::new();
 
-struct Log {
+struct SampleLog {
     files: Vec<(String, Vec<u8>)>,
     entries: Vec<Entry>,
-    records: Vec<Value>,
+    records: Vec<StoredValue>,
     /// The newest store, and the position of the seal at its end.
     seal: (String, usize),
 }
@@ -34,16 +34,17 @@ struct Log {
 pub fn damage(input: &[u8]) -> bool {
     let mut input = Input::new(input);
     let flags = input.u8();
-    let log = &LOGS.get_or_init(|| [log(false), log(true)])[usize::from(flags & 1)];
-    let mut changes = Changes { files: log.files.clone(), seal: log.seal.clone(), flips: 0, bursts: 0, complete: true };
+    let log = &LOGS.get_or_init(|| [build_log(false), build_log(true)])[usize::from(flags & 1)];
+    let mut changes =
+        DamagedFiles { files: log.files.clone(), seal: log.seal.clone(), flips: 0, bursts: 0, is_detectable: true };
     while !input.is_empty() && changes.files.len() > 1 {
-        changes.change(&mut input);
+        changes.apply_damage(&mut input);
     }
     let disk = disk_of(changes.files.iter().map(|(name, bytes)| (name.as_str(), bytes.as_slice())));
-    let whole = flags & 2 == 0;
-    let start_check_bytes_max = if whole { u64::MAX } else { 0 };
+    let checks_all = flags & 2 == 0;
+    let start_check_bytes_max = if checks_all { u64::MAX } else { 0 };
     let power_loss = (flags & 8 != 0).then_some(flags.into());
-    let Some(contents) = check_opens(&disk, &Config { start_check_bytes_max, ..tiny() }, power_loss) else {
+    let Some(contents) = check_opens(&disk, &Config { start_check_bytes_max, ..tiny_config() }, power_loss) else {
         return false;
     };
     for entry in contents.entries.iter().flatten() {
@@ -52,26 +53,26 @@ pub fn damage(input: &[u8]) -> bool {
     for record in contents.records.iter().flatten() {
         assert!(log.records.contains(record), "served, and never appended: {record:?}");
     }
-    if changes.complete {
+    if changes.is_detectable {
         assert_eq!((contents.entries.len(), contents.records.len()), (log.entries.len(), log.records.len()));
     }
-    if changes.complete && whole {
+    if changes.is_detectable && checks_all {
         assert!(contents.entries.iter().all(Option::is_some) && contents.records.iter().all(Option::is_some));
     }
     true
 }
 
-struct Changes {
+struct DamagedFiles {
     files: Vec<(String, Vec<u8>)>,
     seal: (String, usize),
     flips: u32,
     bursts: u32,
     /// True while the log must detect every change that was made so far.
-    complete: bool,
+    is_detectable: bool,
 }
 
-impl Changes {
-    fn change(&mut self, input: &mut Input<'_>) {
+impl DamagedFiles {
+    fn apply_damage(&mut self, input: &mut Input<'_>) {
         let at = input.below(self.files.len());
         let what = input.u8() % 16;
         let (name, bytes) = &mut self.files[at];
@@ -121,18 +122,18 @@ impl Changes {
             }
             14 => {
                 bytes.truncate(position);
-                self.complete = false;
+                self.is_detectable = false;
                 return;
             }
             15 => {
                 self.files.remove(at);
-                self.complete = false;
+                self.is_detectable = false;
                 return;
             }
             _ => return,
         };
         if *name == self.seal.0 && changed.end > self.seal.1 {
-            self.complete = false;
+            self.is_detectable = false;
         }
     }
 }
@@ -142,9 +143,9 @@ fn replace(bytes: &mut [u8], position: usize, new: &[u8]) {
     bytes[position..end].copy_from_slice(&new[..end - position]);
 }
 
-fn log(purged: bool) -> Log {
+fn build_log(purged: bool) -> SampleLog {
     let disk = SimDisk::new(1);
-    let mut opened = open(Arc::new(disk.clone()), &dir(), tiny()).expect("an empty disk");
+    let mut opened = open(Arc::new(disk.clone()), &dir(), tiny_config()).expect("an empty disk");
     let writer = &mut opened.writer;
     let mut append = |entries: Vec<Entry>| {
         for batch in entries.chunk_by(|one, other| one.time_ms == other.time_ms) {
@@ -160,12 +161,12 @@ fn log(purged: bool) -> Log {
     let records = |term, index: u64| {
         let record = |at: u64| Bytes::from(vec![b'a' + (index % 26) as u8; (index * 37 + at * 11) as usize % 150]);
         let records: Vec<_> = (0..1 + index % 3).map(record).collect();
-        entry(term, index, Kind::Records, Append::from(records).encode())
+        entry(term, index, EntryKind::Records, Append::from(records).encode())
     };
-    append(vec![entry(1, 0, Kind::Membership, "members".into()), entry(1, 1, Kind::Blank, Bytes::new())]);
+    append(vec![entry(1, 0, EntryKind::Membership, "members".into()), entry(1, 1, EntryKind::Blank, Bytes::new())]);
     append((2..20).map(|index| records(1, index)).collect());
     if purged {
-        append(vec![entry(1, 20, Kind::Command, Command::Trim(vec![(0, 12)]).encode())]);
+        append(vec![entry(1, 20, EntryKind::Command, Command::Trim(vec![(0, 12)]).encode())]);
         append(vec![records(1, 21), records(1, 22)]);
         opened.writer.truncate_from(22).expect("nothing of it is committed");
         let rest: Vec<_> = (22..30).map(|index| records(2, index)).collect();
@@ -185,7 +186,7 @@ fn log(purged: bool) -> Log {
     let table = reader.segments.table();
     let before = reader.segments.checkpoint(&table, table.segments.len() - 1).expect("it is sound");
     let seal = table.active.scan(&before).expect("it can be read").last_batch.expect("the seal").position;
-    assert!(reader.segments() > 3 && records.len() > 10);
+    assert!(reader.segment_count() > 3 && records.len() > 10);
     disk.sync_dir(&dir()).expect("no fault is injected");
-    Log { files: files(&disk), entries, records, seal: (store, seal as usize) }
+    SampleLog { files: files(&disk), entries, records, seal: (store, seal as usize) }
 }

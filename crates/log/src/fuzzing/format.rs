@@ -3,11 +3,11 @@
 use super::Input;
 use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader, STORE_HEADER_BYTES,
-    StoreHeader, crc_in_place, crc32c, padded,
+    StoreHeader, crc32c, header_crc, padded,
 };
 use crate::{Identity, put_frame, take_frames};
 use bytes::{Bytes, BytesMut};
-use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 
 /// Decodes the bytes as headers and frames: as they are, with corrected magics and checksums, and as the payload of a
 /// frame. Whatever decodes must encode to the same bytes, and a truncation or a flipped bit must be noticed.
@@ -22,12 +22,12 @@ pub fn format(input: &[u8]) {
     let cut = input.u16().into();
     let bit = input.u16().into();
     let bytes = input.rest();
-    as_they_are(bytes, salt, position);
+    check_decoders(bytes, salt, position);
 
-    let (store, batch, frame) = repaired(bytes, salt, position);
-    as_they_are(&store, salt, position);
-    as_they_are(&batch, salt, position);
-    as_they_are(&frame, salt, position);
+    let (store, batch, frame) = with_valid_checksums(bytes, salt, position);
+    check_decoders(&store, salt, position);
+    check_decoders(&batch, salt, position);
+    check_decoders(&frame, salt, position);
     assert!(StoreHeader::decode(&store).is_some());
     if let Some(header) = BatchHeader::decode(&batch, salt, position) {
         // Each byte of the header has a meaning.
@@ -36,11 +36,11 @@ pub fn format(input: &[u8]) {
     if let Some(header) = FrameHeader::decode(&frame, salt, position) {
         let again = header.encode(salt, position);
         assert_eq!((again[..2].to_vec(), &again[4..60]), (frame[..2].to_vec(), &frame[4..60]));
-        whole_frame(header, bytes.get(FRAME_HEADER_BYTES..).unwrap_or_default(), salt, position, cut, bit);
+        check_whole_frame(header, bytes.get(FRAME_HEADER_BYTES..).unwrap_or_default(), salt, position, cut, bit);
     }
 }
 
-fn as_they_are(bytes: &[u8], salt: u64, position: u64) {
+fn check_decoders(bytes: &[u8], salt: u64, position: u64) {
     if let Some(header) = StoreHeader::decode(bytes) {
         assert_eq!(StoreHeader::decode(&header.encode()), Some(header));
         // The bytes after the owner have no meaning yet.
@@ -64,7 +64,7 @@ fn as_they_are(bytes: &[u8], salt: u64, position: u64) {
     }
 }
 
-fn whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cut: usize, bit: usize) {
+fn check_whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cut: usize, bit: usize) {
     let header = FrameHeader { payload_length: payload.len() as u32, payload_crc: crc32c(payload), ..header };
     let mut bytes = header.encode(salt, position).to_vec();
     bytes.extend_from_slice(payload);
@@ -73,7 +73,7 @@ fn whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cu
     let frame = read(&bytes, position).expect("it was written just now");
     assert_eq!((frame.header, &frame.payload[..]), (header, payload));
     assert_eq!(frame.clone().into_entry().payload.into_bytes(), frame.payload);
-    in_a_backup(frame.into_entry(), cut);
+    check_backup_frames(frame.into_entry(), cut);
 
     let cut = cut % bytes.len();
     assert!(matches!(read(&bytes[..cut], position), Err(FrameFault::Short(needed)) if needed > cut));
@@ -86,7 +86,7 @@ fn whole_frame(header: FrameHeader, payload: &[u8], salt: u64, position: u64, cu
 }
 
 /// The frames of a backup chunk decode only if the last one is complete.
-fn in_a_backup(entry: Entry, cut: usize) {
+fn check_backup_frames(entry: Entry, cut: usize) {
     let mut frames = BytesMut::new();
     put_frame(&mut frames, &entry);
     let frame_bytes = frames.len();
@@ -99,7 +99,7 @@ fn in_a_backup(entry: Entry, cut: usize) {
 }
 
 /// The bytes as each of the three headers, with correct magic and checksum.
-fn repaired(bytes: &[u8], salt: u64, position: u64) -> (Vec<u8>, Vec<u8>, Vec<u8>) {
+fn with_valid_checksums(bytes: &[u8], salt: u64, position: u64) -> (Vec<u8>, Vec<u8>, Vec<u8>) {
     let padded_to = |length: usize| {
         let mut header = bytes[..length.min(bytes.len())].to_vec();
         header.resize(length, 0);
@@ -114,18 +114,18 @@ fn repaired(bytes: &[u8], salt: u64, position: u64) -> (Vec<u8>, Vec<u8>, Vec<u8
     let mut batch = padded_to(BATCH_HEADER_BYTES);
     let any = BatchHeader { length: 0, number: 0, committed: None, first_index: 0, count: 0 };
     batch[..4].copy_from_slice(&any.encode(salt, position)[..4]);
-    let crc = crc_in_place(&batch[..36], salt, position);
+    let crc = header_crc(&batch[..36], salt, position);
     batch[36..].copy_from_slice(&crc.to_le_bytes());
 
     let mut frame = padded_to(FRAME_HEADER_BYTES);
     frame[0] = BLANK.encode(salt, position)[0];
-    let crc = crc_in_place(&frame[..60], salt, position);
+    let crc = header_crc(&frame[..60], salt, position);
     frame[60..].copy_from_slice(&crc.to_le_bytes());
     (store, batch, frame)
 }
 
 const BLANK: FrameHeader = FrameHeader {
-    kind: Kind::Blank,
+    kind: EntryKind::Blank,
     payload_length: 0,
     id: EntryId { term: 0, index: 0 },
     placement: seedlog_state::topics::Placement::NONE,

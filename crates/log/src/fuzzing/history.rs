@@ -1,4 +1,5 @@
-//! A short log that has each command, and fills each section of the checkpoint.
+//! Builds a short log that uses every command and fills every section of the checkpoint. `samples.rs` turns it into the
+//! fuzzer's seed inputs.
 
 use bytes::Bytes;
 use seedlog_records::{Batch, ProducerSequence};
@@ -6,12 +7,12 @@ use seedlog_state::access::{
     AccessChange, AccessUpdate, Binding, Credential, Mechanism, Operation, Principal, ResourceType, Secret,
 };
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::cleaner::{Compacted, PassEnd, Relocation};
-use seedlog_state::entry::{Append, Conditions, Entry, EntryId, Kind};
-use seedlog_state::groups::{Committed, Committer, Generation, GroupChange, GroupMember, TransactionOffsets};
+use seedlog_state::cleaner::{CompactionSummary, PassEnd, Relocation};
+use seedlog_state::entry::{Append, Conditions, Entry, EntryId, EntryKind};
+use seedlog_state::groups::{Committer, Generation, GroupChange, GroupMember, GroupOffset, TransactionOffsets};
 use seedlog_state::settings::{ConfigKey, Retention, TopicChange};
 use seedlog_state::topics::PartitionId;
-use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange, TransactionProgress};
+use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding, TransactionProgress};
 use seedlog_state::{Command, FeatureLevel, Outcome};
 
 /// The id of the compacted topic, and of its only partition.
@@ -19,11 +20,11 @@ const COMPACTED: PartitionId = 3;
 
 #[derive(Default)]
 pub struct History {
-    pub steps: Vec<Step>,
+    pub steps: Vec<HistoryStep>,
     pub end: Checkpoint,
 }
 
-pub struct Step {
+pub struct HistoryStep {
     pub before: Checkpoint,
     pub entry: Entry,
 }
@@ -31,7 +32,7 @@ pub struct Step {
 impl History {
     pub fn of_all_commands() -> History {
         let mut history = History::default();
-        history.apply(Kind::Membership, "members".into());
+        history.apply(EntryKind::Membership, "members".into());
         history.lead();
         history.mirror();
         history.compact();
@@ -42,24 +43,24 @@ impl History {
         history
     }
 
-    /// A refused entry would not lead the fuzzer to the code behind the checks.
-    fn apply(&mut self, kind: Kind, payload: Bytes) -> Outcome {
+    /// Appends an entry. Panics if it is refused, because it would then not lead the fuzzer past the checks.
+    fn apply(&mut self, kind: EntryKind, payload: Bytes) -> Outcome {
         let before = self.end.clone();
         let id = EntryId { term: 1, index: before.next_index() };
         let entry = Entry { id, kind, time_ms: 9, payload: payload.into() };
         let outcome = self.end.apply(&entry).expect("written just now");
         assert!(!matches!(outcome, Outcome::Refused(_)), "entry {id}: {outcome:?}");
-        self.steps.push(Step { before, entry });
+        self.steps.push(HistoryStep { before, entry });
         outcome
     }
 
     fn run(&mut self, command: Command) -> Outcome {
-        self.apply(Kind::Command, command.encode())
+        self.apply(EntryKind::Command, command.encode())
     }
 
     fn append(&mut self, partition: PartitionId, batch: Batch) {
         let conditions = Conditions { any_start: true, ..Conditions::default() };
-        self.apply(Kind::Records, Append { partition, conditions, gap: 0, batch }.encode());
+        self.apply(EntryKind::Records, Append { partition, conditions, gap: 0, batch }.encode());
     }
 
     fn lead(&mut self) {
@@ -88,7 +89,7 @@ impl History {
         let conditions =
             Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror_claim: Some(1), any_start: true };
         let batch = Batch::from_iter(["", "one", "two"]).filter(0, |record| record.offset_delta != 1).unwrap();
-        self.apply(Kind::Records, Append { partition: 2, conditions, gap: 2, batch }.encode());
+        self.apply(EntryKind::Records, Append { partition: 2, conditions, gap: 2, batch }.encode());
     }
 
     fn compact(&mut self) {
@@ -110,10 +111,14 @@ impl History {
             bytes,
             rows: vec![(0, 0)],
             revision: partition.compaction.revision,
-            compacted: Some(Compacted { removed_bytes, pass_end: Some(pass_end), ..Compacted::default() }),
+            compacted: Some(CompactionSummary {
+                removed_bytes,
+                pass_end: Some(pass_end),
+                ..CompactionSummary::default()
+            }),
             ..Relocation::default()
         });
-        self.apply(Kind::Command, [&command.encode()[..], &frames].concat().into());
+        self.apply(EntryKind::Command, [&command.encode()[..], &frames].concat().into());
     }
 
     fn rebalance(&mut self) {
@@ -123,7 +128,7 @@ impl History {
         let changes = [
             GroupChange::BeginGeneration(generation),
             GroupChange::Assign { generation: 1, assignments: vec![vec![1]] },
-            GroupChange::CommitOffsets { by, offsets: [(COMPACTED, Some(Committed::default()))].into() },
+            GroupChange::CommitOffsets { by, offsets: [(COMPACTED, Some(GroupOffset::default()))].into() },
             GroupChange::ReplaceMember { generation: 1, old_id: "a".into(), member: member("b") },
             GroupChange::RemoveMembers { generation: 1, ids: vec!["b".into()] },
         ];
@@ -163,7 +168,7 @@ impl History {
 
     /// Leaves a committed, an aborted, an expired and an open transaction.
     fn transact(&mut self) {
-        for ending in [Ending::Commit, Ending::Abort] {
+        for ending in [TransactionEnding::Commit, TransactionEnding::Abort] {
             let TransactionProgress { producer, turns, .. } = self.open_transaction("x");
             self.change_transaction("x", TransactionChange::End { producer, turn: turns.end, ending });
         }
@@ -184,7 +189,7 @@ impl History {
 
         let ProducerEpoch { id, epoch } = producer;
         self.append(COMPACTED, Batch::from_iter(["x"]).in_transaction(ProducerSequence { id, epoch, sequence: 0 }));
-        let offsets = [(COMPACTED, Committed::default())].into();
+        let offsets = [(COMPACTED, GroupOffset::default())].into();
         let offsets = TransactionOffsets { group: "h".into(), by: None, offsets };
         self.change_transaction(name, TransactionChange::Offsets { producer, turn: turns.offsets, offsets })
     }

@@ -1,6 +1,6 @@
 //! Reads the fuzzer's input as numbers and byte strings.
 
-use seedlog_state::entry::Kind;
+use seedlog_state::entry::EntryKind;
 
 /// At the end of the input, all numbers are 0 and all byte strings are empty.
 pub struct Input<'a>(&'a [u8]);
@@ -46,8 +46,8 @@ impl<'a> Input<'a> {
         usize::from(self.u16()) % end
     }
 
-    pub fn kind(&mut self) -> Kind {
-        Kind::from_u8(1 + self.u8() % 4).expect("1 to 4")
+    pub fn kind(&mut self) -> EntryKind {
+        EntryKind::from_u8(1 + self.u8() % 4).expect("1 to 4")
     }
 
     /// Usually `right`; sometimes a neighbour of `right`, or any number.

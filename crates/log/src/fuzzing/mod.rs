@@ -24,18 +24,18 @@ pub use store::store;
 use crate::segment::format::NUMBER_MAX;
 use bytes::Bytes;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Append, Entry, EntryId, Kind};
+use seedlog_state::entry::{Append, Entry, EntryId, EntryKind};
 use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigKey, Settings, TopicChange};
 use seedlog_state::{Command, FeatureLevel};
 
 /// More entries and records than any input contains.
-const FOLDED_MAX: u64 = 1 << 40;
+const COUNTER_HEADROOM: u64 = 1 << 40;
 
 /// Decodes the payload of an entry. `decode` and `inspect` must agree, and the result must encode to the same bytes.
 /// A text is also tried as the value of each topic setting.
 pub fn payloads(payload: &[u8]) {
     if let Ok(text) = str::from_utf8(payload) {
-        setting_values(text);
+        check_setting_values(text);
     }
 
     let payload = Bytes::copy_from_slice(payload);
@@ -54,7 +54,7 @@ pub fn payloads(payload: &[u8]) {
 }
 
 /// A client can send back the value that it reads, and only `cleanup.policy` can disable compaction.
-fn setting_values(text: &str) {
+fn check_setting_values(text: &str) {
     for &key in ConfigKey::ALL {
         let value_type = key.definition().value_type;
         let Some(value) = value_type.normalize(text) else { continue };
@@ -79,7 +79,7 @@ pub fn checkpoint(input: &[u8]) {
     let length = input.u16().into();
     let Ok(mut checkpoint) = Checkpoint::decode_unchecked(input.take(length)) else { return };
     round_trip(&checkpoint, &mut input);
-    if largest_number(&checkpoint) > NUMBER_MAX - FOLDED_MAX {
+    if largest_number(&checkpoint) > NUMBER_MAX - COUNTER_HEADROOM {
         return;
     }
     while !input.is_empty() {
@@ -111,7 +111,7 @@ pub fn checkpoint(input: &[u8]) {
                 round_trip(&checkpoint, &mut input);
             }
             Err(_) => {
-                assert!(matches!(kind, Kind::Records | Kind::Command));
+                assert!(matches!(kind, EntryKind::Records | EntryKind::Command));
                 assert_eq!(checkpoint, before);
             }
         }

@@ -1,16 +1,17 @@
-//! Opens a log several times and checks what must hold each time.
+//! The checks that the fuzz targets `store` and `damage` share: recovery must either refuse a log without changing it,
+//! or serve the same content after each restart.
 
-use crate::check::Torn;
+use crate::check::TornTail;
 use crate::config::Config;
 use crate::error::{OpenError, ReadError};
-use crate::open::{Opened, open};
+use crate::open::{OpenedLog, open};
 use crate::segment::format::NUMBER_MAX;
 use crate::verify::verify;
-use crate::{Identity, Recovered, Value};
+use crate::{Identity, RecoverySummary, StoredValue};
 use bytes::Bytes;
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Append, Entry, EntryId, Kind};
+use seedlog_state::entry::{Append, Entry, EntryId, EntryKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ pub fn dir() -> PathBuf {
 }
 
 /// Settings with segments of a few entries.
-pub fn tiny() -> Config {
+pub fn tiny_config() -> Config {
     Config {
         segment_bytes_max: 700,
         index_rows_max: 6,
@@ -56,18 +57,18 @@ pub fn disk_of<'a>(files: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> SimD
 
 /// The readable content of a log. Damaged entries and records are `None`.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Contents {
+pub struct LogContents {
     pub entries: Vec<Option<Entry>>,
     /// From the first record that a store contains.
-    pub records: Vec<Option<Value>>,
-    pub recovered: Recovered,
+    pub records: Vec<Option<StoredValue>>,
+    pub recovered: RecoverySummary,
 }
 
 /// Opens and reads the log, then again after a crash or a power loss, and once more after an append. The content must
 /// stay the same. Returns `None` if the log refuses to open. Then nothing may have changed, and `verify` must report
 /// damage.
-pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> Option<Contents> {
-    let whole = config.start_check_bytes_max == u64::MAX;
+pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> Option<LogContents> {
+    let checks_all = config.start_check_bytes_max == u64::MAX;
     let files = contents(disk);
     let report = match verify(disk, &dir()) {
         // The bytes say that a newer version wrote them.
@@ -92,8 +93,8 @@ pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> 
         }
         Err(other) => panic!("{other}"),
     };
-    let before = read_all(&opened, whole);
-    if whole {
+    let before = read_all(&opened, checks_all);
+    if checks_all {
         // Recovery repairs only damaged states.
         let rewritten = opened.recovered.rewritten_states.iter().map(|(path, _)| path);
         assert!(report.damaged_files.iter().map(|(path, _)| path).eq(rewritten), "{report:?}");
@@ -105,30 +106,30 @@ pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> 
 
     let mut again = match reopen(disk, config) {
         // Without the committed index from the scan for a lost state, this start reads further back than the first one.
-        Err(OpenError::Damaged(_)) if !whole && !report.damage.is_empty() => return Some(before),
+        Err(OpenError::Damaged(_)) if !checks_all && !report.damage.is_empty() => return Some(before),
         again => again.expect("it was open just now"),
     };
     // A batch header without its frames remains a torn tail until the next write.
     let torn = again.recovered.torn.clone();
-    let place = |torn: &Option<Torn>| torn.as_ref().map(|torn| (torn.file.clone(), torn.position));
+    let place = |torn: &Option<TornTail>| torn.as_ref().map(|torn| (torn.file.clone(), torn.position));
     assert!(torn.is_none() || place(&torn) == place(&before.recovered.torn), "{torn:?}");
-    let mut recovered = Recovered { torn, rewritten_states: Vec::new(), ..before.recovered.clone() };
-    if !whole {
+    let mut recovered = RecoverySummary { torn, rewritten_states: Vec::new(), ..before.recovered.clone() };
+    if !checks_all {
         // The first start may have scanned more segments to compute a missing state, and so found a higher committed
         // index. The second start then reads an older state, which may be damaged.
         recovered.rewritten_states = again.recovered.rewritten_states.clone();
         recovered.committed = again.recovered.committed;
         recovered.checkpoint = again.recovered.checkpoint.clone();
     }
-    let kept = Contents { recovered, ..before };
-    assert_eq!(read_all(&again, whole), kept);
-    if whole {
+    let kept = LogContents { recovered, ..before };
+    assert_eq!(read_all(&again, checks_all), kept);
+    if checks_all {
         let report = verify(disk, &dir()).expect("every byte can be read");
         assert!(report.is_sound() && report.torn == again.recovered.torn, "open, and damaged: {report:?}");
     }
     if again.writer.next_batch + 2 > NUMBER_MAX {
         // The next start would refuse batch numbers this high. No real log reaches them.
-        return Some(Contents { recovered: before.recovered, ..kept });
+        return Some(LogContents { recovered: before.recovered, ..kept });
     }
     let entry = next_entry(&again);
     again.writer.write(std::slice::from_ref(&entry)).expect("no fault is injected");
@@ -137,16 +138,16 @@ pub fn check_opens(disk: &SimDisk, config: &Config, power_loss: Option<u64>) -> 
     drop(again);
     crash(disk, power_loss);
 
-    let longer = read_all(&reopen(disk, config).expect("it was open just now"), whole);
+    let longer = read_all(&reopen(disk, config).expect("it was open just now"), checks_all);
     assert_eq!(longer.entries[..kept.entries.len()], kept.entries);
     assert_eq!(longer.records[..kept.records.len()], kept.records);
     assert_eq!(longer.recovered.torn, None);
     let last = longer.entries.last().expect("just appended").as_ref().expect("it is sound");
     assert_eq!((last.id, &last.payload), (entry.id, &entry.payload));
-    Some(Contents { recovered: before.recovered, ..kept })
+    Some(LogContents { recovered: before.recovered, ..kept })
 }
 
-fn reopen(disk: &SimDisk, config: &Config) -> Result<Opened, OpenError> {
+fn reopen(disk: &SimDisk, config: &Config) -> Result<OpenedLog, OpenError> {
     open(Arc::new(disk.clone()), &dir(), config.clone())
 }
 
@@ -158,19 +159,19 @@ fn contents(disk: &SimDisk) -> Vec<(PathBuf, Option<Vec<u8>>)> {
     disk.paths().into_iter().map(|path| (path.clone(), disk.cached_bytes(&path))).collect()
 }
 
-fn next_entry(opened: &Opened) -> Entry {
+fn next_entry(opened: &OpenedLog) -> Entry {
     let last = opened.writer.last().unwrap_or_default();
     let id = EntryId { term: last.term, index: opened.reader.next_index() };
     let payload = Append::from(vec![Bytes::from_static(b"one more")]).encode().into();
-    Entry { id, kind: Kind::Records, time_ms: 0, payload }
+    Entry { id, kind: EntryKind::Records, time_ms: 0, payload }
 }
 
-/// `whole` means that recovery checked all segments, so no read may find damage.
-fn read_all(opened: &Opened, whole: bool) -> Contents {
-    let Opened { writer, reader, recovered } = opened;
+/// `checks_all` means that recovery checked all segments, so no read may find damage.
+fn read_all(opened: &OpenedLog, checks_all: bool) -> LogContents {
+    let OpenedLog { writer, reader, recovered } = opened;
     let checkpoint: &Checkpoint = &writer.checkpoint;
     let tolerate = |error: ReadError| match error {
-        ReadError::Damaged(_) if !whole => (),
+        ReadError::Damaged(_) if !checks_all => (),
         other => panic!("{other}"),
     };
     let first_index = reader.first_index();
@@ -186,7 +187,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
             None
         }
     };
-    let entries: Vec<_> = if whole {
+    let entries: Vec<_> = if checks_all {
         let all = reader.entries(first_index, next_index, usize::MAX).expect("all was checked");
         assert_eq!(all.len() as u64, next_index - first_index);
         let some = all.len() / 2;
@@ -206,7 +207,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
     let first_offset = if has_gap { checkpoint.state.default_partition().first_offset } else { first_offset };
     let record = |offset| match reader.values(0, offset, end_offset, 1, usize::MAX) {
         Ok(records) => {
-            assert!(!whole || records.len() == 1, "record {offset} of {first_offset}..{end_offset}");
+            assert!(!checks_all || records.len() == 1, "record {offset} of {first_offset}..{end_offset}");
             records.into_iter().next().inspect(|record| assert_eq!(record.offset, offset))
         }
         Err(error) => {
@@ -214,7 +215,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
             None
         }
     };
-    let records: Vec<_> = if whole {
+    let records: Vec<_> = if checks_all {
         let all = reader.values(0, first_offset, end_offset, usize::MAX, usize::MAX).expect("all was checked");
         assert_eq!(all.len() as u64, end_offset - first_offset);
         let some = all.len() / 2;
@@ -232,7 +233,7 @@ fn read_all(opened: &Opened, whole: bool) -> Contents {
         (first_offset..end_offset).take(RECORDS_MAX).map(record).collect()
     };
     assert!(recovered.committed <= recovered.last && recovered.checkpoint.last <= recovered.committed);
-    Contents { entries, records, recovered: recovered.clone() }
+    LogContents { entries, records, recovered: recovered.clone() }
 }
 
 /// The names and contents of the log's files.

@@ -1,10 +1,10 @@
-//! The first inputs for the fuzzer, made with the encoders of the product.
+//! Valid seed inputs for the fuzzer. The documentation of each target describes the layout of its input.
 
-use super::history::{History, Step};
+use super::history::{History, HistoryStep};
 use super::reopen::{OWNER, SALT};
 use crate::segment::format::{BatchHeader, FrameHeader, StoreHeader, crc32c};
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::topics::Placement;
 
 /// Pairs of fuzz target and input.
@@ -20,8 +20,8 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 /// An input for [`super::checkpoint`].
-fn checkpoint_and_entry(Step { before, entry }: &Step) -> Vec<u8> {
-    let mut input = sized(&[], &before.encode());
+fn checkpoint_and_entry(HistoryStep { before, entry }: &HistoryStep) -> Vec<u8> {
+    let mut input = with_length_prefix(&[], &before.encode());
     input.extend([0, 0, entry.kind as u8 - 1]);
     input.extend(entry.time_ms.to_le_bytes());
     input.push(entry.payload.len().try_into().expect("the payloads are short"));
@@ -34,7 +34,7 @@ fn headers() -> Vec<Vec<u8>> {
     let payload = b"payload";
     let batch = BatchHeader { length: 72, number: 3, committed: Some(4), first_index: 5, count: 1 };
     let frame = FrameHeader {
-        kind: Kind::Membership,
+        kind: EntryKind::Membership,
         payload_length: payload.len() as u32,
         id: EntryId { term: 2, index: 5 },
         placement: Placement::NONE,
@@ -64,7 +64,7 @@ fn scripts(checkpoint: &Checkpoint) -> Vec<Vec<u8>> {
         [&[0][..], &one].concat(),
         [&[2][..], &two].concat(),
         [&[8][..], &two, &[0, 4, 0], b"torn"].concat(),
-        [&sized(&[1], &checkpoint.encode())[..], &two].concat(),
+        [&with_length_prefix(&[1], &checkpoint.encode())[..], &two].concat(),
     ]
 }
 
@@ -80,6 +80,6 @@ fn changes() -> Vec<Vec<u8>> {
     ]
 }
 
-fn sized(before: &[u8], bytes: &[u8]) -> Vec<u8> {
+fn with_length_prefix(before: &[u8], bytes: &[u8]) -> Vec<u8> {
     [before, &(bytes.len() as u16).to_le_bytes(), bytes].concat()
 }

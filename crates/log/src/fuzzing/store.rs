@@ -1,7 +1,7 @@
 //! Fuzz target: opens a log with made-up content and correct checksums.
 
 use super::Input;
-use super::reopen::{OWNER, SALT, check_opens, disk_of, tiny};
+use super::reopen::{OWNER, SALT, check_opens, disk_of, tiny_config};
 use crate::atomic_file;
 use crate::config::Config;
 use crate::purge::START_MAGIC;
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use seedlog_records::{Batch, ProducerSequence};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Append, Conditions, Decoded, Entry, EntryId, Kind};
+use seedlog_state::entry::{Append, Conditions, DecodedPayload, Entry, EntryId, EntryKind};
 use seedlog_state::settings::TopicChange;
 use seedlog_state::topics::Placement;
 use seedlog_state::{Command, FeatureLevel};
@@ -19,8 +19,8 @@ use std::path::Path;
 
 const BYTES_MAX: usize = 64 << 10;
 const SEGMENTS_MAX: usize = 5;
-/// No script reaches this number, and the numbers after it leave enough distance to [`NUMBER_MAX`].
-const FAR: u64 = NUMBER_MAX - (1 << 20);
+/// The limit for the counters in the first checkpoint. It is low enough that no script can reach [`NUMBER_MAX`].
+const INITIAL_NUMBER_MAX: u64 = NUMBER_MAX - (1 << 20);
 
 /// Runs a script that writes batches and frames. Most of their fields are right, some are changed by the fuzzer, and
 /// some bytes are random. Then opens the log several times: the log must refuse to open, or keep its content. Returns
@@ -37,7 +37,8 @@ pub fn store(input: &[u8]) -> bool {
     if flags & 1 != 0 {
         let length = input.u16().into();
         let checkpoint = Checkpoint::decode_unchecked(input.take(length)).ok();
-        script.checkpoint = checkpoint.filter(|read| super::largest_number(read) < FAR).unwrap_or_default();
+        script.checkpoint =
+            checkpoint.filter(|read| super::largest_number(read) < INITIAL_NUMBER_MAX).unwrap_or_default();
     }
     let first_index = script.checkpoint.next_index();
     let start = if flags & 4 != 0 {
@@ -48,7 +49,7 @@ pub fn store(input: &[u8]) -> bool {
     };
     script.open_segment(first_index, true);
     while !input.is_empty() && script.bytes < BYTES_MAX {
-        script.operation(&mut input);
+        script.run_operation(&mut input);
     }
 
     let mut files: Vec<(String, Vec<u8>)> = Vec::new();
@@ -63,7 +64,7 @@ pub fn store(input: &[u8]) -> bool {
     let disk = disk_of(files.iter().map(|(name, bytes)| (name.as_str(), bytes.as_slice())));
     let start_check_bytes_max = if flags & 2 != 0 { 0 } else { u64::MAX };
     let power_loss = (flags & 8 != 0).then_some(flags.into());
-    check_opens(&disk, &Config { start_check_bytes_max, ..tiny() }, power_loss).is_some()
+    check_opens(&disk, &Config { start_check_bytes_max, ..tiny_config() }, power_loss).is_some()
 }
 
 /// The bytes of a file that [`atomic_file::replace`] wrote.
@@ -108,7 +109,7 @@ impl Script {
         self.segments.last().expect("there is one").store.len() as u64
     }
 
-    fn operation(&mut self, input: &mut Input<'_>) {
+    fn run_operation(&mut self, input: &mut Input<'_>) {
         match input.u8() % 16 {
             0 => {
                 let length = input.u16().into();
@@ -119,12 +120,12 @@ impl Script {
                 let first_index = input.nudged(self.checkpoint.next_index());
                 self.open_segment(first_index, input.u8().is_multiple_of(4));
             }
-            3..=8 => self.batch(input),
-            _ => self.frame(input),
+            3..=8 => self.write_batch_header(input),
+            _ => self.write_frame(input),
         }
     }
 
-    fn batch(&mut self, input: &mut Input<'_>) {
+    fn write_batch_header(&mut self, input: &mut Input<'_>) {
         let number = input.nudged(self.batch.wrapping_add(1));
         let is_committed = input.u8() > 127;
         let last = self.checkpoint.last.map_or(0, |last| last.index);
@@ -140,7 +141,7 @@ impl Script {
         self.batch = number;
     }
 
-    fn frame(&mut self, input: &mut Input<'_>) {
+    fn write_frame(&mut self, input: &mut Input<'_>) {
         let entry = Entry {
             kind: input.kind(),
             id: EntryId {
@@ -182,13 +183,13 @@ impl Script {
     }
 }
 
-fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
+fn payload(kind: EntryKind, input: &mut Input<'_>) -> Bytes {
     let flags = input.u8();
     if flags & 15 == 15 {
         let length = input.u8().into();
         let payload = Bytes::copy_from_slice(input.take(length));
         // A node refuses entries of a later level before they reach its log.
-        if !Decoded::of(kind, &payload)
+        if !DecodedPayload::of(kind, &payload)
             .map(|decoded| decoded.level())
             .is_ok_and(|needed| needed > FeatureLevel::SUPPORTED)
         {
@@ -198,9 +199,9 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
     let id = u32::from(flags >> 6);
     let same = TopicChange::default();
     match kind {
-        Kind::Blank => Bytes::new(),
-        Kind::Membership => Bytes::copy_from_slice(&flags.to_le_bytes()),
-        Kind::Command => match (flags % 8, input.u8()) {
+        EntryKind::Blank => Bytes::new(),
+        EntryKind::Membership => Bytes::copy_from_slice(&flags.to_le_bytes()),
+        EntryKind::Command => match (flags % 8, input.u8()) {
             (0, offset) => Command::Trim(vec![(id, offset.into())]),
             (1, token) => {
                 Command::SetTopic { topic: id, change: TopicChange { fencing_token: Some(token.into()), ..same } }
@@ -213,7 +214,7 @@ fn payload(kind: Kind, input: &mut Input<'_>) -> Bytes {
             (_, ms) => Command::CountTime { term: 1, ms: ms.into() },
         }
         .encode(),
-        Kind::Records => {
+        EntryKind::Records => {
             let producer = (flags & 1 != 0).then(|| ProducerSequence {
                 id: u64::from(flags & 2),
                 epoch: u16::from(flags & 16),

@@ -3,7 +3,7 @@ use super::samples::samples;
 use super::{checkpoint, damage, format, payloads, store};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
-use seedlog_state::entry::Kind;
+use seedlog_state::entry::EntryKind;
 use seedlog_state::unknown_tag;
 
 fn run(target: &str, bytes: &[u8]) {
@@ -32,7 +32,7 @@ fn the_samples_hold_and_their_logs_open() {
 fn the_samples_hold_each_command() {
     let steps = History::of_all_commands().steps;
     for tag in (0..=u8::MAX).filter(|tag| unknown_tag(&[*tag]).is_none()) {
-        let has_sample = steps.iter().any(|step| step.entry.kind == Kind::Command && step.entry.payload[0] == tag);
+        let has_sample = steps.iter().any(|step| step.entry.kind == EntryKind::Command && step.entry.payload[0] == tag);
         assert!(has_sample, "history.rs lacks the command {tag}");
     }
 }

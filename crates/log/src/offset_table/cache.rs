@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The memory of a value's place in the cache.
+/// The estimated memory overhead of one cached value.
 const SLOT_BYTES: usize = 160;
 
 /// A cache with two generations. When the young one is full, it replaces the old one. A hit makes a value young again.
@@ -31,7 +31,7 @@ impl<K: Ord, V: Clone> Cache<K, V> {
         Some(self.insert(key, value, bytes))
     }
 
-    /// Returns the value.
+    /// Caches `value`, which takes `bytes` bytes of memory, and returns it.
     pub fn insert(&mut self, key: K, value: V, bytes: usize) -> V {
         if self.young_bytes >= self.bytes_max / 2 {
             self.old = std::mem::take(&mut self.young);

@@ -1,16 +1,18 @@
-//! The bytes of an offset table. All integers are little endian.
+//! The on-disk format of an offset table, which records where each partition ended before a segment. The rows are
+//! grouped into blocks, so a lookup reads only the directory and one block. All integers are little endian.
 //!
 //! ```text
 //! table:      | directory | block | block | .. |
-//! directory:  | rows u32 | next partition id u32 | first index u64 | recent from index u64 | CRC of the checkpoint u32 |
-//!             | for each block: its first partition id u32 | CRC u32 |
+//! directory:  | rows u32 | next partition id u32 | first index u64 | recent from index u64 |
+//!             | CRC of the checkpoint u32 | for each block: its first partition id u32 | CRC u32 |
 //! block:      | up to 64 rows, sorted by partition id | CRC u32 |
-//! row:        | partition id u32 | next offset u64 | appended bytes u64 | largest timestamp u64 | the same, recent u64 |
+//! row:        | partition id u32 | next offset u64 | appended bytes u64 | largest timestamp u64 |
+//!             | largest recent timestamp u64 |
 //! ```
 //! The checksums are CRC-32C. That of a block is combined with its number and with the directory's checksum, so a block
 //! from another place or another file does not pass.
 
-use super::row::{End, OffsetTable};
+use super::row::{OffsetTable, PartitionEnd};
 use crate::atomic_file::HEADER_BYTES as TABLE_POSITION;
 use bytes::{Buf as _, BufMut as _};
 use seedlog_runtime::disk::File;
@@ -23,7 +25,8 @@ const ROW_BYTES: usize = 36;
 const BLOCK_ROWS: usize = 64;
 const BLOCK_BYTES: usize = BLOCK_ROWS * ROW_BYTES + CRC_BYTES;
 
-/// The table of the segment that begins with the entry `first_index`, after the encoded `checkpoint`.
+/// Encodes the table of the segment that begins with the entry `first_index`. `checkpoint` is the encoded checkpoint
+/// that follows it in the file.
 pub(crate) fn encode(table: &OffsetTable, first_index: u64, checkpoint: &[u8]) -> Vec<u8> {
     let partitions: Vec<_> = table.topics.partitions().collect();
     let mut out = Vec::new();
@@ -68,7 +71,8 @@ fn read(file: &dyn File, position: usize, length: usize) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-pub(crate) struct Directory {
+/// The header of an offset table, with the first partition id of each block.
+pub(crate) struct TableDirectory {
     pub first_index: u64,
     rows: usize,
     next_id: PartitionId,
@@ -80,18 +84,18 @@ pub(crate) struct Directory {
 /// The rows of a block.
 pub(crate) struct Block(Vec<u8>);
 
-impl Directory {
+impl TableDirectory {
     /// Reads the directory of a `.state` file. `None` if it is damaged or cannot be read.
-    pub fn read(file: &dyn File) -> Option<Directory> {
+    pub fn read(file: &dyn File) -> Option<TableDirectory> {
         let rows = read(file, 0, size_of::<u32>())?.as_slice().get_u32_le() as usize;
         if rows as u64 * ROW_BYTES as u64 > file.len().ok()? {
             return None;
         }
-        Directory::decode(&read(file, 0, directory_bytes(rows))?)
+        TableDirectory::decode(&read(file, 0, directory_bytes(rows))?)
     }
 
     /// Decodes the directory at the start of `bytes`. `None` if it is damaged.
-    pub fn decode(bytes: &[u8]) -> Option<Directory> {
+    pub fn decode(bytes: &[u8]) -> Option<TableDirectory> {
         let rows = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
         let (covered, crc) = bytes.get(..directory_bytes(rows))?.split_last_chunk()?;
         let crc = u32::from_le_bytes(*crc);
@@ -100,7 +104,7 @@ impl Directory {
         }
 
         let mut fields = &covered[size_of::<u32>()..];
-        Some(Directory {
+        Some(TableDirectory {
             rows,
             next_id: fields.get_u32_le(),
             first_index: fields.get_u64_le(),
@@ -134,15 +138,15 @@ impl Directory {
         (crc == block_crc(&bytes, number, self.crc)).then_some(Block(bytes))
     }
 
-    /// `block` is the one that [`Directory::block_of`] names.
-    pub fn end(&self, block: &Block, partition: PartitionId) -> End {
+    /// Looks up the partition's row in `block`, which must be the block that [`TableDirectory::block_of`] returned.
+    pub fn end(&self, block: &Block, partition: PartitionId) -> PartitionEnd {
         let (rows, _) = block.0.as_chunks::<ROW_BYTES>();
         let partition_of = |row: &[u8; ROW_BYTES]| u32::from_le_bytes([row[0], row[1], row[2], row[3]]);
         let Ok(at) = rows.binary_search_by_key(&partition, partition_of) else {
-            return End::absent(partition, self.next_id);
+            return PartitionEnd::absent(partition, self.next_id);
         };
         let mut fields = &rows[at][size_of::<PartitionId>()..];
-        End {
+        PartitionEnd {
             next_offset: fields.get_u64_le(),
             appended_bytes: fields.get_u64_le(),
             timestamp_ms_max: fields.get_u64_le(),

@@ -1,20 +1,21 @@
-//! Looks up the rows of offset tables, in memory or in their files.
+//! Looks up where a partition ended before a given segment. The answer comes from the offset table in the segment's
+//! `.state` file, whose directory and blocks are cached separately.
 
 use super::cache::Cache;
-use super::format::{Block, Directory};
-use super::row::{End, OffsetTable};
+use super::format::{Block, TableDirectory};
+use super::row::{OffsetTable, PartitionEnd};
 use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::File;
 use seedlog_state::topics::PartitionId;
 use std::cell::LazyCell;
 use std::sync::{Arc, MutexGuard};
 
-/// About the memory of a partition in a computed table.
+/// The approximate memory of a partition in a computed table.
 const COMPUTED_ROW_BYTES: usize = 128;
 
-/// Names the files of a segment.
+/// Identifies one version of a segment's files, so that cached data is not used after they are replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
+pub(crate) struct SegmentKey {
     pub first_index: u64,
     /// Changes when the files are replaced.
     pub version: u64,
@@ -24,11 +25,11 @@ pub(crate) struct OffsetTables(Mutex<Caches>);
 
 struct Caches {
     /// The table of the last segment that the writer began. Its file may not exist yet.
-    newest: Option<(Key, OffsetTable)>,
-    /// The tables whose files are damaged.
-    computed: Cache<Key, OffsetTable>,
-    directories: Cache<Key, Arc<Directory>>,
-    blocks: Cache<(Key, usize), Arc<Block>>,
+    newest: Option<(SegmentKey, OffsetTable)>,
+    /// Tables that were computed from a checkpoint, because their files are damaged.
+    computed: Cache<SegmentKey, OffsetTable>,
+    directories: Cache<SegmentKey, Arc<TableDirectory>>,
+    blocks: Cache<(SegmentKey, usize), Arc<Block>>,
 }
 
 impl OffsetTables {
@@ -43,17 +44,23 @@ impl OffsetTables {
         }))
     }
 
-    pub fn set_newest(&self, key: Key, table: OffsetTable) {
+    pub fn set_newest(&self, key: SegmentKey, table: OffsetTable) {
         self.caches().newest = Some((key, table));
     }
 
-    pub fn insert_computed(&self, key: Key, table: OffsetTable) {
+    pub fn insert_computed(&self, key: SegmentKey, table: OffsetTable) {
         let bytes = table.topics.partitions().len() * COMPUTED_ROW_BYTES;
         self.caches().computed.insert(key, table, bytes);
     }
 
-    /// `open` opens the segment's `.state` file. `None` if the file is needed, and is missing or damaged.
-    pub fn end(&self, key: Key, partition: PartitionId, open: impl FnOnce() -> Option<Arc<dyn File>>) -> Option<End> {
+    /// Returns the end of the partition before the segment `key`. On a cache miss, calls `open` to get the segment's
+    /// `.state` file, and returns `None` if that is missing or damaged.
+    pub fn end(
+        &self,
+        key: SegmentKey,
+        partition: PartitionId,
+        open: impl FnOnce() -> Option<Arc<dyn File>>,
+    ) -> Option<PartitionEnd> {
         let mut caches = self.caches();
         if let Some((_, newest)) = caches.newest.as_ref().filter(|(newest, _)| *newest == key) {
             return Some(newest.end(partition));
@@ -68,7 +75,7 @@ impl OffsetTables {
 
         let file = LazyCell::new(open);
         let directory = directory.or_else(|| {
-            let read = Directory::read(file.as_deref()?).filter(|read| read.first_index == key.first_index)?;
+            let read = TableDirectory::read(file.as_deref()?).filter(|read| read.first_index == key.first_index)?;
             let bytes = read.bytes();
             Some(self.caches().directories.insert(key, read.into(), bytes))
         })?;

@@ -1,14 +1,15 @@
-//! The rows of an offset table, and a table in memory.
+//! The in-memory form of an offset table. It has one row for each partition, which says where the partition ended when
+//! the segment began.
 
 use seedlog_state::entry::Append;
 use seedlog_state::topics::{PartitionId, PartitionState, Placement, Topics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The end of a partition before a segment. The first three numbers only grow from segment to segment: they are 0
-/// before the partition is created, and the largest possible ones after it is deleted.
+/// The end of a partition before a segment. The first three fields never decrease from segment to segment, which
+/// permits a binary search: they are 0 before the partition is created, and `u64::MAX` after it is deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct PartitionEnd {
     pub next_offset: u64,
     pub appended_bytes: u64,
     pub timestamp_ms_max: u64,
@@ -18,11 +19,12 @@ pub(crate) struct End {
     pub recent_from_index: u64,
 }
 
-impl End {
-    /// For a partition without a row, in a table whose next partition id is `next_id`.
-    pub fn absent(partition: PartitionId, next_id: PartitionId) -> End {
+impl PartitionEnd {
+    /// The end of a partition that has no row. Ids are never reused, so the partition was deleted if its id is below
+    /// `next_id`, and otherwise does not exist yet.
+    pub fn absent(partition: PartitionId, next_id: PartitionId) -> PartitionEnd {
         let all = if partition < next_id { u64::MAX } else { 0 };
-        End {
+        PartitionEnd {
             next_offset: all,
             appended_bytes: all,
             timestamp_ms_max: all,
@@ -31,7 +33,7 @@ impl End {
         }
     }
 
-    /// No record in the entries from `index` to this end has a larger timestamp.
+    /// An upper bound for the partition's timestamps in the entries from `index` up to this end.
     pub fn timestamp_ms_max_since(&self, index: u64) -> u64 {
         // A repair can move the start of the preceding segment.
         if self.recent_from_index <= index { self.recent_timestamp_ms_max } else { self.timestamp_ms_max }
@@ -41,18 +43,18 @@ impl End {
 /// The largest timestamp of each partition in one segment. This is not part of the replicated state, because nodes
 /// begin their segments at different entries.
 #[derive(Debug, Clone)]
-pub(crate) struct Timestamps {
+pub(crate) struct SegmentTimestamps {
     first_index: u64,
     largest_ms: BTreeMap<PartitionId, u64>,
 }
 
-impl Timestamps {
-    pub fn from_index(first_index: u64) -> Timestamps {
-        Timestamps { first_index, largest_ms: BTreeMap::new() }
+impl SegmentTimestamps {
+    pub fn from_index(first_index: u64) -> SegmentTimestamps {
+        SegmentTimestamps { first_index, largest_ms: BTreeMap::new() }
     }
 
-    /// Adds an entry with the partition of its [`Placement`].
-    pub fn note(&mut self, partition: PartitionId, payload: &[u8]) {
+    /// Takes the timestamps of an entry into account. `partition` comes from the entry's [`Placement`].
+    pub fn observe(&mut self, partition: PartitionId, payload: &[u8]) {
         if partition != Placement::NONE.partition
             && let Ok(append) = Append::inspect(payload)
         {
@@ -62,12 +64,12 @@ impl Timestamps {
     }
 }
 
-/// Cheap to clone.
+/// An offset table that computes its rows from the state of the topics. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct OffsetTable {
     pub topics: Arc<Topics>,
-    /// `None` if the table comes from a checkpoint alone, as after a snapshot or a repair.
-    pub preceding: Option<Arc<Timestamps>>,
+    /// The timestamps of the preceding segment. `None` if only a checkpoint is known, as after a snapshot or a repair.
+    pub preceding: Option<Arc<SegmentTimestamps>>,
 }
 
 impl OffsetTable {
@@ -75,15 +77,15 @@ impl OffsetTable {
         OffsetTable { topics: topics.clone(), preceding: None }
     }
 
-    pub fn end(&self, partition: PartitionId) -> End {
+    pub fn end(&self, partition: PartitionId) -> PartitionEnd {
         let found = self.topics.partition(partition);
-        found.map_or_else(|| End::absent(partition, self.topics.next_id()), |found| self.row(found))
+        found.map_or_else(|| PartitionEnd::absent(partition, self.topics.next_id()), |found| self.row(found))
     }
 
-    pub fn row(&self, partition: &PartitionState) -> End {
+    pub fn row(&self, partition: &PartitionState) -> PartitionEnd {
         let &PartitionState { id, next_offset, appended_bytes, timestamp_ms_max, .. } = partition;
         let recent = self.preceding.as_ref().map(|preceding| preceding.largest_ms.get(&id).copied().unwrap_or(0));
-        End {
+        PartitionEnd {
             next_offset,
             appended_bytes,
             timestamp_ms_max,

@@ -5,9 +5,9 @@
 
 use crate::config::Config;
 use crate::error::OpenError;
-use crate::purge::{Start, start_path};
+use crate::purge::{StartFile, start_path};
 use crate::repair::rewrite::StoreRewrite;
-use crate::repair::salvage::Salvage;
+use crate::repair::salvage::SalvagedFrames;
 use crate::repair::survey::{DamageSurvey, SegmentSurvey};
 use crate::repair::synced_to;
 use crate::segment::files;
@@ -24,10 +24,11 @@ use std::path::Path;
 /// Input for a repair of a damaged log.
 #[derive(Debug, Default)]
 pub struct RepairPlan {
+    /// The entries received from peers, by index.
     pub copies: BTreeMap<u64, Entry>,
-    /// The log is to begin after this checkpoint, because the peers have trimmed the entries before it.
+    /// If set, the repaired log begins after this checkpoint, because the peers have purged the earlier entries.
     pub start: Option<Checkpoint>,
-    /// The log is to end before this entry.
+    /// If set, the entry with this index and all later ones are removed.
     pub end: Option<u64>,
     /// The newest store is lost, and the caller accepts that entries after `end` may be lost with it.
     pub end_lost: bool,
@@ -50,7 +51,7 @@ pub fn repair(disk: &dyn Disk, dir: &Path, config: &Config, plan: &RepairPlan) -
     if let Some(start) = start
         && first >= survey.end
     {
-        return write_start(disk, dir, Start { before: start.clone(), installing: true });
+        return write_start(disk, dir, StartFile { before: start.clone(), installing: true });
     }
 
     let log_repair = LogRepair { disk, dir, config, copies: &plan.copies, survey: &survey, start };
@@ -77,7 +78,7 @@ fn check_end_known(dir: &Path, survey: &DamageSurvey, plan: &RepairPlan) -> Resu
     Ok(())
 }
 
-fn write_start(disk: &dyn Disk, dir: &Path, start: Start) -> Result<(), OpenError> {
+fn write_start(disk: &dyn Disk, dir: &Path, start: StartFile) -> Result<(), OpenError> {
     let path = start_path(dir);
     start.write(disk, dir).map_err(|error| OpenError::Io { what: "write", path, error })
 }
@@ -139,7 +140,7 @@ impl LogRepair<'_> {
         if let Some(new_start) = new_start
             && state_after.is_some()
         {
-            write_start(disk, dir, Start { before: new_start.clone(), installing: false })?;
+            write_start(disk, dir, StartFile { before: new_start.clone(), installing: false })?;
         }
         Ok(state_after)
     }
@@ -158,7 +159,7 @@ struct SegmentRepair<'a> {
 }
 
 impl SegmentRepair<'_> {
-    /// Returns the state after the last entry if the segment is complete now.
+    /// Rewrites the segment as far as the copies allow. Returns the state after its last entry if it is now complete.
     fn repair(&self, before: &Checkpoint) -> Result<Option<Checkpoint>, OpenError> {
         let SegmentRepair { segment, end, .. } = *self;
         let (salvage, _) = segment.salvage(self.disk, self.dir)?;
@@ -184,7 +185,7 @@ impl SegmentRepair<'_> {
         }
         let all_lost = salvaged_end == first;
         if to > salvaged_end || (all_lost && to == end) {
-            let no_salvage = Salvage { number: salvage.number, ..Salvage::default() };
+            let no_salvage = SalvagedFrames { batch_number_max: salvage.batch_number_max, ..SalvagedFrames::default() };
             let header = old_header.filter(|_| all_lost);
             let remains = if all_lost { &salvage } else { &no_salvage };
             checkpoint = self.write(&checkpoint, header, remains, to)?;
@@ -197,7 +198,7 @@ impl SegmentRepair<'_> {
         &self,
         before: &Checkpoint,
         header: Option<StoreHeader>,
-        salvage: &Salvage,
+        salvage: &SalvagedFrames,
         to: u64,
     ) -> Result<Checkpoint, OpenError> {
         let SegmentRepair { disk, dir, config, copies, segment, end, state, next_state } = *self;

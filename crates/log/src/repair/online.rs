@@ -9,12 +9,12 @@ use crate::error::{OpenError, ReadError, WriteError};
 use crate::reader::Reader;
 use crate::repair::damaged_from;
 use crate::repair::rewrite::{NewStore, StoreRewrite};
-use crate::repair::survey::{Missing, SegmentSurvey, StateSummary, missing_of};
+use crate::repair::survey::{MissingEntries, SegmentSurvey, StateSummary, find_missing_entries};
 use crate::segment::files::{Segment, read_state, read_store_header, write_state};
 use crate::segment::format::StoreHeader;
 use crate::segment::name::path;
 use crate::segments::SegmentInfo;
-use crate::writer::{Writer, io_at};
+use crate::writer::{Writer, io_error_at};
 use seedlog_runtime::disk::Disk;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{Entry, EntryId};
@@ -33,15 +33,15 @@ pub struct SegmentRepairer {
 }
 
 /// The result of [`SegmentRepairer::examine`].
-pub enum Examined {
+pub enum SegmentCondition {
     /// The log does not contain the entry any more.
     Gone,
     /// The writer still appends to the segment. Close the segment first.
     Open,
-    /// The segment is complete. The read that failed used a file that has been replaced, or it failed only once. Or the
-    /// segment has no entry, and [`Writer::adopt`] repairs it.
+    /// No copies are needed: the failure was transient, the file has since been replaced, or the segment is empty.
+    /// [`Writer::adopt`] reopens the files, and repairs an empty segment.
     Sound(Box<RepairedSegment>),
-    /// The damaged segment can be an earlier one, if the state of the examined one must be computed from it.
+    /// A segment needs repair. It can be an earlier one, if the state of the examined segment must be computed from it.
     Damaged(Box<DamagedSegment>),
 }
 
@@ -88,25 +88,25 @@ impl SegmentRepairer {
     ///
     /// # Errors
     /// If a file cannot be opened. Bytes that cannot be read count as lost.
-    pub fn examine(&self, index: u64) -> Result<Examined, OpenError> {
+    pub fn examine(&self, index: u64) -> Result<SegmentCondition, OpenError> {
         let segments = &self.reader.segments;
         let table = segments.table();
-        let Some(at) = table.find(index) else { return Ok(Examined::Gone) };
+        let Some(at) = table.find(index) else { return Ok(SegmentCondition::Gone) };
         let segment = table.segments[at];
         let end = table.end_of(at);
         let complete =
-            || Examined::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None }));
+            || SegmentCondition::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None }));
         if segment.first_index == index && end == index {
             return Ok(complete());
         }
         if at + 1 == table.segments.len() {
-            return Ok(if index < end { Examined::Open } else { Examined::Gone });
+            return Ok(if index < end { SegmentCondition::Open } else { SegmentCondition::Gone });
         }
 
         let before = match segments.checkpoint(&table, at) {
             Ok(before) => before,
-            Err(ReadError::Purged { .. }) => return Ok(Examined::Gone),
-            Err(error) => match error.index_at().filter(|earlier| *earlier < segment.first_index) {
+            Err(ReadError::Purged { .. }) => return Ok(SegmentCondition::Gone),
+            Err(error) => match error.damaged_index().filter(|earlier| *earlier < segment.first_index) {
                 Some(earlier) => return self.examine(earlier),
                 None => {
                     let path = path(&self.dir, segment.first_index, "state");
@@ -125,7 +125,7 @@ impl SegmentRepairer {
 
         let last = self.state(end).and_then(|state| state.last);
         let repairer = self.clone();
-        Ok(Examined::Damaged(Box::new(DamagedSegment { repairer, segment, before, end, last, survey })))
+        Ok(SegmentCondition::Damaged(Box::new(DamagedSegment { repairer, segment, before, end, last, survey })))
     }
 
     /// The content of the state file of the segment that starts at `first_index`, if the file is sound.
@@ -151,10 +151,10 @@ impl DamagedSegment {
     }
 
     /// The missing entries, in log order.
-    pub fn missing(&self) -> Vec<Missing> {
-        let mut missing = missing_of([(&self.survey, self.end)].into_iter());
+    pub fn missing(&self) -> Vec<MissingEntries> {
+        let mut missing = find_missing_entries([(&self.survey, self.end)].into_iter());
         for gap in &mut missing {
-            gap.then = gap.then.or(self.last);
+            gap.anchor = gap.anchor.or(self.last);
         }
         missing
     }
@@ -192,14 +192,14 @@ impl Writer {
     /// # Errors
     /// See [`Writer`].
     pub fn close(&mut self, index: u64) -> Result<(), WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
         assert!(!self.dirty, "closed before the batch was synced");
 
         let active = &self.active;
         if !(active.first_index..active.next_index()).contains(&index) {
             return Ok(());
         }
-        self.guard(|writer| writer.roll(writer.config.index_rows_max))
+        self.run_guarded(|writer| writer.roll(writer.config.index_rows_max))
     }
 
     /// Replaces a damaged segment by the repaired one, durably. Returns false, and changes nothing, if the damaged
@@ -208,17 +208,17 @@ impl Writer {
     /// # Errors
     /// See [`Writer`].
     pub fn adopt(&mut self, repaired: &RepairedSegment) -> Result<bool, WriteError> {
-        self.check()?;
+        self.check_not_failed()?;
         let RepairedSegment { segment, end, new_store, lost_state } = repaired;
         let segments = self.segments.clone();
         let table = segments.table();
         let Some(at) = table.position(segment).filter(|at| table.end_of(*at) == *end) else { return Ok(false) };
         if segment.first_index == *end {
-            self.guard(Writer::repair_empty_segment)?;
+            self.run_guarded(Writer::repair_empty_segment)?;
             return Ok(true);
         }
 
-        self.guard(|writer| {
+        self.run_guarded(|writer| {
             let disk = &*writer.disk;
             let dir = &writer.dir;
             let store = path(dir, segment.first_index, "store");
@@ -228,23 +228,23 @@ impl Writer {
                 let new_end = new_store.after.next_index();
                 assert!(new_end == *end, "the repaired segment ends at index {new_end}, the damaged one at {end}");
 
-                new_store.replace(disk).map_err(io_at("replace", &store))?;
+                new_store.replace(disk).map_err(io_error_at("replace", &store))?;
                 salt = new_store.salt;
                 bytes = new_store.bytes;
                 let entries = (end - segment.first_index) as u32;
-                let reopened =
-                    Segment::open(disk, dir, segment.first_index, salt, entries).map_err(io_at("reopen", &store))?;
+                let reopened = Segment::open(disk, dir, segment.first_index, salt, entries)
+                    .map_err(io_error_at("reopen", &store))?;
                 reopened.correct_rows(&new_store.rows);
             }
             if let Some(state) = lost_state {
-                write_state(disk, dir, state).map_err(io_at("write the state of", &store))?;
+                write_state(disk, dir, state).map_err(io_error_at("write the state of", &store))?;
             }
 
             segments.change(|table| {
                 table.segments[at].salt = salt;
                 table.segments[at].bytes = bytes;
                 // The next read opens the new files.
-                table.renew(at);
+                table.bump_version(at);
             });
             Ok(true)
         })
@@ -260,12 +260,12 @@ impl Writer {
         if !read_store_header(disk, store_path, first_index).is_ok_and(|header| header.salt == salt) {
             let header = StoreHeader { first_index, salt, owner: self.config.owner };
             let written = file.write_all_at(&header.encode(), 0).and_then(|()| file.sync_data());
-            written.map_err(io_at("write the header of", store_path))?;
+            written.map_err(io_error_at("write the header of", store_path))?;
             tracing::info!(store = %store_path.display(), "repaired the header of an empty segment");
         }
 
         if !read_state(disk, &self.dir, first_index).is_ok_and(|state| state.is_some()) {
-            write_state(disk, &self.dir, &self.checkpoint).map_err(io_at("write the state of", store_path))?;
+            write_state(disk, &self.dir, &self.checkpoint).map_err(io_error_at("write the state of", store_path))?;
             tracing::info!(store = %store_path.display(), "repaired the state of an empty segment");
         }
         Ok(())

@@ -2,10 +2,10 @@
 
 use crate::atomic_file;
 use crate::error::OpenError;
-use crate::repair::salvage::Salvage;
-use crate::segment::encode::{self, Encoded, Place};
+use crate::repair::salvage::SalvagedFrames;
+use crate::segment::encode::{self, BatchContext, EncodedBatch};
 use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader, crc32c};
-use crate::segment::index::Row;
+use crate::segment::index::IndexRow;
 use crate::segment::name::path;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use seedlog_state::checkpoint::Checkpoint;
@@ -24,7 +24,7 @@ pub(crate) struct StoreRewrite<'a> {
     pub header: StoreHeader,
     /// The checkpoint before the first entry.
     pub before: &'a Checkpoint,
-    pub salvage: &'a Salvage,
+    pub salvage: &'a SalvagedFrames,
     pub copies: &'a BTreeMap<u64, Entry>,
     pub indexes: Range<u64>,
     /// The checkpoint after the last entry, if the next segment's state contains it.
@@ -38,7 +38,7 @@ pub(crate) struct NewStore {
     /// The checkpoint after the last entry.
     pub after: Checkpoint,
     /// The index rows of the new store.
-    pub rows: Vec<Row>,
+    pub rows: Vec<IndexRow>,
     pub salt: u64,
     /// Length of the new store.
     pub bytes: u64,
@@ -66,18 +66,18 @@ impl StoreRewrite<'_> {
         Ok(NewStore { temporary, store, after, rows, salt: self.header.salt, bytes })
     }
 
-    fn write_to(&self, file: &dyn File, store: &Path) -> Result<(Checkpoint, Vec<Row>), OpenError> {
+    fn write_to(&self, file: &dyn File, store: &Path) -> Result<(Checkpoint, Vec<IndexRow>), OpenError> {
         let io = |error| OpenError::Io { what: "write", path: store.to_owned(), error };
         file.write_all_at(&self.header.encode(), 0).map_err(io)?;
 
         let mut checkpoint = self.before.clone();
         let mut all_rows = Vec::new();
-        let mut place = Place {
+        let mut context = BatchContext {
             salt: self.header.salt,
             position: STORE_HEADER_BYTES,
             // Higher than all batch numbers of the old store. If the store is the newest one, the writer continues with
             // these numbers.
-            number: self.salvage.number + 1,
+            number: self.salvage.batch_number_max + 1,
             committed: self.salvage.committed,
         };
 
@@ -96,18 +96,19 @@ impl StoreRewrite<'_> {
             let first = entries.first().map_or(index, |entry| entry.id.index);
             let mut before_batch = checkpoint.clone();
             let bad = |_| bad_copy(store, first..index, "they do not follow the entries before them");
-            let Encoded { parts, length, rows } = encode::batch(&place, &mut checkpoint, &entries).map_err(bad)?;
+            let EncodedBatch { parts, length, rows } =
+                encode::batch(&context, &mut checkpoint, &entries).map_err(bad)?;
             all_rows.extend(rows);
             self.check(&mut before_batch, &entries, store)?;
 
-            file.write_all_parts_at(&parts, place.position).map_err(io)?;
-            place.position += length as u64;
-            place.number += 1;
+            file.write_all_parts_at(&parts, context.position).map_err(io)?;
+            context.position += length as u64;
+            context.number += 1;
         }
 
         // This seal makes damage in the last batch detectable.
-        let seal = encode::batch(&place, &mut checkpoint, &[]).expect("an empty batch always fits");
-        file.write_all_parts_at(&seal.parts, place.position).map_err(io)?;
+        let seal = encode::batch(&context, &mut checkpoint, &[]).expect("an empty batch always fits");
+        file.write_all_parts_at(&seal.parts, context.position).map_err(io)?;
         Ok((checkpoint, all_rows))
     }
 
@@ -131,7 +132,7 @@ impl StoreRewrite<'_> {
                     && header.placement == step.placement
                     && header.time_ms == step.time_ms
             });
-            checkpoint.apply_step(entry, step);
+            checkpoint.apply_decision(entry, step);
             if !same {
                 return Err(bad_copy(store, index..index + 1, "the copy differs from the header of the lost entry"));
             }

@@ -6,12 +6,13 @@ use crate::segment::format::{
 };
 use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::File;
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use std::collections::BTreeMap;
 use std::io;
 
+/// Everything in a store that still passes its checksums.
 #[derive(Debug, Default)]
-pub(crate) struct Salvage {
+pub(crate) struct SalvagedFrames {
     /// Sound frames, by index.
     pub frames: BTreeMap<u64, Frame>,
     /// Sound headers of frames with a damaged payload, by index.
@@ -19,17 +20,17 @@ pub(crate) struct Salvage {
     /// The highest committed index that a batch header contains.
     pub committed: Option<u64>,
     /// The highest batch number.
-    pub number: u64,
+    pub batch_number_max: u64,
     /// First index of the newest batch with a sound header. All entries before this index were synced.
-    pub newest_batch: Option<u64>,
+    pub newest_batch_index: Option<u64>,
     /// A batch header or a frame is missing or damaged, and a sound one follows it.
     pub broken: bool,
 }
 
-impl Salvage {
+impl SalvagedFrames {
     /// Searches the `bytes` of a store whose first entry has the index `first_index`.
-    pub fn of(bytes: &Bytes, salt: u64, first_index: u64) -> Salvage {
-        let mut salvage = Salvage::default();
+    pub fn of(bytes: &Bytes, salt: u64, first_index: u64) -> SalvagedFrames {
+        let mut salvage = SalvagedFrames::default();
         let mut position = STORE_HEADER_BYTES;
         let mut next_index = first_index;
         let mut term = 0;
@@ -39,21 +40,21 @@ impl Salvage {
         while position + BATCH_HEADER_BYTES as u64 <= bytes.len() as u64 {
             let rest = bytes.slice(position as usize..);
             if let Some(batch) = BatchHeader::decode(&rest, salt, position)
-                && batch.number > salvage.number
+                && batch.number > salvage.batch_number_max
                 && batch.first_index >= next_index
             {
                 salvage.broken |= skipped;
-                salvage.number = batch.number;
+                salvage.batch_number_max = batch.number;
                 batch_open = batch.number;
                 skipped = false;
                 salvage.committed = salvage.committed.max(batch.committed);
-                salvage.newest_batch = Some(batch.first_index);
+                salvage.newest_batch_index = Some(batch.first_index);
                 position += BATCH_HEADER_BYTES as u64;
                 continue;
             }
 
             let Some(header) = FrameHeader::decode(&rest, salt, position)
-                .filter(|it| it.batch >= salvage.number && it.id.index >= next_index && it.id.term >= term)
+                .filter(|it| it.batch >= salvage.batch_number_max && it.id.index >= next_index && it.id.term >= term)
             else {
                 skipped = true;
                 position += 8;
@@ -64,7 +65,7 @@ impl Salvage {
             skipped = false;
             next_index = header.id.index + 1;
             term = header.id.term;
-            salvage.number = header.batch;
+            salvage.batch_number_max = header.batch;
 
             match Frame::decode(&rest, salt, position) {
                 Ok(frame) => {
@@ -91,37 +92,37 @@ impl Salvage {
 
 /// Consecutive sound entries.
 #[derive(Debug)]
-pub(crate) struct Run {
+pub(crate) struct EntryRun {
     pub first: EntryId,
     pub last: EntryId,
 }
 
-/// A [`Salvage`] without its entries, small enough to keep for each segment of a log.
+/// A [`SalvagedFrames`] without its entries, small enough to keep for each segment of a log.
 #[derive(Debug, Default)]
 pub(crate) struct SalvageSummary {
-    pub runs: Vec<Run>,
+    pub runs: Vec<EntryRun>,
     /// Entries with a sound header and a damaged payload.
     pub payload_lost: Vec<EntryId>,
     /// Payload of the last membership entry with a sound frame.
     pub membership: Option<Bytes>,
     pub committed: Option<u64>,
-    pub newest_batch: Option<u64>,
+    pub newest_batch_index: Option<u64>,
     pub broken: bool,
     /// A part of the file could not be read.
     pub unreadable: bool,
 }
 
 impl SalvageSummary {
-    pub fn of(salvage: &Salvage, unreadable: bool) -> SalvageSummary {
-        let mut runs: Vec<Run> = Vec::new();
+    pub fn of(salvage: &SalvagedFrames, unreadable: bool) -> SalvageSummary {
+        let mut runs: Vec<EntryRun> = Vec::new();
         let mut membership = None;
         for frame in salvage.frames.values() {
             let id = frame.header.id;
             match runs.last_mut() {
                 Some(run) if run.last.index + 1 == id.index => run.last = id,
-                _ => runs.push(Run { first: id, last: id }),
+                _ => runs.push(EntryRun { first: id, last: id }),
             }
-            if frame.header.kind == Kind::Membership {
+            if frame.header.kind == EntryKind::Membership {
                 membership = Some(&frame.payload);
             }
         }
@@ -132,7 +133,7 @@ impl SalvageSummary {
             // A copy, because a slice would keep the whole store in memory.
             membership: membership.map(|payload| Bytes::copy_from_slice(payload)),
             committed: salvage.committed,
-            newest_batch: salvage.newest_batch,
+            newest_batch_index: salvage.newest_batch_index,
             broken: salvage.broken,
             unreadable,
         }
@@ -149,7 +150,7 @@ impl SalvageSummary {
 ///
 /// # Errors
 /// If the length of the file cannot be read.
-pub(crate) fn read_readable(file: &dyn File) -> io::Result<(Bytes, bool)> {
+pub(crate) fn read_skipping_bad_sectors(file: &dyn File) -> io::Result<(Bytes, bool)> {
     const CHUNK: usize = 1 << 20;
     const SECTOR: usize = 4 << 10;
     let length = file.len()? as usize;

@@ -22,7 +22,7 @@ pub struct Scrub {
 
 /// The result of one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scrubbed {
+pub enum ScrubOutcome {
     /// The step read this many bytes and found no damage.
     Sound { bytes: u64 },
     /// The segment that contains the entry `index`, or the empty one that begins with it, is damaged. The next step
@@ -42,9 +42,9 @@ struct SegmentScrub {
     batch: u64,
     /// Index after the last entry that the segment had when the scrub reached it.
     end: u64,
-    /// The writer added no entries to the segment at that time.
+    /// Whether the segment was already closed when the scrub reached it.
     is_closed: bool,
-    /// The length of the `.state` file. It counts for the first step.
+    /// The length of the `.state` file, which is added to the bytes reported by the first step.
     state_bytes: u64,
 }
 
@@ -54,7 +54,7 @@ impl Scrub {
     }
 
     /// Reads about `bytes_max` bytes, and never more than one segment.
-    pub fn step(&mut self, bytes_max: usize) -> Scrubbed {
+    pub fn step(&mut self, bytes_max: usize) -> ScrubOutcome {
         // The open file of a purged segment would keep its disk space.
         let exists = |scrub: &SegmentScrub| self.repairer.reader.segments.table().position(&scrub.segment).is_some();
         let mut current = match self.current.take().filter(exists) {
@@ -62,12 +62,12 @@ impl Scrub {
             None => {
                 let table = self.repairer.reader.segments.table();
                 let at = table.segments.partition_point(|segment| segment.first_index < self.next_index);
-                let Some(segment) = table.segments.get(at) else { return Scrubbed::End };
+                let Some(segment) = table.segments.get(at) else { return ScrubOutcome::End };
                 self.next_index = segment.first_index + 1;
                 let is_closed = at + 1 < table.segments.len();
                 match SegmentScrub::start(&self.repairer, *segment, table.end_of(at), is_closed) {
                     Some(current) => current,
-                    None => return self.unsound(segment, None),
+                    None => return self.report_damage(segment, None),
                 }
             }
         };
@@ -77,23 +77,23 @@ impl Scrub {
                 if current.next_index < current.end {
                     self.current = Some(current);
                 }
-                Scrubbed::Sound { bytes }
+                ScrubOutcome::Sound { bytes }
             }
             Err(()) => {
                 let index = current.next_index.min(current.end.saturating_sub(1));
-                self.unsound(&current.segment, Some(index))
+                self.report_damage(&current.segment, Some(index))
             }
         }
     }
 
     /// Reports damage in the `entry`, or else in the header or the state, but only if the log still has it. The segment
     /// may have been truncated or replaced during the step.
-    fn unsound(&self, segment: &SegmentInfo, entry: Option<u64>) -> Scrubbed {
+    fn report_damage(&self, segment: &SegmentInfo, entry: Option<u64>) -> ScrubOutcome {
         let table = self.repairer.reader.segments.table();
         if table.position(segment).is_some_and(|at| entry.is_none_or(|index| index < table.end_of(at))) {
-            Scrubbed::Unsound { index: entry.unwrap_or(segment.first_index) }
+            ScrubOutcome::Unsound { index: entry.unwrap_or(segment.first_index) }
         } else {
-            Scrubbed::Sound { bytes: 0 }
+            ScrubOutcome::Sound { bytes: 0 }
         }
     }
 }
@@ -131,6 +131,7 @@ impl SegmentScrub {
         })
     }
 
+    /// Checks about `bytes_max` more bytes, and returns how many it checked. Fails if they are damaged or unreadable.
     fn step(&mut self, bytes_max: usize) -> Result<u64, ()> {
         let start = self.position;
         let mut bytes = self.read(start, bytes_max)?;
@@ -170,8 +171,8 @@ impl SegmentScrub {
         Ok(checked + std::mem::take(&mut self.state_bytes))
     }
 
-    /// Each start of a node adds a seal after the last entry. Recovery takes a damaged seal before a sound one for
-    /// damage.
+    /// Checks the seals after the last entry. There can be several, because each restart adds one. Like recovery, this
+    /// treats a bad seal as damage only if a sound one follows it.
     fn check_seals(&self) -> Result<(), ()> {
         let bytes = self.read(self.position, SEALS_MAX * BATCH_HEADER_BYTES)?;
         let is_sound = |at: usize| {

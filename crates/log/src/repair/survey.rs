@@ -1,9 +1,10 @@
-//! Determines which entries and files a damaged log still has, and which ones are missing.
+//! Surveys a damaged log, without changing it, to determine which entries are missing. The resulting [`DamageReport`]
+//! tells the node what to request from its peers, and [`EntrySource`] serves the surviving entries to them.
 
 use crate::config::Config;
 use crate::error::OpenError;
-use crate::purge::Start;
-use crate::repair::salvage::{Salvage, SalvageSummary, read_readable};
+use crate::purge::StartFile;
+use crate::repair::salvage::{SalvageSummary, SalvagedFrames, read_skipping_bad_sectors};
 use crate::repair::synced_to;
 use crate::segment::files::{read_state, read_state_again, read_store_header};
 use crate::segment::format::StoreHeader;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 
 /// Consecutive entries that the log contained and that are missing now: `from..to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Missing {
+pub struct MissingEntries {
     pub from: u64,
     /// Index after the last missing entry.
     pub to: u64,
@@ -27,14 +28,14 @@ pub struct Missing {
     pub before: Option<EntryId>,
     /// An entry at or after `to - 1` that the log contained. A log with this entry also has the same entries before it,
     /// committed or not (Raft's log matching).
-    pub then: Option<EntryId>,
+    pub anchor: Option<EntryId>,
 }
 
 /// The damage of a log, as input for its repair.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DamageReport {
     /// In log order.
-    pub missing: Vec<Missing>,
+    pub missing: Vec<MissingEntries>,
     /// All entries up to this index are committed.
     pub committed: Option<u64>,
     /// Index after the last entry that the log certainly contained.
@@ -77,7 +78,7 @@ pub(crate) struct SegmentSurvey {
 }
 
 impl SegmentSurvey {
-    /// Also returns the segment's state, if it is sound.
+    /// Surveys the files of one segment. Also returns the checkpoint before the segment, if it is sound.
     pub fn take(
         disk: &dyn Disk,
         dir: &Path,
@@ -109,13 +110,13 @@ impl SegmentSurvey {
     }
 
     /// The sound frames of the store, and whether a part of the store could not be read.
-    pub fn salvage(&self, disk: &dyn Disk, dir: &Path) -> Result<(Salvage, bool), OpenError> {
-        let Some(header) = self.header else { return Ok((Salvage::default(), false)) };
+    pub fn salvage(&self, disk: &dyn Disk, dir: &Path) -> Result<(SalvagedFrames, bool), OpenError> {
+        let Some(header) = self.header else { return Ok((SalvagedFrames::default(), false)) };
         let store = path(dir, self.first_index, "store");
         let io = |error| OpenError::Io { what: "read", path: store.clone(), error };
         let file = disk.open(&store, OpenMode::Read).map_err(io)?;
-        let (bytes, unreadable) = read_readable(&*file).map_err(io)?;
-        Ok((Salvage::of(&bytes, header.salt, self.first_index), unreadable))
+        let (bytes, unreadable) = read_skipping_bad_sectors(&*file).map_err(io)?;
+        Ok((SalvagedFrames::of(&bytes, header.salt, self.first_index), unreadable))
     }
 
     pub fn is_sound(&self) -> bool {
@@ -143,7 +144,7 @@ pub(crate) struct DamageSurvey {
 
 impl DamageSurvey {
     pub fn take(disk: &dyn Disk, dir: &Path, config: &Config) -> Result<DamageSurvey, OpenError> {
-        let start = Start::read(disk, dir)?;
+        let start = StartFile::read(disk, dir)?;
         if start.as_ref().is_some_and(|start| start.installing) {
             return Err(OpenError::DamagedFile {
                 path: dir.join("start"),
@@ -151,7 +152,7 @@ impl DamageSurvey {
             });
         }
 
-        let first_index = start.as_ref().map_or(0, Start::first_index);
+        let first_index = start.as_ref().map_or(0, StartFile::first_index);
         let mut indexes = BTreeSet::from([first_index]);
         let names = disk.list(dir).map_err(|error| OpenError::Io { what: "list", path: dir.to_owned(), error })?;
         for name in &names {
@@ -174,7 +175,7 @@ impl DamageSurvey {
             }
             segments.push(segment);
         }
-        if let Some(Start { before, .. }) = start {
+        if let Some(StartFile { before, .. }) = start {
             // The file `start` contains this state, too. The copy there is the one to use.
             segments[0].state_damaged |= first_state.as_ref() != Some(&before);
             segments[0].state = Some(StateSummary::of(&before));
@@ -187,7 +188,7 @@ impl DamageSurvey {
         let committed = committed_in_headers.max(purged);
 
         let newest = segments.last().expect("there is a first one");
-        let synced_to = newest.salvaged.newest_batch.unwrap_or(newest.first_index);
+        let synced_to = newest.salvaged.newest_batch_index.unwrap_or(newest.first_index);
         let settled_to = synced_to.max(committed.map_or(0, |index| index + 1)).max(newest.first_index);
         let end = newest.salvaged.sound_end(settled_to);
 
@@ -218,8 +219,8 @@ impl DamageSurvey {
         self.segments.get(at + 1).map_or(self.end, |next| next.first_index)
     }
 
-    fn missing(&self) -> Vec<Missing> {
-        missing_of(self.segments.iter().enumerate().map(|(at, segment)| (segment, self.end_of(at))))
+    fn missing(&self) -> Vec<MissingEntries> {
+        find_missing_entries(self.segments.iter().enumerate().map(|(at, segment)| (segment, self.end_of(at))))
     }
 
     fn report(&self) -> DamageReport {
@@ -251,8 +252,10 @@ impl DamageSurvey {
 }
 
 /// The missing entries of consecutive segments. Each segment comes with the index after its last entry.
-pub(crate) fn missing_of<'a>(segments: impl Iterator<Item = (&'a SegmentSurvey, u64)>) -> Vec<Missing> {
-    let mut missing: Vec<Missing> = Vec::new();
+pub(crate) fn find_missing_entries<'a>(
+    segments: impl Iterator<Item = (&'a SegmentSurvey, u64)>,
+) -> Vec<MissingEntries> {
+    let mut missing: Vec<MissingEntries> = Vec::new();
     let mut ids: BTreeMap<u64, EntryId> = BTreeMap::new();
     let mut log_end = 0;
     for (segment, end) in segments {
@@ -263,27 +266,27 @@ pub(crate) fn missing_of<'a>(segments: impl Iterator<Item = (&'a SegmentSurvey, 
         for run in segment.salvaged.runs.iter().filter(|run| run.first.index < end) {
             ids.extend([run.first, run.last].map(|id| (id.index, id)));
             if run.first.index > next {
-                note(&mut missing, next, run.first.index);
+                add_missing_range(&mut missing, next, run.first.index);
             }
             next = (run.last.index + 1).min(end);
         }
         if end > next {
-            note(&mut missing, next, end);
+            add_missing_range(&mut missing, next, end);
         }
         log_end = end;
     }
 
     for gap in &mut missing {
         gap.before = gap.from.checked_sub(1).and_then(|index| ids.get(&index)).copied();
-        gap.then = ids.range(gap.to - 1..log_end.max(gap.to)).next().map(|(_, id)| *id);
+        gap.anchor = ids.range(gap.to - 1..log_end.max(gap.to)).next().map(|(_, id)| *id);
     }
     missing
 }
 
-fn note(missing: &mut Vec<Missing>, from: u64, to: u64) {
+fn add_missing_range(missing: &mut Vec<MissingEntries>, from: u64, to: u64) {
     match missing.last_mut() {
         Some(last) if last.to == from => last.to = to,
-        _ => missing.push(Missing { from, to, before: None, then: None }),
+        _ => missing.push(MissingEntries { from, to, before: None, anchor: None }),
     }
 }
 
@@ -305,7 +308,7 @@ pub struct EntrySource {
 
 impl EntrySource {
     /// # Errors
-    /// As [`diagnose`].
+    /// The same as for [`diagnose`].
     pub fn new(disk: Arc<dyn Disk>, dir: &Path, config: &Config) -> Result<EntrySource, OpenError> {
         let survey = DamageSurvey::take(&*disk, dir, config)?;
         Ok(EntrySource { disk, dir: dir.to_owned(), survey })

@@ -54,7 +54,8 @@ fn open(disk: &dyn Disk, dir: &Path, bytes: u64) -> io::Result<Arc<dyn File>> {
 }
 
 impl Writer {
-    /// Notes where the synced entries end. After an error, the next start only knows less.
+    /// Records where the synced entries end. Errors are ignored, because a stale index only weakens the next recovery's
+    /// check for a lost tail.
     pub(crate) fn note_synced(&mut self) {
         let bytes = self.synced_to_bytes();
         if self.synced_to.is_none() {

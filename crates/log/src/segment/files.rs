@@ -1,15 +1,16 @@
-//! An open segment: its store and its index, and how many of its entries are readable.
+//! Creates, opens and reads the files of one segment. [`Segment`] holds the open store and index. The free functions
+//! handle the `.state` file, the `.closed` marker and the store's header.
 
 use crate::atomic_file;
 use crate::config::Config;
 use crate::error::{OpenError, ReadError};
-use crate::offset_table::format::{self as offset_table, Directory};
-use crate::offset_table::row::{OffsetTable, Timestamps};
+use crate::offset_table::format::{self as offset_table, TableDirectory};
+use crate::offset_table::row::{OffsetTable, SegmentTimestamps};
 use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader};
-use crate::segment::index::{Index, Row};
+use crate::segment::index::{Index, IndexRow};
 use crate::segment::name::path;
-use crate::segment::scan::{Scan, scan_file};
-use crate::segment::window::Unreadable;
+use crate::segment::scan::{StoreScan, scan_file};
+use crate::segment::window::FailedRead;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use seedlog_state::checkpoint::Checkpoint;
 use std::io;
@@ -26,7 +27,7 @@ pub(crate) struct Segment {
     pub file: Arc<dyn File>,
     pub index: Index,
     /// Number of readable entries. Their frames and index rows are complete.
-    written: AtomicU32,
+    entry_count: AtomicU32,
 }
 
 impl Segment {
@@ -65,26 +66,27 @@ impl Segment {
             file: disk.open(&store_path, OpenMode::ReadWrite)?,
             store_path,
             index: Index::open(disk, &path(dir, first_index, "index"), rows)?,
-            written: AtomicU32::new(0),
+            entry_count: AtomicU32::new(0),
         })
     }
 
-    pub fn written(&self) -> u32 {
-        self.written.load(Ordering::Acquire)
+    pub fn entry_count(&self) -> u32 {
+        self.entry_count.load(Ordering::Acquire)
     }
 
+    /// Makes exactly the first `entries` entries visible to readers.
     pub fn publish(&self, entries: u32) {
         assert!(entries <= self.index.rows(), "{entries} entries do not fit {} rows", self.index.rows());
-        self.written.store(entries, Ordering::Release);
+        self.entry_count.store(entries, Ordering::Release);
     }
 
     /// Index after the last readable entry.
     pub fn next_index(&self) -> u64 {
-        self.first_index + u64::from(self.written())
+        self.first_index + u64::from(self.entry_count())
     }
 
     /// Corrects index rows that differ from `rows`.
-    pub fn correct_rows(&self, rows: &[Row]) {
+    pub fn correct_rows(&self, rows: &[IndexRow]) {
         for (at, row) in rows.iter().enumerate().take(self.index.rows() as usize) {
             if self.index.get(at as u32) != *row {
                 self.index.put(at as u32, *row);
@@ -98,8 +100,8 @@ impl Segment {
         self.file.len().map_err(at)
     }
 
-    /// `before` is the checkpoint before the first entry.
-    pub fn scan(&self, before: &Checkpoint) -> Result<Scan, Unreadable> {
+    /// Scans the whole store. `before` is the checkpoint before its first entry.
+    pub fn scan(&self, before: &Checkpoint) -> Result<StoreScan, FailedRead> {
         scan_file(&*self.file, self.salt, before, None)
     }
 }
@@ -114,7 +116,7 @@ pub(crate) fn write_state_body(disk: &dyn Disk, dir: &Path, first_index: u64, bo
 }
 
 /// The body of a `.state` file: `| offset table | checkpoint |`.
-pub(crate) fn state_body(state: &Checkpoint, preceding: Option<Arc<Timestamps>>) -> Vec<u8> {
+pub(crate) fn state_body(state: &Checkpoint, preceding: Option<Arc<SegmentTimestamps>>) -> Vec<u8> {
     let checkpoint = state.encode();
     let table = OffsetTable { topics: state.state.topics.clone(), preceding };
     let table = offset_table::encode(&table, state.next_index(), &checkpoint);
@@ -146,7 +148,7 @@ pub(crate) fn read_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Resul
     let path = path(dir, first_index, "state");
     let Some(body) = atomic_file::read(disk, &path, STATE_MAGIC)? else { return Ok(None) };
     let checkpoint =
-        Directory::decode(&body).and_then(|directory| body.get(directory.table_bytes()..)).unwrap_or_default();
+        TableDirectory::decode(&body).and_then(|directory| body.get(directory.table_bytes()..)).unwrap_or_default();
     OpenError::check_level(&path, Checkpoint::level(checkpoint).unwrap_or_default())?;
     match Checkpoint::decode(checkpoint) {
         Ok(state) if state.next_index() == first_index => Ok(Some(state)),
@@ -158,28 +160,28 @@ pub(crate) fn read_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Resul
 /// Checks a `.state` file without decoding its checkpoint. Returns its length, or `None` if it is missing or damaged.
 pub(crate) fn check_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Option<u64> {
     let body = atomic_file::read(disk, &path(dir, first_index, "state"), STATE_MAGIC).ok()??;
-    (Directory::decode(&body)?.first_index == first_index).then_some(body.len() as u64)
+    (TableDirectory::decode(&body)?.first_index == first_index).then_some(body.len() as u64)
 }
 
 /// As [`read_state`], for a file that was sound a moment ago.
 pub(crate) fn read_state_again(disk: &dyn Disk, dir: &Path, first_index: u64) -> Result<Checkpoint, OpenError> {
-    read_state(disk, dir, first_index).ok().flatten().ok_or_else(|| no_longer_readable(dir, first_index))
+    read_state(disk, dir, first_index).ok().flatten().ok_or_else(|| unreadable_state_error(dir, first_index))
 }
 
 /// The error for a state that a check could read or compute, and a later step cannot. The next check sees the damage.
-pub(crate) fn no_longer_readable(dir: &Path, first_index: u64) -> OpenError {
+pub(crate) fn unreadable_state_error(dir: &Path, first_index: u64) -> OpenError {
     let error = io::Error::other("it was readable a moment ago");
     OpenError::Io { what: "read", path: path(dir, first_index, "state"), error }
 }
 
 /// The header and the length of a store.
-pub(crate) struct StoreStart {
+pub(crate) struct StoreMetadata {
     pub header: StoreHeader,
     pub bytes: u64,
 }
 
 /// Reads the header and the length of a store, and checks the header against the file's name.
-pub(crate) fn read_store_start(disk: &dyn Disk, path: &Path, first_index: u64) -> Result<StoreStart, OpenError> {
+pub(crate) fn read_store_metadata(disk: &dyn Disk, path: &Path, first_index: u64) -> Result<StoreMetadata, OpenError> {
     let io = |error| OpenError::Io { what: "read", path: path.to_owned(), error };
     let file = disk.open(path, OpenMode::Read).map_err(io)?;
     let mut bytes = [0; STORE_HEADER_BYTES as usize];
@@ -191,10 +193,10 @@ pub(crate) fn read_store_start(disk: &dyn Disk, path: &Path, first_index: u64) -
     let header = StoreHeader::decode(&bytes)
         .filter(|header| header.first_index == first_index)
         .ok_or(OpenError::DamagedFile { path: path.to_owned(), what: "its header is damaged" })?;
-    Ok(StoreStart { header, bytes: file.len().map_err(io)? })
+    Ok(StoreMetadata { header, bytes: file.len().map_err(io)? })
 }
 
 /// Reads the header of a store, and checks it against the file's name.
 pub(crate) fn read_store_header(disk: &dyn Disk, path: &Path, first_index: u64) -> Result<StoreHeader, OpenError> {
-    read_store_start(disk, path, first_index).map(|start| start.header)
+    read_store_metadata(disk, path, first_index).map(|start| start.header)
 }

@@ -32,7 +32,7 @@ use crate::identity::{Identity, RAFT_GROUP};
 use bytes::Bytes;
 use seedlog_state::entry::CheckedBytes;
 pub use seedlog_state::entry::crc32c;
-use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 pub(crate) use seedlog_state::topics::NUMBER_MAX;
 use seedlog_state::topics::Placement;
 
@@ -47,7 +47,8 @@ const STORE_MAGIC: [u8; 8] = *b"SEEDLOG1";
 const BATCH_MAGIC: u32 = u32::from_le_bytes(*b"SLB1");
 const FRAME_MAGIC: u8 = 0xf5;
 
-pub(crate) fn crc_in_place(header: &[u8], salt: u64, position: u64) -> u32 {
+/// The checksum of a batch or frame header. It also covers the store's salt and the header's position.
+pub(crate) fn header_crc(header: &[u8], salt: u64, position: u64) -> u32 {
     // One buffer for all bytes: copying them is faster than three updates of a digest.
     let mut covered = [0u8; FRAME_HEADER_BYTES + 16];
     covered[..header.len()].copy_from_slice(header);
@@ -118,14 +119,14 @@ impl BatchHeader {
         out[16..24].copy_from_slice(&self.committed.map_or(0, |index| index + 1).to_le_bytes());
         out[24..32].copy_from_slice(&self.first_index.to_le_bytes());
         out[32..36].copy_from_slice(&self.count.to_le_bytes());
-        let crc = crc_in_place(&out[..36], salt, position);
+        let crc = header_crc(&out[..36], salt, position);
         out[36..].copy_from_slice(&crc.to_le_bytes());
         out
     }
 
     pub fn decode(bytes: &[u8], salt: u64, position: u64) -> Option<BatchHeader> {
         let bytes = bytes.get(..BATCH_HEADER_BYTES)?;
-        if u32_at(bytes, 0) != BATCH_MAGIC || crc_in_place(&bytes[..36], salt, position) != u32_at(bytes, 36) {
+        if u32_at(bytes, 0) != BATCH_MAGIC || header_crc(&bytes[..36], salt, position) != u32_at(bytes, 36) {
             return None;
         }
 
@@ -142,7 +143,7 @@ impl BatchHeader {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FrameHeader {
-    pub kind: Kind,
+    pub kind: EntryKind,
     pub payload_length: u32,
     pub id: EntryId,
     pub placement: Placement,
@@ -165,19 +166,19 @@ impl FrameHeader {
         out[48..52].copy_from_slice(&self.placement.count.to_le_bytes());
         out[52..56].copy_from_slice(&self.payload_crc.to_le_bytes());
         out[56..60].copy_from_slice(&self.placement.partition.to_le_bytes());
-        let crc = crc_in_place(&out[..60], salt, position);
+        let crc = header_crc(&out[..60], salt, position);
         out[60..].copy_from_slice(&crc.to_le_bytes());
         out
     }
 
     pub fn decode(bytes: &[u8], salt: u64, position: u64) -> Option<FrameHeader> {
         let bytes = bytes.get(..FRAME_HEADER_BYTES)?;
-        if bytes[0] != FRAME_MAGIC || crc_in_place(&bytes[..60], salt, position) != u32_at(bytes, 60) {
+        if bytes[0] != FRAME_MAGIC || header_crc(&bytes[..60], salt, position) != u32_at(bytes, 60) {
             return None;
         }
 
         let header = FrameHeader {
-            kind: Kind::from_u8(bytes[1])?,
+            kind: EntryKind::from_u8(bytes[1])?,
             payload_length: u32_at(bytes, 4),
             id: EntryId { term: u64_at(bytes, 8), index: u64_at(bytes, 16) },
             placement: Placement {
@@ -246,7 +247,7 @@ mod tests {
     fn frame_at(position: u64, salt: u64) -> Vec<u8> {
         let payload = b"payload!x";
         let header = FrameHeader {
-            kind: Kind::Records,
+            kind: EntryKind::Records,
             payload_length: payload.len() as u32,
             id: EntryId { term: 3, index: 9 },
             placement: Placement { partition: 1, first_offset: 4, count: 2 },

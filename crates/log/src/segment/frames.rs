@@ -1,5 +1,5 @@
-//! Entries outside a `.store` file, for backups: as frames, each of which has the bytes that it would have at the start
-//! of a file with salt 0.
+//! Encodes and decodes entries for backups. They use the frame format of a `.store` file, with salt and position fixed
+//! at 0, so that a frame is valid wherever it is stored.
 
 use crate::segment::format::{Frame, FrameFault, FrameHeader, padded};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -43,13 +43,13 @@ pub fn take_frames(mut frames: Bytes) -> Result<Vec<Entry>, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_state::entry::{EntryId, Kind};
+    use seedlog_state::entry::{EntryId, EntryKind};
 
     #[test]
     fn entries_come_back_as_they_were_and_a_cut_or_changed_frame_is_refused() {
         let entry = |index, payload: &'static [u8]| Entry {
             id: EntryId { term: 2, index },
-            kind: Kind::Records,
+            kind: EntryKind::Records,
             time_ms: 9,
             payload: Bytes::from_static(payload).into(),
         };

@@ -14,20 +14,20 @@ use std::sync::Arc;
 
 pub(crate) const ROW_BYTES: usize = 16;
 
-/// The kernel loads a larger page as a whole, too, if a read asks for a part of it.
+/// The smallest page size. It also works with larger pages, because the kernel always loads a page as a whole.
 const PAGE_BYTES: usize = 4 << 10;
 const READ_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Row {
+pub(crate) struct IndexRow {
     pub position: u64,
     pub partition: PartitionId,
     pub first_offset: u64,
 }
 
-impl Row {
-    pub fn new(position: u64, Placement { partition, first_offset, .. }: Placement) -> Row {
-        Row { position, partition, first_offset }
+impl IndexRow {
+    pub fn new(position: u64, Placement { partition, first_offset, .. }: Placement) -> IndexRow {
+        IndexRow { position, partition, first_offset }
     }
 }
 
@@ -68,22 +68,22 @@ impl Index {
     /// # Panics
     /// If `row` is not below [`Index::rows`].
     #[inline]
-    pub fn get(&self, row: u32) -> Row {
+    pub fn get(&self, row: u32) -> IndexRow {
         let mut bytes = [0; ROW_BYTES];
         self.map.read(row as usize * ROW_BYTES, &mut bytes);
         let mut fields = &bytes[..];
         let position = u64::from(fields.get_u32_le()) * 8;
-        Row { position, partition: fields.get_u32_le(), first_offset: fields.get_u64_le() }
+        IndexRow { position, partition: fields.get_u32_le(), first_offset: fields.get_u64_le() }
     }
 
-    /// The partition of [`Index::get`]. A search reads this for each row that it skips.
+    /// Reads only the partition of a row, so that a search can cheaply skip the rows of other partitions.
     pub fn partition(&self, row: u32) -> PartitionId {
         self.map.read_u32(row as usize * ROW_BYTES + 4)
     }
 
     /// # Panics
     /// If `row` is not below [`Index::rows`].
-    pub fn put(&self, row: u32, value: Row) {
+    pub fn put(&self, row: u32, value: IndexRow) {
         let mut bytes = [0; ROW_BYTES];
         bytes[..4].copy_from_slice(&((value.position / 8) as u32).to_le_bytes());
         bytes[4..8].copy_from_slice(&value.partition.to_le_bytes());

@@ -1,10 +1,11 @@
-//! Reads a whole store from its first byte, checks everything, and stops at the first bad byte.
+//! Scans a `.store` file from its start: verifies the checksums, applies each entry to the state machine, and stops at
+//! the first bad byte. Scans serve to tell a torn tail from damage, and to rebuild indexes and checkpoints.
 
 use crate::error::{Damage, OpenError};
-use crate::offset_table::row::Timestamps;
+use crate::offset_table::row::SegmentTimestamps;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, STORE_HEADER_BYTES};
-use crate::segment::index::Row;
-use crate::segment::window::{Unreadable, Window};
+use crate::segment::index::IndexRow;
+use crate::segment::window::{FailedRead, ScanWindow};
 use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use seedlog_state::checkpoint::Checkpoint;
@@ -13,10 +14,10 @@ use std::path::Path;
 
 /// The result of a scan.
 #[derive(Debug)]
-pub(crate) struct Scan {
+pub(crate) struct StoreScan {
     /// One index row per sound entry.
-    pub rows: Vec<Row>,
-    pub timestamps: Timestamps,
+    pub rows: Vec<IndexRow>,
+    pub timestamps: SegmentTimestamps,
     /// The state after the last sound entry.
     pub after: Checkpoint,
     /// Position after the last sound byte.
@@ -36,30 +37,30 @@ pub(crate) struct BatchStart {
     pub number: u64,
 }
 
-/// Bytes that the writer cannot have left there.
+/// Invalid bytes at which a scan stopped: either a torn tail or damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BadBytes {
     pub what: &'static str,
     /// The first index of a sound batch after the bad bytes, with a higher number. That batch proves that the bad bytes
     /// had been synced.
-    pub later: Option<u64>,
+    pub later_batch_index: Option<u64>,
 }
 
-fn read_whole(file: &dyn File) -> Result<Bytes, Unreadable> {
+fn read_whole(file: &dyn File) -> Result<Bytes, FailedRead> {
     const CHUNK: usize = 1 << 20;
-    let length = file.len().map_err(|error| Unreadable { position: 0, error })? as usize;
+    let length = file.len().map_err(|error| FailedRead { position: 0, error })? as usize;
     let mut bytes = BytesMut::zeroed(length);
     for at in (0..length).step_by(CHUNK) {
         let end = (at + CHUNK).min(length);
         file.read_exact_at(&mut bytes[at..end], at as u64)
-            .map_err(|error| Unreadable { position: at as u64, error })?;
+            .map_err(|error| FailedRead { position: at as u64, error })?;
     }
     Ok(bytes.freeze())
 }
 
 /// Scans the `bytes` of a whole store. Stops after `entries_max` entries, if set.
-pub(crate) fn scan(bytes: &Bytes, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> Scan {
-    scan_window(&mut Window::whole(bytes), salt, before, entries_max)
+pub(crate) fn scan(bytes: &Bytes, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> StoreScan {
+    scan_window(&mut ScanWindow::whole(bytes), salt, before, entries_max)
 }
 
 /// As [`scan`], with only a part of the store in memory.
@@ -68,17 +69,17 @@ pub(crate) fn scan_file(
     salt: u64,
     before: &Checkpoint,
     entries_max: Option<u64>,
-) -> Result<Scan, Unreadable> {
-    let mut window = Window::of(file)?;
+) -> Result<StoreScan, FailedRead> {
+    let mut window = ScanWindow::of(file)?;
     let scan = scan_window(&mut window, salt, before, entries_max);
     window.finish()?;
     Ok(scan)
 }
 
-fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> Scan {
-    let mut scan = Scan {
+fn scan_window(bytes: &mut ScanWindow<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> StoreScan {
+    let mut scan = StoreScan {
         rows: Vec::new(),
-        timestamps: Timestamps::from_index(before.next_index()),
+        timestamps: SegmentTimestamps::from_index(before.next_index()),
         after: before.clone(),
         end: STORE_HEADER_BYTES,
         last_batch: None,
@@ -88,9 +89,9 @@ fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_m
 
     loop {
         let position = scan.end;
-        let Some(batch) = batch_header(bytes, salt, position, scan.number(), scan.after.next_index()) else {
+        let Some(batch) = batch_header(bytes, salt, position, scan.last_batch_number(), scan.after.next_index()) else {
             if !bytes.only_zeros(position) {
-                scan.bad = Some(scan.bad(bytes, salt, "no valid batch header"));
+                scan.bad = Some(scan.describe_bad_bytes(bytes, salt, "no valid batch header"));
             }
             return scan;
         };
@@ -107,21 +108,21 @@ fn scan_window(bytes: &mut Window<'_>, salt: u64, before: &Checkpoint, entries_m
             if batch_header(bytes, salt, scan.end, batch.number, scan.after.next_index()).is_some() {
                 break;
             }
-            if let Err(what) = scan.frame(bytes, salt, batch.number) {
-                scan.bad = Some(scan.bad(bytes, salt, what));
+            if let Err(what) = scan.add_frame(bytes, salt, batch.number) {
+                scan.bad = Some(scan.describe_bad_bytes(bytes, salt, what));
                 return scan;
             }
         }
     }
 }
 
-impl Scan {
-    fn number(&self) -> u64 {
+impl StoreScan {
+    fn last_batch_number(&self) -> u64 {
         self.last_batch.map_or(0, |batch| batch.number)
     }
 
     /// Checks the frame at `end` and adds it to the result. The error says what is wrong.
-    fn frame(&mut self, bytes: &mut Window<'_>, salt: u64, batch: u64) -> Result<(), &'static str> {
+    fn add_frame(&mut self, bytes: &mut ScanWindow<'_>, salt: u64, batch: u64) -> Result<(), &'static str> {
         let frame = bytes.frame(salt, self.end).map_err(|_| "a frame fails its checksum")?;
         let header = frame.header;
         let next_index = self.after.next_index();
@@ -137,23 +138,30 @@ impl Scan {
             return Err("a frame has a wrong partition, offset, record count or time");
         }
 
-        self.after.apply_step(&entry, step);
-        self.rows.push(Row::new(self.end, header.placement));
-        self.timestamps.note(header.placement.partition, &entry.payload);
+        self.after.apply_decision(&entry, step);
+        self.rows.push(IndexRow::new(self.end, header.placement));
+        self.timestamps.observe(header.placement.partition, &entry.payload);
         self.end += header.frame_length() as u64;
         Ok(())
     }
 
-    fn bad(&self, bytes: &mut Window<'_>, salt: u64, what: &'static str) -> BadBytes {
-        let later = (self.end..bytes.end()).step_by(8).find_map(|position| {
+    fn describe_bad_bytes(&self, bytes: &mut ScanWindow<'_>, salt: u64, what: &'static str) -> BadBytes {
+        let later_batch_index = (self.end..bytes.end()).step_by(8).find_map(|position| {
             let batch = bytes.batch_header(salt, position)?;
-            (batch.number > self.number()).then_some(batch.first_index)
+            (batch.number > self.last_batch_number()).then_some(batch.first_index)
         });
-        BadBytes { what, later }
+        BadBytes { what, later_batch_index }
     }
 }
 
-fn batch_header(bytes: &mut Window<'_>, salt: u64, position: u64, after: u64, first_index: u64) -> Option<BatchHeader> {
+/// The batch header at `position`, if it is sound, has a number above `after`, and starts at `first_index`.
+fn batch_header(
+    bytes: &mut ScanWindow<'_>,
+    salt: u64,
+    position: u64,
+    after: u64,
+    first_index: u64,
+) -> Option<BatchHeader> {
     bytes.batch_header(salt, position).filter(|batch| batch.number > after && batch.first_index == first_index)
 }
 
@@ -170,13 +178,13 @@ pub(crate) fn read_store(disk: &dyn Disk, path: &Path) -> Result<Bytes, OpenErro
     })
 }
 
-impl Scan {
+impl StoreScan {
     /// The damage of this store; `None` if all synced bytes are sound. `next` is the first index of the next segment.
     pub fn damage(&self, store: &Path, next: Option<u64>) -> Option<Damage> {
         let first_index = self.after.next_index();
-        let later = self.bad.as_ref().and_then(|bad| bad.later);
+        let later_batch_index = self.bad.as_ref().and_then(|bad| bad.later_batch_index);
         let missing_before_next = next.is_some_and(|next| next != first_index);
-        if later.is_none() && !missing_before_next {
+        if later_batch_index.is_none() && !missing_before_next {
             return None;
         }
 
@@ -185,7 +193,7 @@ impl Scan {
             position: self.end,
             what: self.bad.as_ref().map_or("entries are missing", |bad| bad.what),
             first_index,
-            next_index: later.or(next),
+            next_index: later_batch_index.or(next),
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The part of a store that a scan has in memory.
+//! A sliding window over a `.store` file, which lets a scan read the file without holding all of it in memory.
 
 use crate::error::ReadError;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameFault};
@@ -12,35 +12,36 @@ const READ_BYTES: usize = 1 << 20;
 
 /// A failed read.
 #[derive(Debug)]
-pub(crate) struct Unreadable {
+pub(crate) struct FailedRead {
     pub position: u64,
     pub error: io::Error,
 }
 
-impl Unreadable {
+impl FailedRead {
     pub fn at(self, path: &Path) -> ReadError {
         ReadError::Io { path: path.to_owned(), position: self.position, error: Arc::new(self.error) }
     }
 }
 
-/// After a failed read, the store seems to end, and [`Window::finish`] has the error.
-pub(crate) struct Window<'a> {
+/// The buffered part of a store: `bytes`, which starts at `position`. After a failed read, the store appears to end, so
+/// the caller must check [`ScanWindow::finish`] for the error.
+pub(crate) struct ScanWindow<'a> {
     /// `None` if `bytes` is the whole store.
     file: Option<&'a dyn File>,
     end: u64,
     position: u64,
     bytes: Bytes,
-    failed: Option<Unreadable>,
+    failed: Option<FailedRead>,
 }
 
-impl<'a> Window<'a> {
-    pub fn whole(bytes: &Bytes) -> Window<'a> {
-        Window { file: None, end: bytes.len() as u64, position: 0, bytes: bytes.clone(), failed: None }
+impl<'a> ScanWindow<'a> {
+    pub fn whole(bytes: &Bytes) -> ScanWindow<'a> {
+        ScanWindow { file: None, end: bytes.len() as u64, position: 0, bytes: bytes.clone(), failed: None }
     }
 
-    pub fn of(file: &'a dyn File) -> Result<Window<'a>, Unreadable> {
-        let end = file.len().map_err(|error| Unreadable { position: 0, error })?;
-        Ok(Window { file: Some(file), end, position: 0, bytes: Bytes::new(), failed: None })
+    pub fn of(file: &'a dyn File) -> Result<ScanWindow<'a>, FailedRead> {
+        let end = file.len().map_err(|error| FailedRead { position: 0, error })?;
+        Ok(ScanWindow { file: Some(file), end, position: 0, bytes: Bytes::new(), failed: None })
     }
 
     /// The length of the store.
@@ -48,7 +49,7 @@ impl<'a> Window<'a> {
         self.end
     }
 
-    pub fn finish(self) -> Result<(), Unreadable> {
+    pub fn finish(self) -> Result<(), FailedRead> {
         self.failed.map_or(Ok(()), Err)
     }
 
@@ -90,7 +91,7 @@ impl<'a> Window<'a> {
         if !is_held && let Some(file) = self.file {
             let mut bytes = BytesMut::zeroed(needed.max(READ_BYTES).min(rest));
             if let Err(error) = file.read_exact_at(&mut bytes, position) {
-                self.failed = Some(Unreadable { position, error });
+                self.failed = Some(FailedRead { position, error });
             }
             self.position = position;
             self.bytes = bytes.freeze();

@@ -1,12 +1,12 @@
 //! Helpers for all tests here: a small log on a simulated disk.
 
 use bytes::Bytes;
-use seedlog_log::{Config, OpenError, Opened, atomic_file, open};
+use seedlog_log::{Config, OpenError, OpenedLog, atomic_file, open};
 use seedlog_runtime::disk::sim::{CrashAt, Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use seedlog_state::Command;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Append, Entry, EntryId, Kind};
+use seedlog_state::entry::{Append, Entry, EntryId, EntryKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ pub fn position_stride() -> usize {
     if std::env::var_os("ALL_POSITIONS").is_some() { 1 } else { 7 }
 }
 
-pub fn reopen(disk: &SimDisk, config: &Config) -> Result<Opened, OpenError> {
+pub fn reopen(disk: &SimDisk, config: &Config) -> Result<OpenedLog, OpenError> {
     open(Arc::new(disk.clone()), &dir(), config.clone())
 }
 
@@ -53,19 +53,19 @@ pub fn fail_next_sync(disk: &SimDisk) {
 
 pub fn records(term: u64, index: u64, values: &[&str]) -> Entry {
     let records: Vec<_> = values.iter().map(|value| Bytes::copy_from_slice(value.as_bytes())).collect();
-    entry(term, index, Kind::Records, Append::from(records).encode())
+    entry(term, index, EntryKind::Records, Append::from(records).encode())
 }
 
 pub fn trim(term: u64, index: u64, first_offset: u64) -> Entry {
-    entry(term, index, Kind::Command, Command::Trim(vec![(0, first_offset)]).encode())
+    entry(term, index, EntryKind::Command, Command::Trim(vec![(0, first_offset)]).encode())
 }
 
-pub fn entry(term: u64, index: u64, kind: Kind, payload: Bytes) -> Entry {
+pub fn entry(term: u64, index: u64, kind: EntryKind, payload: Bytes) -> Entry {
     Entry { id: EntryId { term, index }, kind, time_ms: index * 10, payload: payload.into() }
 }
 
 /// Appends one record per value. Each record is an entry and a synced batch of its own.
-pub fn append(opened: &mut Opened, values: &[&str]) {
+pub fn append(opened: &mut OpenedLog, values: &[&str]) {
     for value in values {
         let index = opened.writer.last().map_or(0, |last| last.index + 1);
         opened.writer.write(&[records(1, index, &[value])]).unwrap();
@@ -74,7 +74,7 @@ pub fn append(opened: &mut Opened, values: &[&str]) {
 }
 
 /// The values of all records, in order.
-pub fn values(opened: &Opened) -> Vec<String> {
+pub fn values(opened: &OpenedLog) -> Vec<String> {
     let from = opened.reader.first_offset_kept(0);
     let end = opened.writer.state().default_partition().next_offset;
     let mut out = Vec::new();

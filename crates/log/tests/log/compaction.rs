@@ -4,11 +4,11 @@ use crate::common::{entry, reopen};
 use crate::partitions::config;
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{Need, Opened, Pass, PassError, PassPlan};
+use seedlog_log::{CompactionPass, LiveRange, OpenedLog, PassError, PassPlan};
 use seedlog_records::{Builder, Compression};
 use seedlog_runtime::disk::SimDisk;
-use seedlog_state::cleaner::Location;
-use seedlog_state::entry::{Append, Kind};
+use seedlog_state::cleaner::PartitionLocation;
+use seedlog_state::entry::{Append, EntryKind};
 use seedlog_state::refusal::Refusal;
 use seedlog_state::settings::{ConfigKey, TopicChange};
 use seedlog_state::topics::PartitionState;
@@ -43,7 +43,7 @@ fn table(updates: &Updates) -> BTreeMap<u8, u64> {
 }
 
 struct Compacted {
-    log: Opened,
+    log: OpenedLog,
     written: Updates,
 }
 
@@ -55,7 +55,7 @@ impl Compacted {
         topic
     }
 
-    fn write(&mut self, kind: Kind, payload: Bytes) -> Outcome {
+    fn write(&mut self, kind: EntryKind, payload: Bytes) -> Outcome {
         let entry = entry(1, self.log.reader.next_index(), kind, payload.clone());
         let mut state = self.log.writer.state().clone();
         let outcome = state.apply(&entry).unwrap();
@@ -65,14 +65,14 @@ impl Compacted {
     }
 
     fn command(&mut self, command: Command) {
-        self.write(Kind::Command, command.encode());
+        self.write(EntryKind::Command, command.encode());
     }
 
     fn partition(&self) -> PartitionState {
         *self.log.writer.state().topics.partition(ID).unwrap()
     }
 
-    fn location(&self) -> Location {
+    fn location(&self) -> PartitionLocation {
         self.log.writer.state().topics.location(ID)
     }
 
@@ -87,7 +87,7 @@ impl Compacted {
         }
         let batch =
             builder.finish(if first_offset.is_multiple_of(3) { Compression::Snappy } else { Compression::None });
-        self.write(Kind::Records, Append { partition: ID, conditions: Default::default(), gap, batch }.encode());
+        self.write(EntryKind::Records, Append { partition: ID, conditions: Default::default(), gap, batch }.encode());
     }
 
     fn count_time(&mut self) {
@@ -100,8 +100,8 @@ impl Compacted {
         PassPlan { cleanable_end: partition.next_offset, expired_end, keys_max, entry_bytes_max, secret: [7; 16] }
     }
 
-    fn begin(&self, keys_max: usize, entry_bytes_max: usize) -> Pass {
-        Pass::new(&self.partition(), self.plan(keys_max, entry_bytes_max))
+    fn begin(&self, keys_max: usize, entry_bytes_max: usize) -> CompactionPass {
+        CompactionPass::new(&self.partition(), self.plan(keys_max, entry_bytes_max))
     }
 
     /// Compacts the last records that keep the oldest segment.
@@ -109,21 +109,21 @@ impl Compacted {
         let index = self.log.reader.next_index() - 1;
         let space = self.log.reader.space(&self.log.writer.state().topics, index, 1000, &mut Default::default());
         let Some(need) = space.unwrap().needs.pop() else { return };
-        let mut pass = Pass::partial(&self.partition(), self.plan(5, entry_bytes_max), need.offsets);
+        let mut pass = CompactionPass::partial(&self.partition(), self.plan(5, entry_bytes_max), need.offsets);
         while self.step(&mut pass) {}
     }
 
     /// Returns whether the pass continues.
-    fn step(&mut self, pass: &mut Pass) -> bool {
+    fn step(&mut self, pass: &mut CompactionPass) -> bool {
         let built = pass.step(&self.log.reader, &self.log.writer.state().topics);
         if matches!(built, Err(PassError::Outdated)) {
             return false;
         }
         let Some(entry) = built.unwrap() else { return true };
 
-        let outcome = self.write(Kind::Command, entry.relocation.payload(&entry.body));
+        let outcome = self.write(EntryKind::Command, entry.relocation.payload(&entry.body));
         let Outcome::Relocated { revision, .. } = outcome else { panic!("{outcome:?}") };
-        pass.applied(revision);
+        pass.confirm_applied(revision);
         assert!(self.partition().kept_bytes >= self.frame_bytes());
         !pass.is_complete()
     }
@@ -136,7 +136,7 @@ impl Compacted {
     /// An ordinary relocation of the first frames: its payload, and the length of these frames.
     fn copy(&self, bytes_max: usize) -> (Bytes, u64) {
         let PartitionState { first_offset, next_offset, .. } = self.partition();
-        let need = Need { partition: ID, offsets: first_offset..next_offset, bytes: 0, merged: 0..0 };
+        let need = LiveRange { partition: ID, offsets: first_offset..next_offset, bytes: 0, merged: 0..0 };
         let (relocation, body) =
             self.log.reader.relocation(&self.log.writer.state().topics, need, None, bytes_max).unwrap();
         if relocation.to == next_offset {
@@ -164,7 +164,8 @@ impl Compacted {
             let found = self.log.reader.read(&self.location(), from..next_offset, 5, 2000).unwrap();
             assert!(!found.list.is_empty(), "a record follows each gap");
             for stored in &found.list {
-                for record in stored.batch.records(1 << 20).unwrap().from(stored.before(from)).map(Result::unwrap) {
+                for record in stored.batch.records(1 << 20).unwrap().iter_from(stored.before(from)).map(Result::unwrap)
+                {
                     let update = Update { key: record.key.unwrap()[0], is_tombstone: record.value.is_none() };
                     updates.insert(stored.first_offset + u64::from(record.offset_delta), update);
                 }
@@ -214,7 +215,7 @@ fn an_entry_is_refused_after_a_compaction_or_a_change_of_the_settings() {
     topic.append(0, &[put(1), put(1)]);
     let (late, _) = topic.copy(1000);
     topic.compact(1000);
-    assert_eq!(topic.write(Kind::Command, late), Outcome::Refused(Refusal::StaleRelocation));
+    assert_eq!(topic.write(EntryKind::Command, late), Outcome::Refused(Refusal::StaleRelocation));
 
     topic.append(0, &[put(1)]);
     let mut pass = topic.begin(9, 1000);
@@ -238,7 +239,8 @@ fn removed_records_do_not_count_for_a_size_limit() {
     let partition = topic.partition();
     assert_eq!((partition.kept_bytes, partition.dirty_bytes()), (topic.frame_bytes(), 0));
     let index = topic.log.reader.next_index() - 1;
-    let point = |bytes_max| topic.log.reader.size_point(&partition, &topic.location(), index, bytes_max).unwrap();
+    let point =
+        |bytes_max| topic.log.reader.trim_point_by_size(&partition, &topic.location(), index, bytes_max).unwrap();
     assert_eq!([point(partition.kept_bytes), point(200)], [0, 60]);
 }
 
@@ -317,7 +319,7 @@ proptest! {
                     passes[leader] = continues.then_some(pass);
                 }
                 Action::ReadCopy { bytes_max } => copies.push(topic.copy(bytes_max).0),
-                Action::WriteCopy => drop(copies.pop().map(|copy| topic.write(Kind::Command, copy))),
+                Action::WriteCopy => drop(copies.pop().map(|copy| topic.write(EntryKind::Command, copy))),
                 Action::Drain { entry_bytes_max } => topic.drain(entry_bytes_max),
                 Action::CountTime => topic.count_time(),
                 Action::Trim { records } => {

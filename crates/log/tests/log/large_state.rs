@@ -2,28 +2,28 @@
 
 use crate::common::{append, dir, reopen, stores, tiny, values};
 use crate::partitions::{config, write};
-use seedlog_log::{Config, Opened, verify};
+use seedlog_log::{Config, OpenedLog, verify};
 use seedlog_records::{Batch, Builder, Compression};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use seedlog_state::Command;
-use seedlog_state::entry::{Append, Kind};
+use seedlog_state::entry::{Append, EntryKind};
 use seedlog_state::settings::TopicChange;
 use std::path::PathBuf;
 
 const PARTITIONS: u32 = 200;
 
 /// Entry 0 creates the partitions 1 to [`PARTITIONS`].
-fn wide_log(disk: &SimDisk, config: &Config) -> Opened {
+fn wide_log(disk: &SimDisk, config: &Config) -> OpenedLog {
     let mut log = reopen(disk, config).unwrap();
     let settings = TopicChange { partitions: Some(PARTITIONS), ..TopicChange::default() };
-    write(&mut log, Kind::Command, Command::CreateTopic { name: "wide".into(), settings }.encode());
+    write(&mut log, EntryKind::Command, Command::CreateTopic { name: "wide".into(), settings }.encode());
     log
 }
 
-fn write_record(log: &mut Opened, partition: u32, timestamp_ms: i64) {
+fn write_record(log: &mut OpenedLog, partition: u32, timestamp_ms: i64) {
     write(
         log,
-        Kind::Records,
+        EntryKind::Records,
         Append { partition, conditions: Default::default(), gap: 0, batch: batch(timestamp_ms) }.encode(),
     );
 }
@@ -48,7 +48,7 @@ fn two_records_in_each_partition() -> SimDisk {
     disk
 }
 
-fn assert_readable(log: &Opened, partition: u32) {
+fn assert_readable(log: &OpenedLog, partition: u32) {
     let indexes: Vec<u64> =
         log.reader.batches(partition, 0, 2, usize::MAX).unwrap().iter().map(|it| it.index).collect();
     assert_eq!(indexes, [partition, partition + PARTITIONS].map(u64::from));
@@ -96,7 +96,7 @@ fn a_timestamp_in_the_future_makes_only_its_own_segment_a_candidate() {
     let candidates = || {
         let log = reopen(&disk, &config()).unwrap();
         let partition = log.writer.state().topics.partition(100).unwrap();
-        let found = log.reader.stretches(partition, &100.into(), 55, 0, 45, usize::MAX).unwrap();
+        let found = log.reader.candidate_ranges(partition, &100.into(), 55, 0, 45, usize::MAX).unwrap();
         found.into_iter().map(|stretch| stretch.offsets).collect::<Vec<_>>()
     };
     assert_eq!(candidates(), [9..19, 39..49, 49..55]);

@@ -2,7 +2,7 @@
 //! segment is replaced.
 
 use crate::common::{append, crash_after, dir, position_of, position_stride, reopen, stores, tiny, values};
-use seedlog_log::{Examined, OpenError, Opened, Scrub, Scrubbed, SegmentRepairer, verify};
+use seedlog_log::{OpenError, OpenedLog, Scrub, ScrubOutcome, SegmentCondition, SegmentRepairer, verify};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use seedlog_state::entry::Entry;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ const VALUES: usize = 14;
 
 struct InUse {
     disk: SimDisk,
-    opened: Opened,
+    opened: OpenedLog,
     repairer: SegmentRepairer,
 }
 
@@ -46,9 +46,9 @@ impl InUse {
         let mut unsound = Vec::new();
         for _ in 0..10_000 {
             match scrub.step(bytes_max) {
-                Scrubbed::Sound { .. } => {}
-                Scrubbed::Unsound { index } => unsound.push(index),
-                Scrubbed::End => return unsound,
+                ScrubOutcome::Sound { .. } => {}
+                ScrubOutcome::Unsound { index } => unsound.push(index),
+                ScrubOutcome::End => return unsound,
             }
         }
         panic!("it comes to no end");
@@ -58,12 +58,12 @@ impl InUse {
     fn repair(&mut self, index: u64, peer: &BTreeMap<u64, Entry>) -> Result<usize, String> {
         for _ in 0..3 {
             match self.repairer.examine(index).map_err(|error| error.to_string())? {
-                Examined::Gone => return Ok(0),
-                Examined::Open => self.opened.writer.close(index).map_err(|error| error.to_string())?,
-                Examined::Sound(same) => {
+                SegmentCondition::Gone => return Ok(0),
+                SegmentCondition::Open => self.opened.writer.close(index).map_err(|error| error.to_string())?,
+                SegmentCondition::Sound(same) => {
                     return self.opened.writer.adopt(&same).map(|_| 0).map_err(|error| error.to_string());
                 }
-                Examined::Damaged(damaged) => {
+                SegmentCondition::Damaged(damaged) => {
                     let missing = damaged.missing();
                     let copies: BTreeMap<u64, Entry> = missing
                         .iter()
@@ -184,7 +184,7 @@ fn damage(log: &InUse, value: &str) -> PathBuf {
 
 fn examine(log: &InUse, index: u64) -> Box<seedlog_log::DamagedSegment> {
     match log.repairer.examine(index).unwrap() {
-        Examined::Damaged(damaged) => damaged,
+        SegmentCondition::Damaged(damaged) => damaged,
         _ => panic!("entry {index} is well"),
     }
 }
@@ -228,7 +228,7 @@ fn a_segment_that_was_purged_meanwhile_is_not_put_back() {
     let repaired = examine(&log, 1).rewrite(&peer()).unwrap();
     log.opened.writer.purge(7).unwrap().remove().unwrap();
     assert!(!log.opened.writer.adopt(&repaired).unwrap());
-    assert!(matches!(log.repairer.examine(1).unwrap(), Examined::Gone));
+    assert!(matches!(log.repairer.examine(1).unwrap(), SegmentCondition::Gone));
 }
 
 #[test]

@@ -6,11 +6,11 @@
 use crate::common::{dir, entry, reopen};
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{Config, Opened, PurgedFiles, verify};
+use seedlog_log::{Config, OpenedLog, PurgedFiles, verify};
 use seedlog_runtime::disk::SimDisk;
 use seedlog_state::Command;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Append, Entry, Kind};
+use seedlog_state::entry::{Append, Entry, EntryKind};
 use seedlog_state::settings::TopicChange;
 
 #[derive(Debug, Clone)]
@@ -102,7 +102,7 @@ struct Model {
 struct World {
     disk: SimDisk,
     config: Config,
-    opened: Option<Opened>,
+    opened: Option<OpenedLog>,
     model: Model,
 }
 
@@ -114,7 +114,7 @@ impl World {
         World { disk, config, opened: Some(opened), model }
     }
 
-    fn log(&mut self) -> &mut Opened {
+    fn log(&mut self) -> &mut OpenedLog {
         self.opened.as_mut().expect("open between steps")
     }
 
@@ -204,7 +204,7 @@ impl World {
                 let topics = self.state_after(before).state.topics;
                 let points = topics.partitions().map(|it| (it.id, it.next_offset.saturating_sub(u64::from(*behind))));
                 let command =
-                    entry(self.model.term, before as u64, Kind::Command, Command::Trim(points.collect()).encode());
+                    entry(self.model.term, before as u64, EntryKind::Command, Command::Trim(points.collect()).encode());
                 self.model.entries.push(command.clone());
                 let longest = self.model.entries.len();
                 let written = self.log().writer.write(&[command]).is_ok();
@@ -273,11 +273,11 @@ impl World {
             return entry(
                 self.model.term,
                 index,
-                Kind::Command,
+                EntryKind::Command,
                 Command::CreateTopic { name: "t".into(), settings }.encode(),
             );
         }
-        let kind = if sizes.is_empty() { Kind::Blank } else { Kind::Records };
+        let kind = if sizes.is_empty() { EntryKind::Blank } else { EntryKind::Records };
         let fill = |nth: usize, size: u16| {
             let mut bytes = format!("{}.{index}.{nth}:", self.model.term).into_bytes();
             bytes.resize(bytes.len() + size as usize, b'a' + (index % 26) as u8);
@@ -339,7 +339,7 @@ impl World {
                 let written = Append::decode(&entry.payload).unwrap().batch.records(0).unwrap();
                 records[placement.partition as usize].extend(
                     (placement.first_offset..)
-                        .zip(written.from(0).map(|it| written.bytes().slice_ref(it.unwrap().value.unwrap()))),
+                        .zip(written.iter_from(0).map(|it| written.bytes().slice_ref(it.unwrap().value.unwrap()))),
                 );
             }
         }

@@ -2,11 +2,11 @@
 
 use crate::common::{entry, reopen, stores, tiny};
 use bytes::Bytes;
-use seedlog_log::{Config, Need, Opened};
+use seedlog_log::{Config, LiveRange, OpenedLog};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use seedlog_state::Command;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Append, Kind};
+use seedlog_state::entry::{Append, EntryKind};
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::settings::TopicChange;
 use seedlog_state::topics::PartitionState;
@@ -20,7 +20,7 @@ pub fn config() -> Config {
     Config { segment_bytes_max: 1 << 20, index_rows_max: 10, start_check_bytes_max: 0, ..tiny() }
 }
 
-pub fn write(log: &mut Opened, kind: Kind, payload: Bytes) {
+pub fn write(log: &mut OpenedLog, kind: EntryKind, payload: Bytes) {
     let index = log.reader.next_index();
     log.writer.write(&[entry(1, index, kind, payload)]).unwrap();
     log.writer.sync().unwrap();
@@ -28,22 +28,22 @@ pub fn write(log: &mut Opened, kind: Kind, payload: Bytes) {
 }
 
 /// The entries 1 to [`LAST`] have one record each, whose value is the index. The topic `thin` has four of them.
-fn two_topics() -> (SimDisk, Opened) {
+fn two_topics() -> (SimDisk, OpenedLog) {
     let disk = SimDisk::new(1);
     let mut log = reopen(&disk, &config()).unwrap();
     write(
         &mut log,
-        Kind::Command,
+        EntryKind::Command,
         Command::CreateTopic { name: "thin".into(), settings: TopicChange::default() }.encode(),
     );
     for index in 1..=LAST {
         let partition = u32::from([2, 7, 35, 36].contains(&index));
-        write(&mut log, Kind::Records, Append { partition, ..vec![format!("{index:02}").into()].into() }.encode());
+        write(&mut log, EntryKind::Records, Append { partition, ..vec![format!("{index:02}").into()].into() }.encode());
     }
     (disk, log)
 }
 
-fn partition(log: &Opened, id: u32) -> PartitionState {
+fn partition(log: &OpenedLog, id: u32) -> PartitionState {
     *log.writer.state().topics.partition(id).unwrap()
 }
 
@@ -64,7 +64,11 @@ fn a_row_with_a_wrong_partition_or_offset_neither_hides_a_record_nor_gives_anoth
 fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
     let (_, log) = two_topics();
     for (index, offset) in [(0, 0), (2, 0), (3, 1), (20, 2), (35, 2), (36, 3), (LAST + 1, 4)] {
-        assert_eq!(log.reader.age_point(&partition(&log, THIN), &THIN.into(), index).unwrap(), offset, "{index}");
+        assert_eq!(
+            log.reader.trim_point_by_age(&partition(&log, THIN), &THIN.into(), index).unwrap(),
+            offset,
+            "{index}"
+        );
         assert_eq!(log.reader.offset_at(THIN, 0..4, index * 10).unwrap(), offset, "{index}");
     }
 }
@@ -73,8 +77,9 @@ fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
 fn a_size_limit_counts_only_its_partition_and_keeps_the_newest_records() {
     let (_, log) = two_topics();
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
-    let point =
-        |id, records| log.reader.size_point(&partition(&log, id), &id.into(), LAST, records * record_bytes).unwrap();
+    let point = |id, records| {
+        log.reader.trim_point_by_size(&partition(&log, id), &id.into(), LAST, records * record_bytes).unwrap()
+    };
     assert_eq!([4, 3, 2, 1].map(|records| point(THIN, records)), [0, 2, 2, 2]);
     assert_eq!([56, 21, 20, 5, 1].map(|records| 56 - point(0, records)), [56, 21, 11, 11, 1]);
 }
@@ -85,8 +90,8 @@ fn deleted_records_do_not_count_for_a_size_limit() {
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
     // The segment of the offsets 35..45 has the first record.
     let kept = [37, 41, 44].map(|first_offset| {
-        write(&mut log, Kind::Command, Command::Trim(vec![(0, first_offset)]).encode());
-        56 - log.reader.size_point(&partition(&log, 0), &0.into(), LAST, 15 * record_bytes).unwrap()
+        write(&mut log, EntryKind::Command, Command::Trim(vec![(0, first_offset)]).encode());
+        56 - log.reader.trim_point_by_size(&partition(&log, 0), &0.into(), LAST, 15 * record_bytes).unwrap()
     });
     assert_eq!(kept, [11, 15, 12]);
 }
@@ -95,7 +100,7 @@ fn deleted_records_do_not_count_for_a_size_limit() {
 fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known() {
     let (_, mut log) = two_topics();
     let mut after = |command: Command| {
-        write(&mut log, Kind::Command, command.encode());
+        write(&mut log, EntryKind::Command, command.encode());
         let topics = &log.writer.state().topics;
         let start = log.reader.checkpoint_for_trim(topics, LAST).unwrap().map(|start| start.next_index());
         let needs = log.reader.space(topics, LAST, EXTENTS_MAX, &mut Default::default()).unwrap().needs;
@@ -108,7 +113,7 @@ fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known(
 }
 
 /// Relocates the live records of the oldest segment, and purges, until the first `until` entries are gone.
-fn relocate(log: &mut Opened, until: u64, bytes_max: usize) {
+fn relocate(log: &mut OpenedLog, until: u64, bytes_max: usize) {
     while log.reader.first_index() < until {
         let topics = log.writer.state().topics.clone();
         let index = log.reader.next_index() - 1;
@@ -118,29 +123,30 @@ fn relocate(log: &mut Opened, until: u64, bytes_max: usize) {
         }
         let need = log.reader.space(&topics, index, EXTENTS_MAX, &mut Default::default()).unwrap().needs.remove(0);
         let (relocation, body) = log.reader.relocation(&topics, need, None, bytes_max).unwrap();
-        write(log, Kind::Command, relocation.payload(&body));
+        write(log, EntryKind::Command, relocation.payload(&body));
     }
 }
 
 #[test]
 fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation_and_a_restart() {
-    let read = |log: &Opened| {
+    let read = |log: &OpenedLog| {
         let location = log.writer.state().topics.location(THIN);
         let mut values = Vec::new();
         while values.len() < 3 {
             values.extend(log.reader.values(location.clone(), 1 + values.len() as u64, 4, 9, usize::MAX).unwrap());
         }
         let by_time = [0, 70, 71, 360, 361].map(|ms| log.reader.offset_at(location.clone(), 1..4, ms).unwrap());
-        let by_age = [8, 36].map(|index| log.reader.age_point(&partition(log, THIN), &location, index).unwrap());
+        let by_age =
+            [8, 36].map(|index| log.reader.trim_point_by_age(&partition(log, THIN), &location, index).unwrap());
         (values, by_time, by_age)
     };
     for bytes_max in [1, 1 << 20] {
         let (disk, mut log) = two_topics();
-        write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 1)]).encode());
+        write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56), (THIN, 1)]).encode());
         let before = read(&log);
         for until in [10, 60, 70, 90] {
             for _ in 0..20 {
-                write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+                write(&mut log, EntryKind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
             }
             relocate(&mut log, until, bytes_max);
             assert_eq!(read(&log), before, "{until}");
@@ -153,17 +159,17 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
 fn deleted_records_of_an_extent_do_not_count_for_a_size_limit() {
     let (_, mut log) = two_topics();
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
-    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56)]).encode());
     for _ in 0..20 {
-        write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+        write(&mut log, EntryKind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
     }
     relocate(&mut log, LAST, 1 << 20);
     // The offsets 0..2 and 2..4 are two extents.
     let points = [0, 1].map(|first_offset| {
-        write(&mut log, Kind::Command, Command::Trim(vec![(THIN, first_offset)]).encode());
+        write(&mut log, EntryKind::Command, Command::Trim(vec![(THIN, first_offset)]).encode());
         let location = log.writer.state().topics.location(THIN);
         let index = log.reader.next_index() - 1;
-        log.reader.size_point(&partition(&log, THIN), &location, index, 3 * record_bytes).unwrap()
+        log.reader.trim_point_by_size(&partition(&log, THIN), &location, index, 3 * record_bytes).unwrap()
     });
     assert_eq!(points, [2, 1]);
 }
@@ -172,12 +178,12 @@ fn deleted_records_of_an_extent_do_not_count_for_a_size_limit() {
 fn a_relocated_batch_does_not_keep_the_rest_of_its_extent_in_memory() {
     let (_, mut log) = two_topics();
     for bytes in [17_000, 17_000, 100, 500_000] {
-        write(&mut log, Kind::Records, Append { partition: THIN, ..vec![vec![0; bytes].into()].into() }.encode());
+        write(&mut log, EntryKind::Records, Append { partition: THIN, ..vec![vec![0; bytes].into()].into() }.encode());
     }
     let until = log.reader.next_index();
-    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
     for _ in 0..20 {
-        write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+        write(&mut log, EntryKind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
     }
     relocate(&mut log, until, 1 << 20);
     let read = log.reader.batches(log.writer.state().topics.location(THIN), 4, 8, 60_000).unwrap();
@@ -189,18 +195,18 @@ fn a_relocated_batch_does_not_keep_the_rest_of_its_extent_in_memory() {
 fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_their_relocation() {
     let (disk, mut log) = two_topics();
     for value in ["damaged", "sound"] {
-        write(&mut log, Kind::Records, Append { partition: THIN, ..vec![value.into()].into() }.encode());
+        write(&mut log, EntryKind::Records, Append { partition: THIN, ..vec![value.into()].into() }.encode());
     }
-    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
-    let move_all = |log: &mut Opened| {
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
+    let move_all = |log: &mut OpenedLog| {
         let until = log.reader.next_index();
         for _ in 0..20 {
-            write(log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+            write(log, EntryKind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
         }
         relocate(log, until, 1 << 20);
     };
     move_all(&mut log);
-    write(&mut log, Kind::Command, Command::Trim(vec![(THIN, 5)]).encode());
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(THIN, 5)]).encode());
     let damage = |store: &_| {
         let file = disk.open(store, OpenMode::ReadWrite).unwrap();
         let mut bytes = vec![0; file.len().unwrap() as usize];
@@ -218,11 +224,11 @@ fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_th
 #[test]
 fn damage_in_a_relocation_is_no_torn_tail_once_the_old_segment_is_gone() {
     let (disk, mut log) = two_topics();
-    write(&mut log, Kind::Records, Append { partition: THIN, ..vec!["the only copy".into()].into() }.encode());
+    write(&mut log, EntryKind::Records, Append { partition: THIN, ..vec!["the only copy".into()].into() }.encode());
     let until = log.reader.next_index();
-    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56), (THIN, 4)]).encode());
     for _ in 0..20 {
-        write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+        write(&mut log, EntryKind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
     }
     relocate(&mut log, until, 1 << 20);
     let store = stores(&disk).pop().unwrap();
@@ -235,7 +241,7 @@ fn damage_in_a_relocation_is_no_torn_tail_once_the_old_segment_is_gone() {
 #[test]
 fn a_log_that_begins_after_old_records_and_lacks_their_relocation_names_them() {
     let (disk, mut log) = two_topics();
-    write(&mut log, Kind::Command, Command::Trim(vec![(0, 56)]).encode());
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56)]).encode());
     log.writer.purge(29).unwrap().remove().unwrap();
     let dir = stores(&disk)[0].parent().unwrap().to_owned();
     assert_eq!(seedlog_log::verify(&disk, &dir).unwrap().end.unwrap().lacking, [("thin".to_owned(), 2)].into());
@@ -246,26 +252,26 @@ fn a_log_that_begins_after_old_records_and_lacks_their_relocation_names_them() {
 fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the_extents_are_used() {
     let roomy = Config { index_rows_max: 12_701, segment_bytes_max: 1 << 30, ..config() };
     let mut log = reopen(&SimDisk::new(1), &roomy).unwrap();
-    let write_all = |log: &mut Opened, kind, payloads: Vec<Bytes>| {
+    let write_all = |log: &mut OpenedLog, kind, payloads: Vec<Bytes>| {
         let entries: Vec<_> =
             (log.reader.next_index()..).zip(payloads).map(|(at, it)| entry(1, at, kind, it)).collect();
         log.writer.write(&entries).unwrap();
         log.writer.sync().unwrap();
     };
-    let needs = |log: &Opened| {
+    let needs = |log: &OpenedLog| {
         let topics = &log.writer.state().topics;
         let last = log.reader.next_index() - 1;
         log.reader.space(topics, last, EXTENTS_MAX, &mut Default::default()).unwrap().needs
     };
-    let relocate = |log: &mut Opened, needs: Vec<Need>, bytes_max| {
+    let relocate = |log: &mut OpenedLog, needs: Vec<LiveRange>, bytes_max| {
         let read = |need| log.reader.relocation(&log.writer.state().topics, need, None, bytes_max).unwrap();
         let payloads = needs.into_iter().map(read).map(|(relocation, body)| relocation.payload(&body)).collect();
-        write_all(log, Kind::Command, payloads);
+        write_all(log, EntryKind::Command, payloads);
     };
     let settings = TopicChange { partitions: Some(100), ..TopicChange::default() };
-    write(&mut log, Kind::Command, Command::CreateTopic { name: "wide".into(), settings }.encode());
+    write(&mut log, EntryKind::Command, Command::CreateTopic { name: "wide".into(), settings }.encode());
     let record = |at: u32| Append { partition: 1 + at % 100, ..vec![Bytes::new()].into() }.encode();
-    write_all(&mut log, Kind::Records, (0..12_700).map(record).collect());
+    write_all(&mut log, EntryKind::Records, (0..12_700).map(record).collect());
     for round in 0..126 {
         let needs = needs(&log);
         assert_eq!(needs[0].offsets, round..127);
@@ -274,7 +280,7 @@ fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the
     let merged = needs(&log);
     assert_eq!(merged[0].offsets, 125..127);
     relocate(&mut log, merged, 1 << 20);
-    assert_eq!((log.writer.state().topics.extents(), needs(&log)), (12_600, Vec::new()));
+    assert_eq!((log.writer.state().topics.extent_count(), needs(&log)), (12_600, Vec::new()));
 }
 
 /// The encoding follows from the declarations of the state's types, so it can change by mistake.
@@ -283,10 +289,10 @@ fn the_bytes_of_a_checkpoint_change_only_with_the_data_format() {
     let (_, mut log) = two_topics();
     let mut append = Append::from(vec![Bytes::new()]);
     append.batch = append.batch.with_producer(Some(ProducerSequence { id: 9, epoch: 2, sequence: 0 }));
-    write(&mut log, Kind::Command, Command::RegisterProducer { id: 9 }.encode());
-    write(&mut log, Kind::Records, append.encode());
-    write(&mut log, Kind::Command, Command::Trim(vec![(THIN, 3)]).encode());
-    write(&mut log, Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode());
+    write(&mut log, EntryKind::Command, Command::RegisterProducer { id: 9 }.encode());
+    write(&mut log, EntryKind::Records, append.encode());
+    write(&mut log, EntryKind::Command, Command::Trim(vec![(THIN, 3)]).encode());
+    write(&mut log, EntryKind::Command, Command::CountTime { term: 1, ms: 8 }.encode());
     let checkpoint = Checkpoint { last: log.writer.last(), state: log.writer.state().clone(), ..Default::default() };
     assert_eq!(seedlog_log::format::crc32c(&checkpoint.encode()), 3_936_629_113);
 }

@@ -2,22 +2,22 @@
 
 use crate::common::{append, checkpoint_in, dir, entry, position_of, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
-    Config, DataDir, Identity, OpenError, Opened, PurgedFiles, ReadError, atomic_file, verify, verify_data_dir,
+    Config, DataDir, Identity, OpenError, OpenedLog, PurgedFiles, ReadError, atomic_file, verify, verify_data_dir,
 };
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::{Command, FeatureLevel};
 use std::path::Path;
 use std::sync::Arc;
 
-fn log_of(given: &[&str]) -> (SimDisk, Opened) {
+fn log_of(given: &[&str]) -> (SimDisk, OpenedLog) {
     let disk = SimDisk::new(1);
     let mut opened = reopen(&disk, &tiny()).unwrap();
     append(&mut opened, given);
     (disk, opened)
 }
 
-fn write_unsynced(opened: &mut Opened, value: &str) {
+fn write_unsynced(opened: &mut OpenedLog, value: &str) {
     let index = opened.writer.last().map_or(0, |last| last.index + 1);
     opened.writer.write(&[records(1, index, &[value])]).unwrap();
 }
@@ -102,7 +102,7 @@ fn a_flipped_byte_anywhere_before_the_last_batch_is_refused_and_named() {
 fn a_sealed_last_batch_is_protected_too() {
     let (disk, mut opened) = log_of(&["only"]);
     opened.writer.seal().unwrap();
-    assert!(!opened.writer.unsealed());
+    assert!(!opened.writer.needs_seal());
     let store = stores(&disk).remove(0);
     let position = position_of(&disk, &store, "only");
     disk.crash_process();
@@ -368,7 +368,7 @@ fn verify_lists_each_segment_also_without_its_state() {
 }
 
 /// A log whose first segments were trimmed and purged, and the last purged entry.
-fn purged_log() -> (SimDisk, Opened, EntryId) {
+fn purged_log() -> (SimDisk, OpenedLog, EntryId) {
     let (disk, mut opened) = log_of(&["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"]);
     opened.writer.write(&[trim(1, 10, 7)]).unwrap();
     opened.writer.sync().unwrap();
@@ -471,7 +471,7 @@ fn a_salted_store_is_not_fooled_by_records_that_look_like_batches() {
         let (disk, mut opened) = log_of(&["a"]);
         let record = bytes::Bytes::from([vec![b'x'; 600], copy.clone()].concat());
         let batch = seedlog_state::entry::Append::from(vec![record]).encode();
-        opened.writer.write(&[crate::common::entry(1, 1, seedlog_state::entry::Kind::Records, batch)]).unwrap();
+        opened.writer.write(&[crate::common::entry(1, 1, seedlog_state::entry::EntryKind::Records, batch)]).unwrap();
         disk.power_loss(seed);
         reopen(&disk, &tiny()).unwrap();
     }
@@ -575,7 +575,7 @@ fn a_log_of_a_later_feature_level_is_refused_and_not_taken_for_a_damaged_one() {
     for more in [0, 10] {
         let (disk, mut opened) = log_of(&["a"]);
         let raise = Command::RaiseLevel { term: 1, level: later }.encode();
-        opened.writer.write(&[entry(1, 1, Kind::Command, raise)]).unwrap();
+        opened.writer.write(&[entry(1, 1, EntryKind::Command, raise)]).unwrap();
         opened.writer.sync().unwrap();
         append(&mut opened, &vec!["b"; more]);
         for _ in 0..2 {

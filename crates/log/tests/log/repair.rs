@@ -3,10 +3,10 @@
 
 use crate::common::{append, crash_after, dir, entry, position_stride, records, reopen, stores, tiny, trim, values};
 use seedlog_log::{
-    Config, DamageReport, EntrySource, Missing, OpenError, RepairPlan, compare, diagnose, repair, verify,
+    Config, DamageReport, EntrySource, MissingEntries, OpenError, RepairPlan, compare, diagnose, repair, verify,
 };
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
-use seedlog_state::entry::{Entry, Kind};
+use seedlog_state::entry::{Entry, EntryKind};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub fn log() -> SimDisk {
         append(&mut opened, &[&format!("value {n}")]);
         if n % 7 == 3 {
             let index = opened.writer.last().unwrap().index + 1;
-            let membership = entry(1, index, Kind::Membership, format!("members at {index}").into_bytes().into());
+            let membership = entry(1, index, EntryKind::Membership, format!("members at {index}").into_bytes().into());
             opened.writer.write(&[membership, trim(1, index + 1, 0)]).unwrap();
             opened.writer.sync().unwrap();
         }
@@ -71,12 +71,12 @@ pub fn repair_fully(disk: &SimDisk, peer: &BTreeMap<u64, Entry>) -> Result<Vec<S
                 }
                 assert!(report.damaged, "no damage reported, but the log does not open: {error}");
                 let mut copies = BTreeMap::new();
-                for Missing { from, to, then, .. } in &report.missing {
-                    assert!(then.is_none_or(|then| peer[&then.index].id == then), "{then:?}");
+                for MissingEntries { from, to, anchor, .. } in &report.missing {
+                    assert!(anchor.is_none_or(|anchor| peer[&anchor.index].id == anchor), "{anchor:?}");
                     // Nothing remains of the last entry. Only the batch after it shows that the entry was synced.
                     let last = *to == peer.len() as u64;
                     assert!(
-                        last || then.is_some() || Some(*to - 1) <= report.committed,
+                        last || anchor.is_some() || Some(*to - 1) <= report.committed,
                         "{from}..{to} proven by nothing"
                     );
                     copies.extend(peer.range(*from..*to).take(4).map(|(index, entry)| (*index, entry.clone())));
@@ -234,7 +234,7 @@ fn a_copy_of_something_else_is_refused_and_nothing_is_changed() {
         |entry: &mut Entry| entry.id.term = 0,
         |entry: &mut Entry| entry.payload = records(1, 0, &["something else"]).payload,
         |entry: &mut Entry| entry.time_ms += 5,
-        |entry: &mut Entry| entry.kind = Kind::Blank,
+        |entry: &mut Entry| entry.kind = EntryKind::Blank,
     ] {
         let disk = log();
         // Damage the payload of the second entry, and keep its header.
@@ -314,7 +314,7 @@ fn two_logs_are_the_same_or_differ_at_the_first_entry_that_one_of_them_lacks_or_
         let plan = RepairPlan { end: Some(end - 2), ..RepairPlan::default() };
         repair(disk, &dir(), &tiny(), &plan).unwrap();
         let mut opened = reopen(disk, &tiny()).unwrap();
-        opened.writer.write(&[entry(2, end - 2, Kind::Blank, Default::default())]).unwrap();
+        opened.writer.write(&[entry(2, end - 2, EntryKind::Blank, Default::default())]).unwrap();
         opened.writer.sync().unwrap();
     });
     assert_eq!(uncommitted.differs.map(|difference| difference.index), Some(end - 2));

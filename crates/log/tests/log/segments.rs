@@ -5,10 +5,10 @@
 
 use crate::common::{append, checkpoint_in, entry, records, tiny, values};
 use crate::test_disk::TestDisk;
-use seedlog_log::{Config, Examined, Opened, ReadError, Scrub, Scrubbed, SegmentRepairer, open};
+use seedlog_log::{Config, OpenedLog, ReadError, Scrub, ScrubOutcome, SegmentCondition, SegmentRepairer, open};
 use seedlog_runtime::disk::{Disk, OpenMode};
 use seedlog_state::Command;
-use seedlog_state::entry::Kind;
+use seedlog_state::entry::EntryKind;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,10 +19,10 @@ use std::time::Duration;
 struct Log {
     root: tempfile::TempDir,
     disk: Arc<TestDisk>,
-    opened: Opened,
+    opened: OpenedLog,
 }
 
-fn reopen(disk: &Arc<TestDisk>, root: &Path, config: &Config) -> Opened {
+fn reopen(disk: &Arc<TestDisk>, root: &Path, config: &Config) -> OpenedLog {
     open(disk.clone(), root, config.clone()).unwrap()
 }
 
@@ -64,7 +64,7 @@ impl Log {
 fn only_a_few_closed_segments_have_open_files_and_a_start_opens_none() {
     let config = Config { open_segments_max: 3, start_check_bytes_max: 0, ..tiny() };
     let mut log = log_of(120, &config);
-    assert!(log.opened.reader.segments() >= 20);
+    assert!(log.opened.reader.segment_count() >= 20);
     assert_eq!(log.disk.open_now(), (4, 4));
     assert_eq!(values(&log.opened), numbers(120));
     assert_eq!(log.disk.open_now(), (4, 4));
@@ -76,14 +76,14 @@ fn only_a_few_closed_segments_have_open_files_and_a_start_opens_none() {
     assert_eq!(log.disk.open_now(), (4, 4));
     // The files of purged segments take up space until they are closed.
     log.opened.writer.purge(115).unwrap().remove().unwrap();
-    assert!(log.disk.open_now().0 <= log.opened.reader.segments());
+    assert!(log.disk.open_now().0 <= log.opened.reader.segment_count());
 }
 
 #[test]
 fn the_scrub_leaves_a_purged_segment_at_once() {
     let mut log = log_of(60, &tiny());
     let mut scrub = Scrub::new(log.repairer(&tiny()));
-    assert!(matches!(scrub.step(1), Scrubbed::Sound { .. }));
+    assert!(matches!(scrub.step(1), ScrubOutcome::Sound { .. }));
     log.opened.writer.purge(30).unwrap().remove().unwrap();
     log.disk.opened.lock().unwrap().clear();
     scrub.step(1);
@@ -106,7 +106,7 @@ fn a_start_reads_the_first_and_the_newest_states_and_the_scrub_reads_the_others(
     assert_eq!(read(), states.iter().take(1).chain(newest).cloned().collect());
 
     let mut scrub = Scrub::new(log.repairer(&config));
-    while scrub.step(1 << 20) != Scrubbed::End {}
+    while scrub.step(1 << 20) != ScrubOutcome::End {}
     assert_eq!(read(), states);
 }
 
@@ -132,10 +132,12 @@ fn a_state_that_is_damaged_in_use_is_computed_from_the_segment_before() {
     let mut repaired = 0;
     loop {
         match scrub.step(1 << 20) {
-            Scrubbed::End => break,
-            Scrubbed::Sound { .. } => {}
-            Scrubbed::Unsound { index } => {
-                let Examined::Damaged(damaged) = repairer.examine(index).unwrap() else { panic!("entry {index}") };
+            ScrubOutcome::End => break,
+            ScrubOutcome::Sound { .. } => {}
+            ScrubOutcome::Unsound { index } => {
+                let SegmentCondition::Damaged(damaged) = repairer.examine(index).unwrap() else {
+                    panic!("entry {index}")
+                };
                 assert_eq!(damaged.missing(), []);
                 assert!(log.opened.writer.adopt(&damaged.rewrite(&BTreeMap::new()).unwrap()).unwrap());
                 repaired += 1;
@@ -156,7 +158,7 @@ fn a_segment_whose_files_are_gone_before_a_read_opens_them_is_trimmed_and_not_da
     let config = Config { start_check_bytes_max: 0, ..tiny() };
     for extension in ["store", "index"] {
         let Log { disk, opened, root } = log_of(60, &config);
-        let Opened { mut writer, reader, .. } = opened;
+        let OpenedLog { mut writer, reader, .. } = opened;
         let purge = move || writer.purge(30).unwrap().remove().unwrap();
         let first = root.path().join(format!("{:020}.{extension}", 0));
         *disk.before_open.lock().unwrap() = Some((first, Box::new(purge)));
@@ -179,8 +181,8 @@ fn a_store_that_is_gone_without_a_purge_is_damage() {
     log.disk.remove(&store).unwrap();
     let index = first_index(&store);
     let Err(error) = log.opened.reader.entries(index, index + 1, 100) else { panic!("served") };
-    assert_eq!(error.index_at(), Some(index));
-    assert!(matches!(log.repairer(&config).examine(index).unwrap(), Examined::Damaged(_)));
+    assert_eq!(error.damaged_index(), Some(index));
+    assert!(matches!(log.repairer(&config).examine(index).unwrap(), SegmentCondition::Damaged(_)));
 }
 
 #[test]
@@ -193,10 +195,10 @@ fn a_repair_waits_until_a_read_has_opened_all_files_of_the_segment() {
     log.disk.open(&store, OpenMode::ReadWrite).unwrap().write_all_at(b"damage", position).unwrap();
     let sound = log_of(60, &config).opened.reader.entries(0, 60, usize::MAX).unwrap();
     let copies: BTreeMap<_, _> = sound.into_iter().map(|entry| (entry.id.index, entry)).collect();
-    let Examined::Damaged(damaged) = log.repairer(&config).examine(0).unwrap() else { panic!("it is damaged") };
+    let SegmentCondition::Damaged(damaged) = log.repairer(&config).examine(0).unwrap() else { panic!("it is damaged") };
     let repaired = damaged.rewrite(&copies).unwrap();
 
-    let Opened { mut writer, reader, .. } = log.opened;
+    let OpenedLog { mut writer, reader, .. } = log.opened;
     let (done, replaced) = mpsc::channel();
     let while_opening = move || {
         std::thread::spawn(move || done.send(writer.adopt(&repaired).unwrap()));
@@ -261,7 +263,7 @@ fn kept_by_a_log_of(segments: usize) -> isize {
     for index in 0..segments as u64 {
         // Many topics make the states large.
         let command = Command::CreateTopic { name: format!("{:0100}", index % 100), settings: Default::default() };
-        opened.writer.write(&[entry(1, index, Kind::Command, command.encode())]).unwrap();
+        opened.writer.write(&[entry(1, index, EntryKind::Command, command.encode())]).unwrap();
         opened.writer.sync().unwrap();
         opened.writer.set_committed(index);
     }
@@ -276,7 +278,7 @@ fn kept_by_a_log_of(segments: usize) -> isize {
     let opened = reopen(&disk, root.path(), &config);
     let paths = std::mem::take(&mut *disk.opened.lock().unwrap());
     drop(paths);
-    assert_eq!(opened.reader.segments(), segments);
+    assert_eq!(opened.reader.segment_count(), segments);
     assert!(opened.reader.bytes().unwrap() > (segments as u64 - 1) * SEGMENT_BYTES);
     ALLOCATED.get() - before
 }

@@ -4,14 +4,14 @@ use crate::common::{entry, reopen};
 use crate::partitions::config;
 use bytes::Bytes;
 use proptest::prelude::*;
-use seedlog_log::{AbortedStretch, Opened, Pass, PassError, PassPlan};
+use seedlog_log::{AbortedStretch, CompactionPass, OpenedLog, PassError, PassPlan};
 use seedlog_records::Batch;
 use seedlog_runtime::disk::SimDisk;
-use seedlog_state::entry::{Append, Kind};
+use seedlog_state::entry::{Append, EntryKind};
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::settings::TopicChange;
 use seedlog_state::topics::PartitionState;
-use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange};
+use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding};
 use seedlog_state::{Command, Outcome};
 use std::collections::BTreeSet;
 
@@ -50,11 +50,11 @@ struct Producer {
 }
 
 struct Topic {
-    log: Opened,
+    log: OpenedLog,
     producers: Vec<Producer>,
     /// The base offsets of the plain and the committed batches.
     committed: BTreeSet<u64>,
-    pass: Option<Pass>,
+    pass: Option<CompactionPass>,
 }
 
 impl Topic {
@@ -62,15 +62,17 @@ impl Topic {
         let log = reopen(&SimDisk::new(1), &config()).unwrap();
         let producers = vec![Producer::default(); PRODUCERS as usize];
         let mut topic = Topic { log, producers, committed: BTreeSet::new(), pass: None };
-        topic
-            .write(Kind::Command, Command::CreateTopic { name: "t".into(), settings: TopicChange::default() }.encode());
+        topic.write(
+            EntryKind::Command,
+            Command::CreateTopic { name: "t".into(), settings: TopicChange::default() }.encode(),
+        );
         for new_id in 0..PRODUCERS {
             topic.change(new_id, TransactionChange::Init { named: None, new_id, timeout_ms: 1, seen_index: 0 });
         }
         topic
     }
 
-    fn write(&mut self, kind: Kind, payload: Bytes) -> Outcome {
+    fn write(&mut self, kind: EntryKind, payload: Bytes) -> Outcome {
         let entry = entry(1, self.log.reader.next_index(), kind, payload.clone());
         let mut state = self.log.writer.state().clone();
         let outcome = state.apply(&entry).unwrap();
@@ -80,14 +82,15 @@ impl Topic {
     }
 
     fn change(&mut self, producer: u64, change: TransactionChange) {
-        let outcome = self.write(Kind::Command, Command::Transaction { name: producer.to_string(), change }.encode());
+        let outcome =
+            self.write(EntryKind::Command, Command::Transaction { name: producer.to_string(), change }.encode());
         assert!(matches!(outcome, Outcome::Transaction(_)), "{outcome:?}");
     }
 
     /// Returns the base offset.
     fn append(&mut self, batch: Batch) -> u64 {
         let append = Append { partition: ID, conditions: Default::default(), gap: 0, batch };
-        let outcome = self.write(Kind::Records, append.encode());
+        let outcome = self.write(EntryKind::Records, append.encode());
         let Outcome::Appended { first_offset, .. } = outcome else { panic!("{outcome:?}") };
         first_offset
     }
@@ -113,7 +116,7 @@ impl Topic {
             Step::End { producer, commits } => self.end(producer, commits),
             Step::Trim { offsets } => {
                 let point = self.partition().first_offset + offsets;
-                self.write(Kind::Command, Command::Trim(vec![(ID, point)]).encode());
+                self.write(EntryKind::Command, Command::Trim(vec![(ID, point)]).encode());
             }
             Step::BeginPass { entry_bytes_max } => self.begin_pass(entry_bytes_max),
             Step::ContinuePass => self.continue_pass(),
@@ -136,7 +139,7 @@ impl Topic {
         let turn = own.turn;
         own.turn += 1;
 
-        let ending = if commits { Ending::Commit } else { Ending::Abort };
+        let ending = if commits { TransactionEnding::Commit } else { TransactionEnding::Abort };
         self.change(id, TransactionChange::End { producer: ProducerEpoch { id, epoch: 0 }, turn, ending });
         if commits {
             self.committed.extend(offsets);
@@ -147,7 +150,7 @@ impl Topic {
         self.pass = AbortedStretch::all(&self.log.writer.state().topics).pop().map(|stretch| {
             let cleanable_end = stretch.offsets.end;
             let plan = PassPlan { cleanable_end, expired_end: 0, keys_max: 9, entry_bytes_max, secret: [7; 16] };
-            Pass::without_keys(&stretch.partition, plan, stretch.offsets)
+            CompactionPass::without_keys(&stretch.partition, plan, stretch.offsets)
         });
     }
 
@@ -156,9 +159,9 @@ impl Topic {
         match pass.step(&self.log.reader, &self.log.writer.state().topics) {
             Err(PassError::Outdated) => return,
             Ok(Some(entry)) => {
-                let outcome = self.write(Kind::Command, entry.relocation.payload(&entry.body));
+                let outcome = self.write(EntryKind::Command, entry.relocation.payload(&entry.body));
                 let Outcome::Relocated { revision, .. } = outcome else { panic!("{outcome:?}") };
-                pass.applied(revision);
+                pass.confirm_applied(revision);
             }
             built => assert!(built.unwrap().is_none()),
         }
@@ -207,6 +210,6 @@ proptest! {
             topic.continue_pass();
         }
         topic.check();
-        prop_assert_eq!(topic.log.writer.state().topics.ranges(), 0);
+        prop_assert_eq!(topic.log.writer.state().topics.range_count(), 0);
     }
 }

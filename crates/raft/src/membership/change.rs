@@ -4,7 +4,7 @@
 use super::joint::joint_membership;
 use super::replace::voters;
 use crate::error::ChangeError;
-use crate::leader::{AttemptError, Leading};
+use crate::leader::{AttemptError, KnownLeader};
 use crate::membership::Membership;
 use crate::types::{Payload, Peer, StoredMembership, TypeConfig, WriteError};
 use futures_util::future::BoxFuture;
@@ -23,12 +23,12 @@ use std::time::Duration;
 use tokio::sync::MutexGuard;
 
 /// A change needs a majority. After this time, its outcome counts as unknown.
-const CHANGE_MAX: Duration = Duration::from_secs(10);
-/// How long a change waits for another change to finish. Together with [`CHANGE_MAX`], this is not longer than a
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a change waits for another change to finish. Together with [`CHANGE_TIMEOUT`], this is not longer than a
 /// forwarding node waits.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a transfer waits for the new leader.
-const TRANSFER_MAX: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The right to change the membership. A change of voters takes two log entries. Without this lock, another task could
 /// see only the first entry, and try to finish a change that is not abandoned.
@@ -46,12 +46,12 @@ impl Membership {
         let lock = self.try_lock_changes()?;
         let members = self.node.monitor().status().members;
         let budget = Budget::current();
-        if members.len() >= budget.nodes() && members.iter().all(|member| member.name != peer.name) {
+        if members.len() >= budget.nodes_max() && members.iter().all(|member| member.name != peer.name) {
             let count = members.len();
             let mib = budget.bytes() >> 20;
-            let most = budget.nodes();
+            let nodes_max = budget.nodes_max();
             let reason = format!(
-                "the cluster has {count} nodes, and the {mib} MiB of its leader allow {most}: remove a node, or raise \
+                "the cluster has {count} nodes, and the {mib} MiB of its leader allow {nodes_max}: remove a node, or raise \
                  --memory"
             );
             return Err(ChangeError::Refused { reason });
@@ -99,17 +99,17 @@ impl Membership {
 
     /// Asks the leader for a change. Tries again as long as it is certain that no node has made the change.
     pub(crate) fn ask_leader(&self, change: Change) -> BoxFuture<'_, Result<(), ChangeError>> {
-        let attempt = move |leading| self.attempt_change(leading, change.clone());
-        Box::pin(self.node.call_leader(clock::now() + TRANSFER_MAX, attempt))
+        let attempt = move |known_leader| self.attempt_change(known_leader, change.clone());
+        Box::pin(self.node.call_leader(clock::now() + TRANSFER_TIMEOUT, attempt))
     }
 
-    async fn attempt_change(&self, leading: Leading, change: Change) -> Result<(), AttemptError<ChangeError>> {
+    async fn attempt_change(&self, known_leader: KnownLeader, change: Change) -> Result<(), AttemptError<ChangeError>> {
         self.node.check_request_is_fresh().map_err(|stale| AttemptError::Final(stale.into()))?;
-        let done = match &leading {
-            Leading::ThisNode => self.change_here(change).await,
-            Leading::OtherNode(leader) => self.node.peers().change(leader, change).await,
+        let done = match &known_leader {
+            KnownLeader::ThisNode => self.change_here(change).await,
+            KnownLeader::OtherNode(leader) => self.node.peers().change(leader, change).await,
             // There was no leader in time, or this node has stopped.
-            Leading::Unknown => return Err(AttemptError::Final(ChangeError::NotLeader { leader: None })),
+            KnownLeader::Unknown => return Err(AttemptError::Final(ChangeError::NotLeader { leader: None })),
         };
         done.map_err(|error| match error {
             ChangeError::NotLeader { .. } => AttemptError::Retriable(error),
@@ -147,7 +147,7 @@ impl Membership {
         if others.is_empty() {
             return Err(ChangeError::LastVoter { node_id });
         }
-        self.majority_responds(&others).await?;
+        self.wait_for_live_majority(&others).await?;
         self.change_voters_locked(lock, BTreeSet::new(), BTreeSet::from([node_id])).await
     }
 
@@ -157,7 +157,7 @@ impl Membership {
         node_id: u64,
         peer: Peer,
     ) -> Result<(), ChangeError> {
-        self.may_join(lock, node_id, &peer).await?;
+        self.check_may_join(lock, node_id, &peer).await?;
         self.change_nodes(lock, ChangeMembers::AddNodes(BTreeMap::from([(node_id, peer)]))).await
     }
 
@@ -195,8 +195,9 @@ impl Membership {
     /// Returns when the newest membership and an entry of this leader's term are committed, or when this node does not
     /// lead. openraft refuses every change before that.
     async fn last_change_committed(&self) {
-        // The metrics only say when to look again. They can be older than a leadership that another node knows of.
-        let mut news = self.node.raft().metrics();
+        // The metrics serve only as a wake-up signal. They may not show yet that this node leads, even when other nodes
+        // already know it.
+        let mut metrics_watch = self.node.raft().metrics();
         let is_settled = |state: &RaftState<TypeConfig>| {
             let memberships = &state.membership_state;
             let is_membership_committed = memberships.committed().log_id() == memberships.effective().log_id();
@@ -205,16 +206,16 @@ impl Membership {
             !state.server_state.is_leader() || (is_membership_committed && has_committed_in_term)
         };
 
-        // A look at the state itself changes the other metrics.
+        // Querying the state changes the remaining metrics, so waking up for those would be a busy loop.
         let relevant = |metrics: &RaftMetrics<TypeConfig>| (metrics.current_leader, metrics.last_applied);
         loop {
-            let seen = relevant(&news.borrow_watched());
+            let seen = relevant(&metrics_watch.borrow_watched());
             if !matches!(self.node.raft().with_raft_state(is_settled).await, Ok(false)) {
                 return;
             }
 
-            while relevant(&news.borrow_watched()) == seen {
-                if news.changed().await.is_err() {
+            while relevant(&metrics_watch.borrow_watched()) == seen {
+                if metrics_watch.changed().await.is_err() {
                     return;
                 }
             }
@@ -225,6 +226,8 @@ impl Membership {
         self.node.group.membership.change_lock.try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
     }
 
+    /// Transfers this node's leadership to `to`, or to the most suitable voter, and waits for the result of the
+    /// election.
     pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
         let status = self.node.monitor().status();
         let me = status.node_id;
@@ -232,11 +235,11 @@ impl Membership {
             return Err(ChangeError::NotLeader { leader: None });
         }
         if to == Some(me) {
-            // A leader that is cut off does not know its successor.
-            return self.node.read_log_id_here().await.map(drop).map_err(super::level::not_read);
+            // There is nothing to transfer, but an isolated leader may have been replaced without knowing it.
+            return self.node.confirm_leadership().await.map(drop).map_err(super::level::unconfirmed_leader_error);
         }
 
-        let to = self.successor(&status, to).await?;
+        let to = self.choose_successor(&status, to).await?;
         self.node.group.membership.transfer_term.fetch_max(status.term, Ordering::Relaxed);
         let triggered = self.node.raft().trigger().transfer_leader(to).await;
         triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
@@ -256,12 +259,12 @@ impl Membership {
                 }
             }
         };
-        match clock::timeout(TRANSFER_MAX, next_leader).await {
+        match clock::timeout(TRANSFER_TIMEOUT, next_leader).await {
             Ok(Some(leader)) if leader == to => Ok(()),
             Ok(Some(leader)) => Err(ChangeError::OtherLeads { leader }),
-            Ok(None) | Err(_) => {
-                Err(ChangeError::Unknown { reason: format!("node {to:016x} is not the leader after {TRANSFER_MAX:?}") })
-            }
+            Ok(None) | Err(_) => Err(ChangeError::Unknown {
+                reason: format!("node {to:016x} is not the leader after {TRANSFER_TIMEOUT:?}"),
+            }),
         }
     }
 
@@ -290,12 +293,12 @@ impl Membership {
         }
     }
 
-    /// Runs `change` until it is committed, for at most [`CHANGE_MAX`].
+    /// Runs `change` until it is committed, for at most [`CHANGE_TIMEOUT`].
     async fn commit_change<T>(&self, change: impl Future<Output = Result<T, WriteError>>) -> Result<(), ChangeError> {
         let changed = select! {
             // The change may already be on its way.
             reason = self.node.stopped() => return Err(ChangeError::Unknown { reason: reason.to_string() }),
-            changed = clock::timeout(CHANGE_MAX, change) => changed,
+            changed = clock::timeout(CHANGE_TIMEOUT, change) => changed,
         };
         match changed {
             Ok(Ok(_)) => Ok(()),
@@ -308,7 +311,7 @@ impl Membership {
         match error {
             RaftError::Fatal(fatal) => ChangeError::Unknown { reason: self.node.stopped_by(&fatal).to_string() },
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-                ChangeError::NotLeader { leader: crate::leader::hint(forward) }
+                ChangeError::NotLeader { leader: crate::leader::leader_hint(forward) }
             }
             RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_))) => {
                 ChangeError::InProgress

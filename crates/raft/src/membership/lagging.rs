@@ -8,7 +8,7 @@ use crate::node::Node;
 use seedlog_runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
 
-// All times count retention checks, which are one second apart.
+// The following durations are numbers of checks. Checks are `retention_check` apart, one second by default.
 
 /// A member lags if it lacks an entry that was applied this long ago.
 const LAG_CHECKS: usize = 5;
@@ -29,7 +29,7 @@ pub struct AwaitedMember {
 
 /// The measurements since a member began to lag.
 #[derive(Default)]
-struct Lag {
+struct LagStats {
     checks: u32,
     checks_without_progress: u32,
     checks_up_to_date: u32,
@@ -37,7 +37,7 @@ struct Lag {
     client_bytes: u64,
 }
 
-impl Lag {
+impl LagStats {
     /// Adds what the member has acknowledged and the clients have written since the last check.
     fn add(&mut self, copied_bytes: u64, client_bytes: u64, is_up_to_date: bool) {
         self.checks += 1;
@@ -51,7 +51,8 @@ impl Lag {
         self.client_bytes += client_bytes;
     }
 
-    /// A member that is twice as fast as the clients must catch up. The threshold leaves a margin for that promise.
+    /// Whether the member is expected to catch up: it copies more than 1.5 times as fast as the clients write, or is
+    /// still in its grace period. The factor leaves a margin, so that a member that is twice as fast always qualifies.
     fn is_shrinking(&self) -> bool {
         let is_fast = self.copied_bytes > self.client_bytes / 2 * 3 && self.checks_without_progress < GRACE_CHECKS;
         is_fast || self.checks < GRACE_CHECKS
@@ -59,20 +60,20 @@ impl Lag {
 }
 
 #[derive(Default)]
-struct Tracker {
+struct LagTracker {
     /// The applied indexes at the last checks, the oldest first.
     applied: VecDeque<Option<u64>>,
-    lags: BTreeMap<u64, Lag>,
+    lags: BTreeMap<u64, LagStats>,
 }
 
-impl Tracker {
+impl LagTracker {
     /// Returns the member that is furthest behind, among those that are catching up.
     fn check(&mut self, node: &Node) -> Option<AwaitedMember> {
         let status = node.monitor().status();
         let client_bytes = node.group.proposer.take_client_bytes();
         let copied_bytes = node.peers().contact().take_copied_bytes();
         if status.role != Role::Leader {
-            *self = Tracker::default();
+            *self = LagTracker::default();
             return None;
         }
 
@@ -81,7 +82,7 @@ impl Tracker {
         self.applied.push_back(status.applied_index);
 
         let first_index = node.log_reader().first_index();
-        let full = node.peers().contact().full();
+        let full = node.peers().contact().full_followers();
         let mut earlier = std::mem::take(&mut self.lags);
         let mut awaited = Vec::new();
         for member in &status.members {
@@ -110,9 +111,9 @@ impl Tracker {
     }
 }
 
-/// The caller drops this future when the node stops.
+/// Updates [`Node::awaited_member`] periodically. The caller drops this future when the node stops.
 pub(crate) async fn run(node: Node) {
-    let mut tracker = Tracker::default();
+    let mut tracker = LagTracker::default();
     loop {
         clock::sleep(node.config().retention_check).await;
         let awaited = tracker.check(&node);
@@ -133,7 +134,7 @@ mod tests {
 
     #[test]
     fn the_leader_waits_only_while_a_member_gains_on_the_clients() {
-        let mut lag = Lag::default();
+        let mut lag = LagStats::default();
         for (situation, checks, copied_bytes, client_bytes, waits) in [
             ("starting", GRACE_CHECKS - 1, 0, 1_000, true),
             ("as fast as the clients", 60, 1_000, 1_000, false),

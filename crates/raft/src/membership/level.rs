@@ -2,26 +2,26 @@
 //! so a member that is down counts with the level that it last reported.
 
 use super::change::ChangeLock;
-use crate::error::{ChangeError, ProduceError, ReadError};
+use crate::error::{ChangeError, ProposeError, ReadError};
 use crate::membership::Membership;
 use crate::monitor::status::{Member, broker_id};
 use crate::node::Node;
-use crate::propose::admission::Admission;
+use crate::propose::admission::EntryRequirements;
 use crate::types::{Payload, Peer, RaftEntry};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
 use seedlog_runtime::{clock, select};
-use seedlog_state::entry::Decoded;
+use seedlog_state::entry::DecodedPayload;
 use seedlog_state::{Command, FeatureLevel, Outcome};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// After this time, the outcome of a raise counts as unknown. With the lock and the question for the current level,
-/// this is not longer than a forwarding node waits.
-const RAISE_MAX: Duration = Duration::from_secs(5);
+/// After this time, the outcome of raising the level counts as unknown. Together with the waits for the lock and for
+/// the current level, this must not exceed the timeout of a forwarding node.
+const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Membership {
     /// Raises the cluster's feature level to the newest one that a member supports, and returns it.
@@ -35,12 +35,13 @@ impl Membership {
         applied.map(|applied| applied.level).map_err(|error| ChangeError::Unknown { reason: error.to_string() })
     }
 
+    /// The leader's side of [`Membership::raise_level`].
     pub(crate) async fn raise_level_here(&self) -> Result<(), ChangeError> {
         let _lock = self.lock_changes().await?;
         // If this node leads in a later term when the command is in the log, the command is void.
         let term = self.node.monitor().status().term;
         // An earlier command may have been void, so a level that was only proposed does not count.
-        let current = self.node.linearize().await.map_err(not_read)?.level;
+        let current = self.node.linearize().await.map_err(unconfirmed_leader_error)?.level;
         let mut members = self.node.monitor().status().members;
         // The membership may still have an older level for this node.
         for member in members.iter_mut().filter(|member| member.node_id == self.node.config().node_id) {
@@ -48,7 +49,7 @@ impl Membership {
         }
 
         let level = members.iter().map(|member| member.level).max().unwrap_or_default();
-        let lacking = members.iter().filter(|member| member.level < level).map(Member::shown);
+        let lacking = members.iter().filter(|member| member.level < level).map(Member::description);
         let lacking: Vec<String> = lacking.collect();
         if !lacking.is_empty() {
             return Err(ChangeError::TooOld { level, nodes: lacking.join(", ") });
@@ -63,7 +64,7 @@ impl Membership {
         let unknown = |reason: String| ChangeError::Unknown { reason };
         let raised = select! {
             reason = self.node.stopped() => return Err(unknown(reason.to_string())),
-            raised = clock::timeout(RAISE_MAX, raising) => raised,
+            raised = clock::timeout(RAISE_TIMEOUT, raising) => raised,
         };
 
         let written = raised.map_err(|late| unknown(late.to_string()))?;
@@ -92,10 +93,18 @@ impl Membership {
         self.change_nodes(&lock, ChangeMembers::SetNodes(BTreeMap::from([(node_id, peer)]))).await
     }
 
+    /// Checks that a node can become a member: its feature level suffices, its Kafka broker id is unused, and it
+    /// responds.
+    ///
     /// # Errors
     /// If a node that supports this level cannot become a member, or if the node does not respond. With TLS, the second
     /// case includes a node whose certificate does not allow it to be one.
-    pub(super) async fn may_join(&self, lock: &ChangeLock<'_>, node_id: u64, peer: &Peer) -> Result<(), ChangeError> {
+    pub(super) async fn check_may_join(
+        &self,
+        lock: &ChangeLock<'_>,
+        node_id: u64,
+        peer: &Peer,
+    ) -> Result<(), ChangeError> {
         let level = self.settled_level(lock).await?;
         let nodes = || format!("{} ({node_id:016x}, level {})", peer.name, peer.level);
         if peer.level < level {
@@ -105,7 +114,7 @@ impl Membership {
         let mut others = self.node.monitor().status().members.into_iter().filter(|it| it.node_id != node_id);
         if let Some(other) = others.find(|other| broker_id(other.node_id) == broker_id(node_id)) {
             let advice = "start the new node with an empty data directory, so that it gets a new id";
-            let reason = format!("{} has the same Kafka broker id as {}; {advice}", nodes(), other.shown());
+            let reason = format!("{} has the same Kafka broker id as {}; {advice}", nodes(), other.description());
             return Err(ChangeError::Refused { reason });
         }
 
@@ -123,7 +132,7 @@ impl Membership {
 
     /// The cluster's level, or the one to which this leader may just be raising it.
     async fn settled_level(&self, _: &ChangeLock<'_>) -> Result<FeatureLevel, ChangeError> {
-        let applied = self.node.linearize().await.map_err(not_read)?;
+        let applied = self.node.linearize().await.map_err(unconfirmed_leader_error)?;
         Ok(applied.level.max(FeatureLevel(self.node.group.membership.level_proposed.load(Ordering::Relaxed))))
     }
 
@@ -156,34 +165,36 @@ impl Membership {
 impl Node {
     /// Refuses an entry that a member of the cluster may not be able to read. Each entry passes here before this node
     /// proposes or forwards it.
-    pub(crate) fn check_level(&self, needed: FeatureLevel) -> Result<(), ProduceError> {
+    pub(crate) fn check_level(&self, needed: FeatureLevel) -> Result<(), ProposeError> {
         let level = self.progress().now().level;
         if needed <= level {
             return Ok(());
         }
         let reason = format!("this needs feature level {needed}, and the cluster has level {level}");
-        Err(ProduceError::Unreadable { reason })
+        Err(ProposeError::Unreadable { reason })
     }
 
-    /// Returns what each of a leader's entries needs.
+    /// Checks that this node can read the entries received from the leader, and returns the requirements of each.
     ///
     /// # Errors
     /// If this node cannot read one of the entries.
-    pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<Vec<Admission>, String> {
+    pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<Vec<EntryRequirements>, String> {
         let check = |entry: &RaftEntry| {
-            let Payload::Normal(proposal) = &entry.payload else { return Ok(Admission::of(&Decoded::Other)) };
+            let Payload::Normal(proposal) = &entry.payload else {
+                return Ok(EntryRequirements::of(&DecodedPayload::Other));
+            };
             let decoded =
-                Decoded::of(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
-            let admission = Admission::of(&decoded);
-            self.membership().supports_level(admission.level)?;
-            Ok(admission)
+                DecodedPayload::of(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
+            let requirements = EntryRequirements::of(&decoded);
+            self.membership().supports_level(requirements.level)?;
+            Ok(requirements)
         };
         entries.iter().map(check).collect()
     }
 }
 
-/// No majority has confirmed the leader, so nothing was changed.
-pub(super) fn not_read(error: ReadError) -> ChangeError {
+/// Converts a failure to confirm the leadership. Nothing has been changed at that point.
+pub(super) fn unconfirmed_leader_error(error: ReadError) -> ChangeError {
     match error {
         ReadError::Stopped(reason) => ChangeError::Stopped(reason),
         _ => ChangeError::NotLeader { leader: None },

@@ -6,21 +6,23 @@
 //! - `successor.rs`: asks a voter whether it can take over the leadership.
 //! - `transfer.rs`: transfers the leadership away from a node with a full or stalled disk or a damaged log.
 //! - `level.rs`: the cluster's feature level, and which level each member supports.
-//! - `changes.rs`: tells other tasks that the leader or the membership changed.
+//! - `joint.rs`: builds the joint membership through which every change of the voters goes.
+//! - `lagging.rs`: decides for which lagging member the leader postpones rewrites and purges.
+//! - `watcher.rs`: tells other tasks that the leader or the membership changed.
 
 pub mod catch_up;
 pub mod change;
-pub mod changes;
 mod joint;
 pub(crate) mod lagging;
 mod level;
 pub mod replace;
 mod successor;
 pub mod transfer;
+pub mod watcher;
 
 use crate::node::Node;
 use crate::types;
-use catch_up::CatchUp;
+use catch_up::CatchUpThreshold;
 use lagging::AwaitedMember;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
@@ -28,10 +30,10 @@ use seedlog_runtime::watch;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use tokio::sync::Mutex;
 
-/// The most voters. More of them make a majority slower, but hardly safer.
+/// The maximum number of voters. More would make commits slower, but hardly safer.
 pub const VOTERS_MAX: usize = 7;
 
-/// The part of a node that the files of this module share.
+/// The state that a node keeps for membership changes, in addition to openraft's own.
 #[derive(Default)]
 pub(crate) struct MembershipState {
     /// Held while this node changes the membership.
@@ -41,7 +43,7 @@ pub(crate) struct MembershipState {
     /// The newest feature level to which this node, as leader, began to raise the cluster.
     level_proposed: AtomicU32,
     awaited_member: watch::Sender<Option<AwaitedMember>>,
-    pub catch_up: CatchUp,
+    pub catch_up: CatchUpThreshold,
     pristine: bool,
 }
 
@@ -65,6 +67,7 @@ pub struct Membership {
 }
 
 impl Node {
+    /// Returns the handle for changing the members, the leader and the feature level.
     pub fn membership(&self) -> &Membership {
         Membership::of(self)
     }
@@ -81,8 +84,8 @@ impl Membership {
 
     /// Whether the last committed membership that this node knows contains this node.
     pub fn is_committed_member(&self) -> bool {
-        let seen = self.node.server_metrics().borrow_watched();
-        let membership = &seen.committed_membership_config;
+        let metrics = self.node.server_metrics().borrow_watched();
+        let membership = &metrics.committed_membership_config;
         self.node.has_applied(membership.log_id().as_ref().map(types::entry_id))
             && membership.membership().get_node(&self.node.config().node_id).is_some()
     }

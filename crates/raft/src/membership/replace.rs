@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// How long a replacement waits for the new node to catch up. A node that needs the whole log takes longer; the caller
 /// must try again then.
-const CATCH_UP_MAX: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Membership {
     /// Replaces the voter `old` by `new`. If `new` is not a member yet, `non_member` has its name and address, and the
@@ -46,11 +46,11 @@ impl Membership {
             (None, None) => return Err(ChangeError::NoMember { node_id: new }),
         }
 
-        self.caught_up(new).await?;
+        self.wait_until_caught_up(new).await?;
         let mut voters = voters(&self.leading_status()?);
         voters.remove(&old);
         voters.insert(new);
-        self.majority_responds(&voters).await?;
+        self.wait_for_live_majority(&voters).await?;
         self.change_voters_locked(&lock, BTreeSet::from([new]), BTreeSet::from([old])).await
     }
 
@@ -60,9 +60,9 @@ impl Membership {
     }
 
     /// Returns when `node_id` is alive and its log has caught up.
-    async fn caught_up(&self, node_id: u64) -> Result<(), ChangeError> {
+    async fn wait_until_caught_up(&self, node_id: u64) -> Result<(), ChangeError> {
         let mut metrics = self.node.raft().metrics();
-        let deadline = clock::now() + CATCH_UP_MAX;
+        let deadline = clock::now() + CATCH_UP_TIMEOUT;
         loop {
             let status = self.leading_status()?;
             let member = status.members.iter().find(|member| member.node_id == node_id);
@@ -95,10 +95,10 @@ impl Membership {
     /// # Errors
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
     /// change back.
-    pub(super) async fn majority_responds(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
+    pub(super) async fn wait_for_live_majority(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
         let mut metrics = self.node.raft().metrics();
         let began = clock::now();
-        let deadline = began + self.node.config().heartbeat + self.node.config().patience();
+        let deadline = began + self.node.config().heartbeat + self.node.config().peer_timeout();
         let last_index = self.leading_status()?.last_index;
         loop {
             let status = self.leading_status()?;
@@ -108,7 +108,7 @@ impl Membership {
                 voters.contains(&member.node_id) && !(has_responded && has_log)
             };
 
-            let silent: Vec<String> = status.members.iter().filter(is_silent).map(Member::shown).collect();
+            let silent: Vec<String> = status.members.iter().filter(is_silent).map(Member::description).collect();
             let alive = voters.len() - silent.len();
             if alive > voters.len() / 2 {
                 return Ok(());
@@ -127,15 +127,15 @@ impl Membership {
 
     /// Whether this leader has heard from `node_id` recently.
     pub(super) fn is_heard(&self, node_id: u64) -> bool {
-        self.is_heard_within(node_id, self.node.config().patience())
+        self.is_heard_within(node_id, self.node.config().peer_timeout())
     }
 
-    /// Whether `node_id` has responded to a request that this leader sent at most `longest` ago.
-    fn is_heard_within(&self, node_id: u64, longest: Duration) -> bool {
+    /// Whether `node_id` has responded to a request that this leader sent at most `age_max` ago.
+    fn is_heard_within(&self, node_id: u64, age_max: Duration) -> bool {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&node_id).copied().flatten());
-        node_id == metrics.id || heard.is_some_and(|heard| heard.is_within(longest))
+        node_id == metrics.id || heard.is_some_and(|heard| heard.is_within(age_max))
     }
 }
 

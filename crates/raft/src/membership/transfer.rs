@@ -1,6 +1,9 @@
-//! A leader with a full disk transfers its leadership to a voter with free space. A leader with a damaged log transfers
-//! it to a voter with the whole log, unless the repair is quick. A leader whose disk finishes no write does the same if
-//! the other voters are a majority without it, and so does a leader that a majority cannot call.
+//! Background tasks that transfer the leadership away from a leader that cannot do its job. There are four cases:
+//!
+//! - Its disk is full, and another voter has free space.
+//! - Its log is damaged, and the repair does not finish quickly.
+//! - Its disk is stalled, and the other voters form a majority without it.
+//! - A majority of the voters cannot call it, for example because of a firewall.
 //!
 //! A leader with a full disk asks each voter for its free space at that moment and remembers nothing. If no voter has
 //! space, the leadership stays, so that full nodes do not pass it around. After each attempt there is a pause.
@@ -8,20 +11,20 @@
 use crate::error::ChangeError;
 use crate::monitor::status::{Member, Role, Status};
 use crate::node::Node;
-use crate::storage::reserve::Purpose;
+use crate::storage::reserve::WritePurpose;
 use seedlog_runtime::{blocking, clock, select};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How long a leader keeps the leadership while its log is damaged.
-const DAMAGED_MAX: Duration = Duration::from_secs(2);
+const DAMAGE_GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// The pause between two attempts.
-const PAUSE: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Transfers the leadership when the disk is full. Runs until the node stops.
 pub async fn on_full_disk(node: Node) {
     let mut refused = node.group.proposer.watch_disk_full_refusals();
-    // Whether the log says that no other voter has space.
+    // Whether the warning that no other voter has space has been logged.
     let mut has_warned = false;
     loop {
         select! {
@@ -38,7 +41,7 @@ pub async fn on_full_disk(node: Node) {
 
         select! {
             _ = node.stopped() => return,
-            () = clock::sleep(PAUSE) => {}
+            () = clock::sleep(RETRY_DELAY) => {}
         }
     }
 }
@@ -62,13 +65,13 @@ pub async fn on_damage(node: Node) {
                 Ok(_) => false,
                 Err(_) => return,
             },
-            () = clock::sleep_until(since + DAMAGED_MAX) => true,
+            () = clock::sleep_until(since + DAMAGE_GRACE_PERIOD) => true,
         };
         if late {
             transfer_from_damaged_log(&node).await;
             select! {
                 _ = node.stopped() => return,
-                () = clock::sleep(PAUSE) => {}
+                () = clock::sleep(RETRY_DELAY) => {}
             }
         }
     }
@@ -87,7 +90,7 @@ pub async fn on_stall_or_firewall(node: Node) {
         pause = node.config().heartbeat;
         let stalled = node.monitor().check_disk().err();
         let is_stalled = stalled.is_some();
-        // A process that was stopped for a while sees a stalled disk only once.
+        // Two checks in a row must fail, because a pause of the process can make a single one fail.
         node.group.readiness.is_disk_stalled.store(was_stalled && is_stalled, Ordering::Relaxed);
         match (was_stalled, stalled) {
             (false, Some(stalled)) => tracing::error!("{stalled}"),
@@ -97,14 +100,14 @@ pub async fn on_stall_or_firewall(node: Node) {
                     _ = node.stopped() => return,
                     () = transfer_from_stalled_disk(&node) => {}
                 }
-                pause = PAUSE;
+                pause = RETRY_DELAY;
             }
             (false, None) if node.monitor().is_unreachable_for_a_majority() => {
                 tracing::warn!("most voters hear this leader, but cannot call it: transferring the leadership");
                 if let Err(error) = node.membership().transfer_here(None).await {
                     tracing::warn!(%error, "the leadership transfer failed");
                 }
-                pause = PAUSE;
+                pause = RETRY_DELAY;
             }
             (false, None) => {}
         }
@@ -112,14 +115,15 @@ pub async fn on_stall_or_firewall(node: Node) {
     }
 }
 
-/// The stalled leader accepts no more entries, so the other voters soon have all of them.
+/// Offers the leadership to each voter that has all entries. A stalled leader accepts no new entries, so the other
+/// voters soon catch up.
 async fn transfer_from_stalled_disk(node: &Node) {
     let status = node.monitor().status();
     if status.role != Role::Leader || !node.monitor().can_others_elect().await {
         return;
     }
 
-    for Member { node_id, .. } in caught_up(&status) {
+    for Member { node_id, .. } in caught_up_voters(&status) {
         match node.membership().transfer_here(Some(node_id)).await {
             // This leader does not learn of its successor before its disk has saved the vote.
             Ok(()) | Err(ChangeError::Unknown { .. } | ChangeError::OtherLeads { .. }) => return,
@@ -134,7 +138,7 @@ async fn transfer_from_damaged_log(node: &Node) {
         return;
     }
 
-    let Some(Member { node_id, .. }) = caught_up(&status).into_iter().next() else {
+    let Some(Member { node_id, .. }) = caught_up_voters(&status).into_iter().next() else {
         tracing::info!("this leader's log is damaged, and no other voter has the whole log");
         return;
     };
@@ -147,7 +151,7 @@ async fn transfer_from_damaged_log(node: &Node) {
 async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
     // There may be free space again, or another leader.
     if node.monitor().status().role != Role::Leader
-        || node.disk_space().reserve(Purpose::Records, node.config().produce_bytes_max as u64).await.is_ok()
+        || node.disk_space().reserve(WritePurpose::Records, node.config().produce_bytes_max as u64).await.is_ok()
     {
         *has_warned = false;
         return;
@@ -155,7 +159,7 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
 
     // The new leader must have space for at least one call of the largest size.
     let wanted = node.config().produce_bytes_max as u64;
-    for Member { node_id, rpc_addr, .. } in caught_up(&node.monitor().status()) {
+    for Member { node_id, rpc_addr, .. } in caught_up_voters(&node.monitor().status()) {
         match node.peers().free_record_bytes(node_id, &rpc_addr).await {
             Ok(free) if free >= wanted => {
                 tracing::warn!(
@@ -179,7 +183,7 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
 }
 
 /// The voters that have all entries of the leader. No other voter could win the election.
-fn caught_up(status: &Status) -> Vec<Member> {
+fn caught_up_voters(status: &Status) -> Vec<Member> {
     let other_voters = status.members.iter().filter(|member| member.voter && member.node_id != status.node_id);
     other_voters.filter(|member| member.matched_index == status.last_index).cloned().collect()
 }

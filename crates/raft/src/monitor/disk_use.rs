@@ -1,9 +1,10 @@
-//! How much of the disk the log takes.
+//! Reports the disk usage of the log and the remaining free space. The *reserve* is the space that records must leave
+//! free, so that a full node can still vote and delete records; see `storage/reserve.rs`.
 
 use crate::error::ReadError;
 use crate::monitor::Monitor;
 use crate::node::Node;
-use crate::storage::reserve::Purpose;
+use crate::storage::reserve::WritePurpose;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::blocking;
 use std::collections::BTreeMap;
@@ -14,23 +15,25 @@ pub struct DiskUse {
     pub segments: usize,
     /// The size of all store files, including space that is allocated in advance.
     pub bytes: u64,
-    /// Without the space for two checkpoints.
+    /// The free space of the file system, less the space set aside for two checkpoints.
     pub free_bytes: u64,
     /// Reserved for entries that are not written yet.
     pub reserved_bytes: u64,
-    /// Clients get no more records written when less than this is free.
+    /// The size of the reserve: records are refused when less than this is free.
     pub reserve_bytes: u64,
 }
 
 impl Monitor {
+    /// Measures the log and the free space on a blocking thread.
+    ///
     /// # Errors
     /// If the length of a file cannot be read.
     pub async fn disk_use(&self) -> Result<DiskUse, ReadError> {
         let reader = self.node.log_reader().clone();
         let space = self.node.disk_space().clone();
-        let turn = self.node.group.process.measuring.clone().lock_owned().await;
+        let guard = self.node.group.process.measuring.clone().lock_owned().await;
         let (segments, bytes, free_bytes, _) =
-            blocking(move || (reader.segments(), reader.bytes(), space.measure(), turn)).await;
+            blocking(move || (reader.segment_count(), reader.bytes(), space.measure(), guard)).await;
         let reserved_bytes = self.node.disk_space().reserved_bytes();
         let reserve_bytes = self.node.disk_space().reserve_bytes();
         Ok(DiskUse { segments, bytes: bytes?, free_bytes, reserved_bytes, reserve_bytes })
@@ -53,7 +56,7 @@ impl Monitor {
 
     /// The followers that have reported a full disk to this leader, by node id.
     pub fn full_followers(&self) -> BTreeMap<u64, NoSpace> {
-        self.node.peers().contact().full()
+        self.node.peers().contact().full_followers()
     }
 
     /// Whether the disk has no space for the largest batch beside the reserve.
@@ -67,31 +70,34 @@ impl Monitor {
     /// The free space of the data directory's file system. `None` if the file system does not report it, or if the disk
     /// is stalled.
     pub fn disk_free_bytes(&self) -> Option<u64> {
-        self.node.disk_space().recent()
+        self.node.disk_space().recent_free_bytes()
     }
 }
 
-/// The free space of the leader, and of the followers that it needs.
-pub struct Disks {
+/// How many more bytes the cluster can commit, given the disks of the leader and of the followers that it needs for a
+/// majority.
+pub struct QuorumDiskRoom {
     /// The room outside the reserve.
     pub room_bytes: u64,
     /// The room for entries that free space, which may use a part of the reserve.
     pub freeing_room_bytes: u64,
+    /// Whether a disk is too full for further records.
     pub is_full: bool,
 }
 
-impl Disks {
-    pub fn of(node: &Node) -> Disks {
+impl QuorumDiskRoom {
+    /// Computes the room from the last measurement of `node`'s disk and the reports of its followers.
+    pub fn of(node: &Node) -> QuorumDiskRoom {
         let monitor = node.monitor();
         let reserve_bytes = node.disk_space().reserve_bytes();
         let free_bytes = monitor.disk_free_bytes().unwrap_or(u64::MAX);
-        let freeing_room_bytes = Purpose::Freeing.room_bytes(free_bytes, reserve_bytes);
+        let freeing_room_bytes = WritePurpose::Freeing.room_bytes(free_bytes, reserve_bytes);
 
         let Some(follower) = monitor.blocked_by_full_disks() else {
             let room_bytes = free_bytes.saturating_sub(reserve_bytes);
-            return Disks { room_bytes, freeing_room_bytes, is_full: monitor.is_disk_full() };
+            return QuorumDiskRoom { room_bytes, freeing_room_bytes, is_full: monitor.is_disk_full() };
         };
-        let follower_room_bytes = Purpose::Freeing.room_bytes(follower.free_bytes, follower.reserve_bytes);
-        Disks { room_bytes: 0, freeing_room_bytes: freeing_room_bytes.min(follower_room_bytes), is_full: true }
+        let follower_room_bytes = WritePurpose::Freeing.room_bytes(follower.free_bytes, follower.reserve_bytes);
+        QuorumDiskRoom { room_bytes: 0, freeing_room_bytes: freeing_room_bytes.min(follower_room_bytes), is_full: true }
     }
 }

@@ -1,4 +1,7 @@
-//! [`Monitor`]: the status of a node. `ready.rs` and `observe.rs` have further methods.
+//! [`Monitor`], the read-only view of a node that metrics, health checks and status calls use.
+//!
+//! This file has the basic accessors. The submodules add the disk usage, the Raft status and the internals that the
+//! simulation checks, and `readiness/` adds the health checks.
 
 pub(crate) mod disk_use;
 pub(crate) mod observe;
@@ -10,7 +13,7 @@ use crate::repair::counters::RepairCounters;
 use crate::repair::queue::LiveRepairs;
 use crate::stop::StopReason;
 use crate::storage::sync_latency::SyncLatency;
-use crate::telemetry::measures::Measures;
+use crate::telemetry::write_metrics::WritePathMetrics;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 use seedlog_runtime::clock;
@@ -23,7 +26,7 @@ use seedlog_trace::Tracer;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Tells the role, the readiness and the figures of a node. It gives no records and changes nothing.
+/// Reports the role, the readiness and the statistics of a node. It cannot read records or change the cluster.
 #[derive(Clone, RefCastCustom)]
 #[repr(transparent)]
 pub struct Monitor {
@@ -31,6 +34,7 @@ pub struct Monitor {
 }
 
 impl Node {
+    /// Returns the read-only view of this node.
     pub fn monitor(&self) -> &Monitor {
         Monitor::of(self)
     }
@@ -41,8 +45,8 @@ impl Monitor {
     fn of(node: &Node) -> &Monitor;
 
     /// How many entries the start-up repair fetched from peers. `None` if the log needed no repair.
-    pub fn repaired(&self) -> Option<usize> {
-        self.node.group.repaired
+    pub fn startup_repaired_entries(&self) -> Option<usize> {
+        self.node.group.startup_repaired_entries
     }
 
     /// Whether the 'tail lost' marker is set: this node lost the end of its log and does not vote yet.
@@ -76,14 +80,14 @@ impl Monitor {
     }
 
     /// How long writes, commits and applies take.
-    pub fn measures(&self) -> &Measures {
-        &self.node.log_store().shared().measures
+    pub fn write_metrics(&self) -> &WritePathMetrics {
+        &self.node.log_store().shared().write_metrics
     }
 
     /// The heartbeat, and how long a sync takes: recently, or when this node started if it has written nothing since.
     pub fn sync_latency(&self) -> SyncLatency {
         let SyncLatency { heartbeat, sync } = self.node.group.process.sync_latency;
-        SyncLatency { heartbeat, sync: self.measures().recent_sync().or(sync) }
+        SyncLatency { heartbeat, sync: self.write_metrics().recent_sync().or(sync) }
     }
 
     pub fn status(&self) -> Status {
@@ -125,12 +129,12 @@ impl Monitor {
         self.node.log_reader().checkpoint_bytes()
     }
 
-    /// Sorted by name.
+    /// Describes all topics, sorted by name.
     pub fn topics(&self) -> Vec<TopicInfo> {
         self.state().topics.infos()
     }
 
-    /// Sorted.
+    /// The names of all topics, sorted.
     pub fn topic_names(&self) -> Vec<String> {
         self.state().topics.iter().map(|topic| topic.name.to_string()).collect()
     }
@@ -139,7 +143,7 @@ impl Monitor {
         Some(self.node.applied().state.topics.get(id)?.name.clone())
     }
 
-    /// For how many milliseconds the leaders have counted the age of records.
+    /// The sum of all time counts in the log: the clock by which the age of records is measured.
     pub fn counted_ms(&self) -> u64 {
         self.node.applied().state.ages.counted_ms()
     }
@@ -150,7 +154,7 @@ impl Monitor {
     }
 
     /// How many producers the log remembers.
-    pub fn producers(&self) -> usize {
+    pub fn producer_count(&self) -> usize {
         self.node.applied().state.producers.len()
     }
 
@@ -160,9 +164,9 @@ impl Monitor {
         (state.groups.clone(), state.topics.clone())
     }
 
-    /// The length of all frames that were ever relocated, and the number of extents now.
+    /// The total bytes of all frames ever relocated, and the current number of extents.
     pub fn relocated(&self) -> (u64, usize) {
         let state = &self.node.applied().state;
-        (state.relocated_bytes, state.topics.extents())
+        (state.relocated_bytes, state.topics.extent_count())
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::monitor::Monitor;
 use crate::storage::state_machine::Raft;
-use crate::telemetry::journal::Step;
+use crate::telemetry::trace_events::TraceEvent;
 use crate::types::entry_id;
 use openraft::ServerState;
 use seedlog_state::entry::EntryId;
@@ -58,7 +58,7 @@ pub struct Observation {
 }
 
 impl Monitor {
-    /// The memory that open requests have, and entries that are not on the disk yet. The limit is
+    /// The memory held by open proposals and by entries that are not on the disk yet. The limit is
     /// [`NodeConfig::in_flight_bytes_max`](crate::NodeConfig).
     pub fn in_flight_bytes(&self) -> usize {
         self.node.group.proposer.in_flight_bytes()
@@ -69,10 +69,10 @@ impl Monitor {
         self.node.disk_space().reserved_bytes()
     }
 
-    /// The steps of the node from number `from` on, and the number of the next one. There are none if the node does not
-    /// trace.
-    pub fn steps_since(&self, from: u64) -> (Vec<Step>, u64) {
-        self.node.journal().since(from)
+    /// Returns the trace events from sequence number `from` on, and the number to pass next time. There are no events
+    /// if tracing is off.
+    pub fn trace_events_since(&self, from: u64) -> (Vec<TraceEvent>, u64) {
+        self.node.trace_events().since(from)
     }
 
     /// As [`Observation::leads`].
@@ -82,6 +82,7 @@ impl Monitor {
         (metrics.state == ServerState::Leader && self.node.stop_reason().is_none()).then_some(metrics.current_term)
     }
 
+    /// Takes a snapshot of the node's Raft state.
     pub fn observe(&self) -> Observation {
         let raft: &Raft = self.node.raft();
         let metrics = raft.metrics();

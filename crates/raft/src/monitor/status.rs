@@ -15,6 +15,7 @@ pub enum Role {
     Stopped,
 }
 
+/// A node's view of the cluster at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     pub node_id: u64,
@@ -36,9 +37,10 @@ pub struct Status {
     /// The target voters of a half-finished change of voters. Until it is finished, decisions need two majorities: one
     /// of the old voters and one of the new ones. The leader that began the change finishes it, or the next leader
     /// does.
-    pub halfway_to: Option<BTreeSet<u64>>,
+    pub joint_target_voters: Option<BTreeSet<u64>>,
 }
 
+/// A voter or learner in the newest membership that this node knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub node_id: u64,
@@ -61,11 +63,12 @@ pub fn broker_id(node_id: u64) -> i32 {
 }
 
 impl Member {
-    pub(crate) fn shown(&self) -> String {
+    pub(crate) fn description(&self) -> String {
         format!("{} ({:016x}, level {})", self.name, self.node_id, self.level)
     }
 }
 
+/// Combines openraft's metrics with the node's applied state.
 pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
     let applied = node.progress().now();
     let addresses = node.addresses();
@@ -80,7 +83,7 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
     let members = membership.nodes().map(|(id, peer)| Member {
         node_id: *id,
         name: peer.name.clone(),
-        rpc_addr: addresses.of(*id, &peer.rpc_addr),
+        rpc_addr: addresses.latest_or(*id, &peer.rpc_addr),
         voter: membership.voter_ids().any(|voter| voter == *id),
         is_being_promoted: is_being_promoted(id),
         level: peer.level,
@@ -109,11 +112,12 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
         appended_records: applied.appended_records,
         level: applied.level,
         members: members.collect(),
-        halfway_to: halfway_to(metrics),
+        joint_target_voters: joint_target_voters(metrics),
     }
 }
 
-fn halfway_to(metrics: &RaftMetrics<TypeConfig>) -> Option<BTreeSet<u64>> {
+/// The new voters of a committed joint membership. `None` for any other membership.
+fn joint_target_voters(metrics: &RaftMetrics<TypeConfig>) -> Option<BTreeSet<u64>> {
     let membership = &metrics.membership_config;
     let [_, to] = &membership.membership().get_joint_config()[..] else { return None };
     (*membership.log_id() <= metrics.local_committed).then(|| to.clone())

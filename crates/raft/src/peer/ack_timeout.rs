@@ -1,5 +1,5 @@
-//! Detects a response that takes too long. A stream without open requests may be silent. An open request must be
-//! completed in time, and a large one gets more time for its bytes.
+//! Response timeouts for the streams between nodes. An idle stream never times out. While requests are outstanding, the
+//! next response must arrive within a timeout, which is extended by the time that their bytes take on a slow link.
 
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{Mutex, select};
@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// In bytes per second. A slower connection counts as stuck.
-const RATE_MIN: u64 = 512 << 10;
+/// The slowest transfer rate for which the timeout allows.
+const BYTES_PER_SECOND_MIN: u64 = 512 << 10;
 
-/// The requests without a response. Responses arrive in order.
+/// The requests of one stream that await a response. Each response completes the oldest request.
 #[derive(Clone, Default)]
-pub struct InFlight {
-    inner: Arc<Mutex<Inner>>,
+pub struct InFlightRequests {
+    inner: Arc<Mutex<RequestQueue>>,
     first_sent: Arc<Notify>,
-    /// Wakes [`InFlight::settled`] after each response.
+    /// Wakes [`InFlightRequests::wait_for_responses`] after each response.
     response_arrived: Arc<Notify>,
 }
 
@@ -30,7 +30,7 @@ pub struct SentRequest {
 }
 
 #[derive(Default)]
-struct Inner {
+struct RequestQueue {
     requests: VecDeque<SentRequest>,
     bytes: usize,
     /// The time of the last response, or of the first request after all had completed.
@@ -38,13 +38,13 @@ struct Inner {
     last_sent: Option<Instant>,
 }
 
-impl InFlight {
-    pub fn sent(&self, bytes: usize) {
-        self.sent_entries(bytes, None);
+impl InFlightRequests {
+    pub fn note_sent(&self, bytes: usize) {
+        self.note_sent_entries(bytes, None);
     }
 
-    /// As [`InFlight::sent`], for a request whose entries begin at `first_index`.
-    pub fn sent_entries(&self, bytes: usize, first_index: Option<u64>) {
+    /// As [`InFlightRequests::note_sent`], for a request whose entries begin at `first_index`.
+    pub fn note_sent_entries(&self, bytes: usize, first_index: Option<u64>) {
         let mut inner = self.inner.lock();
         let now = clock::now();
         if inner.requests.is_empty() {
@@ -72,9 +72,9 @@ impl InFlight {
         sent
     }
 
-    /// Returns when every request has its response, or `longest` after the last request. Only one task may wait at a
+    /// Returns when every request has its response, or `wait_max` after the last request. Only one task may wait at a
     /// time.
-    pub async fn settled(&self, longest: Duration) {
+    pub async fn wait_for_responses(&self, wait_max: Duration) {
         let Some(sent) = self.last_sent() else { return };
         let all_completed = async {
             while self.last_sent().is_some() {
@@ -84,7 +84,7 @@ impl InFlight {
 
         select! {
             () = all_completed => {}
-            () = clock::sleep_until(sent + longest) => {}
+            () = clock::sleep_until(sent + wait_max) => {}
         }
     }
 
@@ -94,16 +94,16 @@ impl InFlight {
         inner.last_sent.filter(|_| !inner.requests.is_empty())
     }
 
-    fn deadline(&self, patience: Duration) -> Option<Instant> {
+    fn deadline(&self, timeout: Duration) -> Option<Instant> {
         let inner = self.inner.lock();
-        let on_the_way = Duration::from_millis(inner.bytes as u64 * 1_000 / RATE_MIN);
-        inner.waiting_since.map(|since| since + patience + on_the_way)
+        let transfer_time = Duration::from_millis(inner.bytes as u64 * 1_000 / BYTES_PER_SECOND_MIN);
+        inner.waiting_since.map(|since| since + timeout + transfer_time)
     }
 
-    /// Returns when no response has come for `patience` plus the time that the bytes of the open requests may take.
-    pub async fn overdue(&self, patience: Duration) {
+    /// Returns when no response has come for `timeout` plus the time that the bytes of the open requests may take.
+    pub async fn wait_until_overdue(&self, timeout: Duration) {
         loop {
-            match self.deadline(patience) {
+            match self.deadline(timeout) {
                 None => self.first_sent.notified().await,
                 Some(deadline) if clock::now() >= deadline => return,
                 Some(deadline) => clock::sleep_until(deadline).await,
@@ -118,48 +118,48 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    async fn is_overdue(in_flight: &InFlight, patience: Duration, wait_max: Duration) -> bool {
-        clock::timeout(wait_max, in_flight.overdue(patience)).await.is_ok()
+    async fn is_overdue(in_flight: &InFlightRequests, timeout: Duration, wait_max: Duration) -> bool {
+        clock::timeout(wait_max, in_flight.wait_until_overdue(timeout)).await.is_ok()
     }
 
     #[tokio::test]
     async fn silence_is_no_failure_where_nothing_was_asked() {
-        let in_flight = InFlight::default();
+        let in_flight = InFlightRequests::default();
         assert!(!is_overdue(&in_flight, 2 * MS, 30 * MS).await);
-        in_flight.sent(1);
+        in_flight.note_sent(1);
         in_flight.note_response();
         assert!(!is_overdue(&in_flight, 2 * MS, 30 * MS).await);
     }
 
     #[tokio::test]
     async fn a_request_without_a_response_becomes_overdue() {
-        let in_flight = InFlight::default();
-        in_flight.sent(1);
-        in_flight.sent(1);
+        let in_flight = InFlightRequests::default();
+        in_flight.note_sent(1);
+        in_flight.note_sent(1);
         in_flight.note_response();
         assert!(is_overdue(&in_flight, 5 * MS, 10_000 * MS).await);
     }
 
     #[tokio::test]
     async fn the_next_request_waits_for_the_responses_but_not_for_long() {
-        let in_flight = InFlight::default();
-        in_flight.settled(Duration::MAX).await;
-        in_flight.sent(1);
-        in_flight.sent(1);
+        let in_flight = InFlightRequests::default();
+        in_flight.wait_for_responses(Duration::MAX).await;
+        in_flight.note_sent(1);
+        in_flight.note_sent(1);
         in_flight.note_response();
         let start = clock::now();
-        in_flight.settled(5 * MS).await;
+        in_flight.wait_for_responses(5 * MS).await;
         assert!(start.elapsed() >= 4 * MS, "one request has no response yet");
         let waits = in_flight.clone();
-        let settled = tokio::spawn(async move { waits.settled(Duration::MAX).await });
+        let settled = tokio::spawn(async move { waits.wait_for_responses(Duration::MAX).await });
         in_flight.note_response();
         settled.await.unwrap();
     }
 
     #[tokio::test]
     async fn a_large_request_has_its_time_on_a_slow_link() {
-        let in_flight = InFlight::default();
-        in_flight.sent(1 << 30);
+        let in_flight = InFlightRequests::default();
+        in_flight.note_sent(1 << 30);
         assert!(!is_overdue(&in_flight, 2 * MS, 30 * MS).await);
     }
 }

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Clone, Default)]
-pub struct Acknowledged {
+pub struct FollowerAcks {
     /// By node: the leader's vote and the last acknowledged entry.
     last: Arc<Mutex<BTreeMap<u64, (Vote, LogId)>>>,
 }
 
-impl Acknowledged {
+impl FollowerAcks {
     /// Notes that node `node_id` has acknowledged all entries up to `last` to `leader`.
     pub fn note(&self, node_id: u64, leader: &Vote, last: LogId) {
         let mut by_node = self.last.lock();
@@ -23,7 +23,8 @@ impl Acknowledged {
         }
     }
 
-    pub fn to(&self, leader: &Vote, node_id: u64) -> Option<LogId> {
+    /// The last entry that node `node_id` has acknowledged to `leader`. Acknowledgements in other terms do not count.
+    pub fn last_acknowledged(&self, leader: &Vote, node_id: u64) -> Option<LogId> {
         let by_node = self.last.lock();
         by_node.get(&node_id).filter(|(to, _)| to == leader).map(|(_, last)| *last)
     }
@@ -41,18 +42,25 @@ mod tests {
 
     #[test]
     fn only_the_last_entry_acknowledged_to_the_newest_leader_counts() {
-        let acknowledged = Acknowledged::default();
+        let acknowledged = FollowerAcks::default();
         let old = Vote::new_committed(3, 1);
         let new = Vote::new_committed(4, 1);
-        assert_eq!(acknowledged.to(&old, 2), None);
+        assert_eq!(acknowledged.last_acknowledged(&old, 2), None);
         acknowledged.note(2, &old, at(3, 7));
         acknowledged.note(2, &old, at(3, 6));
         assert_eq!(
-            (acknowledged.to(&old, 2), acknowledged.to(&old, 3), acknowledged.to(&new, 2)),
+            (
+                acknowledged.last_acknowledged(&old, 2),
+                acknowledged.last_acknowledged(&old, 3),
+                acknowledged.last_acknowledged(&new, 2)
+            ),
             (Some(at(3, 7)), None, None)
         );
         acknowledged.note(2, &new, at(4, 5));
         acknowledged.note(2, &old, at(3, 9));
-        assert_eq!((acknowledged.to(&old, 2), acknowledged.to(&new, 2)), (None, Some(at(4, 5))));
+        assert_eq!(
+            (acknowledged.last_acknowledged(&old, 2), acknowledged.last_acknowledged(&new, 2)),
+            (None, Some(at(4, 5)))
+        );
     }
 }

@@ -6,6 +6,7 @@ use seedlog_runtime::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The most recently reported RPC address of each node, by node id. Clones share the table.
 #[derive(Debug, Clone, Default)]
 pub struct Addresses {
     latest: Arc<Mutex<BTreeMap<u64, String>>>,
@@ -20,7 +21,7 @@ impl Addresses {
     }
 
     /// The newest reported address, or else `known`.
-    pub fn of(&self, node_id: u64, known: &str) -> String {
+    pub fn latest_or(&self, node_id: u64, known: &str) -> String {
         self.latest.lock().get(&node_id).map_or_else(|| known.to_owned(), Clone::clone)
     }
 
@@ -30,7 +31,8 @@ impl Addresses {
     }
 }
 
-/// The addresses of all other nodes: the members, from the payload of a membership entry, and the reported nodes.
+/// Returns the addresses of all nodes except `node_id`: those in `membership`, which is the payload of a membership
+/// entry, and those that gossip has reported.
 pub(crate) fn peer_addresses(addresses: &Addresses, membership: &[u8], node_id: u64) -> BTreeMap<u64, String> {
     let mut addresses = addresses.all();
     if let Ok(membership) = types::decode_membership(membership) {

@@ -6,10 +6,10 @@ use super::history;
 use crate::node::Node;
 use crate::peer::wire;
 use crate::propose::ENTRY_OVERHEAD_BYTES;
-use crate::propose::admission::Admission;
-use crate::storage::disk_space::{Full, Reservation};
-use crate::storage::reserve::Purpose;
-use crate::storage::reserved::Reserved;
+use crate::propose::admission::EntryRequirements;
+use crate::storage::disk_space::{DiskFullError, DiskReservation};
+use crate::storage::entry_reservation::EntryReservation;
+use crate::storage::reserve::WritePurpose;
 use crate::types::{Payload, RaftEntry, TypeConfig, entry_id};
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::errors::Fatal;
@@ -44,11 +44,11 @@ pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::Ap
     let window = AppendWindow::new();
     let ended = EndStatus::default();
     let accepted = accept_all(node.clone(), requests, window.clone(), ended.clone());
-    let responses = results(&node, accepted).map(move |result| {
+    let responses = append_results(&node, accepted).map(move |result| {
         window.release();
         let result = result.map_err(|fatal| Status::unavailable(node.stopped_by(&fatal).to_string()))?;
         check_stores_entries(&node)?;
-        Ok(response(&node, &result))
+        Ok(build_response(&node, &result))
     });
 
     let final_error = stream::once(async move { ended.take().map(Err) }).filter_map(std::future::ready);
@@ -69,9 +69,9 @@ fn check_stores_entries(node: &Node) -> Result<(), Status> {
 }
 
 /// openraft's result, and what this follower reports about itself.
-fn response(node: &Node, result: &AppendResult<TypeConfig>) -> v1::AppendResponse {
+fn build_response(node: &Node, result: &AppendResult<TypeConfig>) -> v1::AppendResponse {
     let no_space = node.disk_space().shortage().map(|shortage| {
-        let Full { wanted_bytes, free_bytes, reserve_bytes } = shortage.full;
+        let DiskFullError { wanted_bytes, free_bytes, reserve_bytes } = shortage.full;
         let reader = node.log_reader();
         let log_bytes = reader.bytes_before(reader.next_index().saturating_sub(1));
         v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
@@ -81,11 +81,11 @@ fn response(node: &Node, result: &AppendResult<TypeConfig>) -> v1::AppendRespons
         cannot_call: node.peers().contact().is_leader_unreachable(),
         disk_stalled: node.group.readiness.is_disk_stalled.load(Ordering::Relaxed),
         clock_ms: clock::wall_ms(),
-        ..wire::appended(result)
+        ..wire::encode_append_response(result)
     }
 }
 
-fn results(
+fn append_results(
     node: &Node,
     accepted: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
 ) -> stream::BoxStream<'static, Result<AppendResult<TypeConfig>, Fatal<TypeConfig>>> {
@@ -125,50 +125,50 @@ async fn accept(
     window: &AppendWindow,
 ) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
     let use_reserve = request.use_reserve;
-    let Received { mut request, admissions } = receive(node, request)?;
+    let CheckedAppend { mut request, requirements } = receive(node, request)?;
     if buggify!("append_ended") {
         return Err(Status::unavailable("this node closed the stream"));
     }
 
     // The log store must never meet a full disk, because a failed write stops the node.
-    let lacking = lacking(node, &request.entries);
-    let admissions = &admissions[admissions.len() - lacking.len()..];
-    let disk_space = reserve_space(node, lacking, admissions, use_reserve).await.map_err(disk_full)?;
+    let lacking = entries_to_write(node, &request.entries);
+    let requirements = &requirements[requirements.len() - lacking.len()..];
+    let disk_space = reserve_space(node, lacking, requirements, use_reserve).await.map_err(disk_full)?;
 
     // The entries may still wait for this node's disk when the leader has ended the stream.
-    let reserved = Reserved::new(None, disk_space);
+    let reserved = EntryReservation::new(None, disk_space);
     for entry in &mut request.entries {
         if let Payload::Normal(proposal) = &mut entry.payload {
             proposal.reserved = reserved.clone();
         }
     }
 
-    let bytes = request.entries.iter().map(bytes_of).sum();
+    let bytes = request.entries.iter().map(payload_bytes).sum();
     window.acquire(bytes, reserved).await;
     Ok(request)
 }
 
-struct Received {
+struct CheckedAppend {
     request: AppendEntriesRequest<TypeConfig>,
     /// One for each entry of the request.
-    admissions: Vec<Admission>,
+    requirements: Vec<EntryRequirements>,
 }
 
 /// Decodes and checks a request, and notes what it says about the leader and the cluster.
-fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<Received, Status> {
+fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<CheckedAppend, Status> {
     let missing = std::mem::take(&mut request.missing);
     let stuck = std::mem::take(&mut request.stuck).into_iter().collect();
     let ahead_ms = if request.clock_ms > 0 { clock::wall_ms().checked_signed_diff(request.clock_ms) } else { None };
     let leader = request.leader.map_or(0, |leader| leader.node_id);
-    let bookmark = request.bookmark.map(wire::from_bookmark);
+    let bookmark = request.bookmark.map(wire::decode_bookmark);
 
-    let request = wire::from_append(request).map_err(|malformed| {
+    let request = wire::decode_append_request(request).map_err(|malformed| {
         let leader = node.name_of(leader);
         tracing::warn!(leader, "refused entries from the leader, which sends them again: {malformed}");
         Status::from(malformed)
     })?;
 
-    let admissions = node.check_entries(&request.entries).map_err(|reason| {
+    let requirements = node.check_entries(&request.entries).map_err(|reason| {
         tracing::error!(leader = node.name_of(leader), "refused entries from the leader: {reason}");
         Status::failed_precondition(reason)
     })?;
@@ -181,10 +181,10 @@ fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<Received, Stat
         contact.note_leader(request.vote, missing, stuck, ahead_ms);
         contact.note_committed(committed, applied, node.config().leader_wait_max);
     }
-    Ok(Received { request, admissions })
+    Ok(CheckedAppend { request, requirements })
 }
 
-fn disk_full(Full { wanted_bytes, free_bytes, reserve_bytes }: Full) -> Status {
+fn disk_full(DiskFullError { wanted_bytes, free_bytes, reserve_bytes }: DiskFullError) -> Status {
     Status::resource_exhausted(format!(
         "the follower's disk is full: {wanted_bytes} bytes are needed, {free_bytes} are free, and \
          {reserve_bytes} must stay free"
@@ -193,16 +193,16 @@ fn disk_full(Full { wanted_bytes, free_bytes, reserve_bytes }: Full) -> Status {
 
 /// The entries that this node may have to write. A new leader looks for the end of a follower's log with entries that
 /// the follower has, and a full disk must not refuse these.
-fn lacking<'a>(node: &Node, entries: &'a [RaftEntry]) -> &'a [RaftEntry] {
+fn entries_to_write<'a>(node: &Node, entries: &'a [RaftEntry]) -> &'a [RaftEntry] {
     let shared = node.log_store().shared();
     let last = shared.recent().last();
     let committed = shared.committed().map(|it| it.index);
     // Two logs with an entry of one term are equal up to that entry (the Log Matching Property of Raft).
-    let is_here = |entry: &RaftEntry| {
+    let is_stored = |entry: &RaftEntry| {
         let EntryId { term, index } = entry_id(&entry.log_id);
         last.is_some_and(|last| index <= last.index && (term == last.term || Some(index) <= committed))
     };
-    let first_lacking = entries.iter().rposition(is_here).map_or(0, |at| at + 1);
+    let first_lacking = entries.iter().rposition(is_stored).map_or(0, |at| at + 1);
     &entries[first_lacking..]
 }
 
@@ -210,15 +210,15 @@ fn lacking<'a>(node: &Node, entries: &'a [RaftEntry]) -> &'a [RaftEntry] {
 async fn reserve_space(
     node: &Node,
     entries: &[RaftEntry],
-    admissions: &[Admission],
+    requirements: &[EntryRequirements],
     use_reserve: bool,
-) -> Result<Option<Reservation>, Full> {
+) -> Result<Option<DiskReservation>, DiskFullError> {
     if entries.is_empty() {
         return Ok(None);
     }
-    let all = (entries.iter().map(bytes_of).sum::<usize>() + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
-    let use_reserve = use_reserve || admissions.iter().all(|entry| entry.purpose != Some(Purpose::Records));
-    let reserved = if admissions.iter().all(|entry| entry.may_use_reserve()) {
+    let all = (entries.iter().map(payload_bytes).sum::<usize>() + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
+    let use_reserve = use_reserve || requirements.iter().all(|entry| entry.purpose != Some(WritePurpose::Records));
+    let reserved = if requirements.iter().all(|entry| entry.may_use_reserve()) {
         node.disk_space().reserve_small(all).await
     } else {
         node.disk_space().reserve_replicated(all, use_reserve).await
@@ -226,7 +226,7 @@ async fn reserve_space(
     reserved.map(Some)
 }
 
-fn bytes_of(entry: &RaftEntry) -> usize {
+fn payload_bytes(entry: &RaftEntry) -> usize {
     match &entry.payload {
         Payload::Normal(proposal) => proposal.payload.len(),
         Payload::Blank | Payload::Membership(_) => 0,

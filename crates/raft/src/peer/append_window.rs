@@ -1,7 +1,7 @@
 //! Limits the memory for entries from the leader: a follower with a slow disk accepts only as much as fits into the
 //! window.
 
-use crate::storage::reserved::Reserved;
+use crate::storage::entry_reservation::EntryReservation;
 use seedlog_runtime::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The limit for all entries that are accepted and not acknowledged yet.
 const BYTES_MAX: usize = 16 << 20;
 
-/// Counts requests that complete in order.
+/// The requests of one append stream that await their response, oldest first, and the bytes left for further ones.
 #[derive(Clone)]
 pub struct AppendWindow {
     free: Arc<Semaphore>,
-    accepted: Arc<Mutex<VecDeque<(OwnedSemaphorePermit, Reserved)>>>,
+    accepted: Arc<Mutex<VecDeque<(OwnedSemaphorePermit, EntryReservation)>>>,
 }
 
 impl AppendWindow {
@@ -24,7 +24,7 @@ impl AppendWindow {
 
     /// Returns when the request fits into the window. A request larger than the window waits until it is empty.
     /// `reserved` is the request's disk space, which is kept until the response.
-    pub async fn acquire(&self, bytes: usize, reserved: Reserved) {
+    pub async fn acquire(&self, bytes: usize, reserved: EntryReservation) {
         let permits = self.free.clone().acquire_many_owned(bytes.clamp(1, BYTES_MAX) as u32).await;
         let permits = permits.expect("it is never closed");
         self.accepted.lock().push_back((permits, reserved));

@@ -1,14 +1,14 @@
-//! The size of what a node sends to another node. Every message that carries entries keeps to this one budget.
+//! Size limits for messages between nodes. All of them derive from the transport's maximum message size, so that any
+//! entry that a leader accepts can also be replicated.
 
 use seedlog_runtime::rpc::node_message_bytes_max;
 use seedlog_runtime::{blocking, buggify};
-use seedlog_state::checkpoint::{Checkpoint, Pieces};
+use seedlog_state::checkpoint::{Checkpoint, CheckpointPieces};
 use seedlog_state::entry::Entry;
 
-/// The most that a message needs beside its entries: route, ballot, log ids, and the tags and lengths of these fields.
+/// An upper bound for a message's size without its entries: route, ballot, log ids, and their protobuf framing.
 const ENVELOPE_BYTES: usize = 256;
-/// The most that an entry needs in a message beside its payload: id, kind, time, checksum, and the tags and lengths of
-/// its fields.
+/// An upper bound for an entry's size without its payload: id, kind, time, checksum, and their protobuf framing.
 const ENTRY_BYTES: usize = 64;
 
 /// The largest payload of an entry. An entry of this size fits into a message alone.
@@ -22,13 +22,13 @@ pub fn entries_bytes_max() -> usize {
 }
 
 /// Encodes a checkpoint in pieces of 1 MiB.
-pub async fn pieces(checkpoint: Checkpoint) -> Pieces {
+pub async fn encode_checkpoint(checkpoint: Checkpoint) -> CheckpointPieces {
     let piece_bytes = if buggify!("small_pieces") { 128 } else { node_message_bytes_max() / 8 };
-    blocking(move || Pieces::of(&checkpoint, piece_bytes)).await
+    blocking(move || CheckpointPieces::of(&checkpoint, piece_bytes)).await
 }
 
 /// Keeps the first entry, and those after it that fit into `bytes_max` bytes of a message together with it.
-pub fn fit(entries: &mut Vec<Entry>, bytes_max: usize) {
+pub fn truncate_to_fit(entries: &mut Vec<Entry>, bytes_max: usize) {
     let mut bytes = 0;
     let beyond = |entry: &Entry| {
         bytes += ENTRY_BYTES + entry.payload.len();

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 
+/// How many calls may begin without any response from the node.
 const CALLS_MAX: usize = 2048;
 /// Beyond the limit, the node makes one call in each such interval. A response resets the count.
 const PROBE_EVERY: Duration = Duration::from_millis(50);
@@ -19,8 +20,10 @@ const PROBE_EVERY: Duration = Duration::from_millis(50);
 pub struct CallLimit(Arc<Mutex<BTreeMap<u64, (usize, Instant)>>>);
 
 impl CallLimit {
+    /// Counts a new call to the node.
+    ///
     /// # Errors
-    /// If the call must not be made.
+    /// If the limit is reached and the next probe is not due yet. The call must not be made then.
     pub fn begin(&self, node_id: u64) -> Result<(), Status> {
         self.begin_at(node_id, clock::now())
     }

@@ -1,4 +1,5 @@
-//! The wall clocks of the other nodes, as their responses tell them.
+//! Tracks the wall clocks of the other nodes, which they report in their responses. The leader uses them to keep one
+//! wrong clock from affecting append times; see `propose/append_time.rs`.
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
@@ -13,7 +14,7 @@ pub struct PeerClocks {
 }
 
 impl PeerClocks {
-    /// `clock_ms` is 0 if the node's version does not send the time of its clock.
+    /// Records a node's wall clock. A `clock_ms` of 0 comes from a version that does not report it, and is ignored.
     pub fn note(&self, node_id: u64, clock_ms: u64) {
         if clock_ms > 0 {
             self.heard.lock().insert(node_id, (clock_ms, clock::now()));
@@ -22,11 +23,11 @@ impl PeerClocks {
 
     /// The time that the clocks of a majority of `voters` have reached. `own` is this node's id and the time of its
     /// clock. `None` if fewer than a majority of the clocks are known.
-    pub fn majority(&self, own: (u64, u64), voters: &BTreeSet<u64>) -> Option<u64> {
+    pub fn majority_time_ms(&self, own: (u64, u64), voters: &BTreeSet<u64>) -> Option<u64> {
         let heard = self.heard.lock();
         let clock_of = |voter: &u64| match heard.get(voter) {
             _ if *voter == own.0 => Some(own.1),
-            // This node's monotonic clock continues the clock of a voter that no longer responds.
+            // Extrapolate from the last report, so that a voter that no longer responds still counts.
             Some((clock_ms, at)) => Some(clock_ms.saturating_add(at.elapsed().as_millis() as u64)),
             None => None,
         };
@@ -44,13 +45,13 @@ mod tests {
     const MONTH: u64 = 30 * 86_400_000;
 
     /// The majority's time, as a difference from `NOW`. Node 1 is the leader. `None` is a voter that has told no time.
-    fn majority(clocks: &[Option<u64>]) -> Option<i64> {
+    fn majority_time_ms(clocks: &[Option<u64>]) -> Option<i64> {
         let peers = PeerClocks::default();
         for (node_id, clock) in (1..).zip(clocks).skip(1) {
             peers.note(node_id, clock.unwrap_or(0));
         }
         let voters = (1..=clocks.len() as u64).collect();
-        let majority = peers.majority((1, clocks[0].unwrap()), &voters)? as i64 - NOW as i64;
+        let majority = peers.majority_time_ms((1, clocks[0].unwrap()), &voters)? as i64 - NOW as i64;
         // The clocks advance during the test.
         Some(if (0..10_000).contains(&majority) { 0 } else { majority })
     }
@@ -61,16 +62,16 @@ mod tests {
         let ahead = Some(NOW + MONTH);
         let behind = Some(NOW - MONTH);
         for clocks in [[right, right, right], [ahead, right, right], [right, ahead, right], [right, right, behind]] {
-            assert_eq!(majority(&clocks), Some(0), "{clocks:?}");
+            assert_eq!(majority_time_ms(&clocks), Some(0), "{clocks:?}");
         }
-        assert_eq!(majority(&[ahead, right, None]), Some(0));
+        assert_eq!(majority_time_ms(&[ahead, right, None]), Some(0));
     }
 
     #[tokio::test]
     async fn the_clocks_of_a_minority_say_nothing() {
-        assert_eq!(majority(&[Some(NOW)]), Some(0));
-        assert_eq!(majority(&[Some(NOW), None, None]), None);
-        assert_eq!(majority(&[Some(NOW), Some(NOW), None, None, None]), None);
-        assert_eq!(majority(&[Some(NOW + MONTH), Some(NOW)]), Some(0));
+        assert_eq!(majority_time_ms(&[Some(NOW)]), Some(0));
+        assert_eq!(majority_time_ms(&[Some(NOW), None, None]), None);
+        assert_eq!(majority_time_ms(&[Some(NOW), Some(NOW), None, None, None]), None);
+        assert_eq!(majority_time_ms(&[Some(NOW + MONTH), Some(NOW)]), Some(0));
     }
 }

@@ -1,9 +1,9 @@
-//! [`Connection`]: a connection to another node, which a new one replaces after a failed call.
+//! A gRPC connection to another node, and the rule for replacing it after a failed call.
 //!
-//! A connection keeps the response of the name service and the certificate with which it began. Both may have been
-//! wrong only for a moment: after a restart of pods, a name may still lead to the address that another node has now.
+//! A connection keeps the DNS result and the certificate with which it was opened. Either may have been wrong only
+//! briefly: after pods restart, a name can still resolve to an address that now belongs to another node.
 //!
-//! A gap: the simulation connects anew for each call, so only real processes test this.
+//! The simulation opens a new connection for each call, so only tests with real processes cover this.
 
 use seedlog_api::raft_v1::raft_client::RaftClient;
 use seedlog_runtime::clock::{self, Instant};
@@ -14,7 +14,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 /// A connection stays at least this long, so that many failed calls cause few handshakes.
-const KEPT_MIN: Duration = Duration::from_secs(1);
+const LIFETIME_MIN: Duration = Duration::from_secs(1);
 
 pub type Client = RaftClient<Channel>;
 
@@ -26,7 +26,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects at the first call.
+    /// Creates a lazy connection, which is established by the first call.
     ///
     /// # Errors
     /// If the address is invalid.
@@ -41,8 +41,8 @@ impl Connection {
     }
 
     /// Whether a new call to `address` may use this connection. Open calls continue in any case.
-    pub fn is_fit_for(&self, address: &str) -> bool {
-        self.address == address && (!self.has_failed.load(Ordering::Relaxed) || self.since.elapsed() < KEPT_MIN)
+    pub fn is_reusable_for(&self, address: &str) -> bool {
+        self.address == address && (!self.has_failed.load(Ordering::Relaxed) || self.since.elapsed() < LIFETIME_MIN)
     }
 
     /// Notes that a call has ended with an error. A late response does not count, because the node may only be busy.
@@ -53,13 +53,13 @@ impl Connection {
     /// Waits for the response to a call of [`Connection::client`].
     ///
     /// # Errors
-    /// The status of the call, or `DEADLINE_EXCEEDED` after `longest`.
+    /// The status of the call, or `DEADLINE_EXCEEDED` after `timeout`.
     pub async fn response<T>(
         &self,
-        longest: Duration,
+        timeout: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, Status> {
-        let late = |_| Status::deadline_exceeded(format!("no response within {longest:?}"));
-        Ok(clock::timeout(longest, call).await.map_err(late)?.inspect_err(|_| self.note_failure())?.into_inner())
+        let late = |_| Status::deadline_exceeded(format!("no response within {timeout:?}"));
+        Ok(clock::timeout(timeout, call).await.map_err(late)?.inspect_err(|_| self.note_failure())?.into_inner())
     }
 }

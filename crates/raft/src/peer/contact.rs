@@ -1,6 +1,9 @@
-//! Remembers when this node last heard from each other node, on its monotonic clock.
+//! Tracks when this node last heard from each other node, and what that node reported.
+//!
+//! Append requests and responses carry health information in both directions: [`LeaderHints`] and [`FollowerReport`].
+//! The readiness checks are based on what is recorded here. All times come from the monotonic clock.
 
-use super::behind::Behind;
+use super::apply_lag::ApplyLagDetector;
 use crate::types::Vote;
 use seedlog_api::raft_v1::{AppendResponse, NoSpace};
 use seedlog_runtime::Mutex;
@@ -10,30 +13,30 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 #[derive(Clone)]
-pub struct Contact {
-    inner: Arc<Mutex<Inner>>,
+pub struct ContactTracker {
+    inner: Arc<Mutex<ContactState>>,
 }
 
-struct Inner {
+struct ContactState {
     /// When this node started. The silence of the other nodes counts from here.
     since: Instant,
     /// By node: the time of its last response to a call of this node.
     responses: BTreeMap<u64, Instant>,
     /// The last request of the newest leader.
-    leader: Option<FromLeader>,
+    leader: Option<LastLeaderRequest>,
     /// The leader that does not respond to this node's pings, although its requests arrive.
     unreachable: Option<Vote>,
     /// By follower: what its last response said.
-    reports: BTreeMap<u64, Report>,
+    reports: BTreeMap<u64, FollowerReport>,
     /// By follower: the bytes of entries and snapshots that it has acknowledged recently.
     copied_bytes: BTreeMap<u64, u64>,
     hints: LeaderHints,
-    behind: Behind,
+    behind: ApplyLagDetector,
 }
 
 /// What a follower says about itself. The fields are those of [`AppendResponse`].
 #[derive(Debug, Clone, Copy)]
-pub struct Report {
+pub struct FollowerReport {
     pub no_space: Option<NoSpace>,
     pub cannot_call: bool,
     pub disk_stalled: bool,
@@ -54,7 +57,7 @@ pub struct LeaderHints {
 
 /// What a leader's last request says.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FromLeader {
+pub struct LastLeaderRequest {
     pub leader: Vote,
     pub at: Instant,
     /// The voters that do not respond to the leader, if the others are not a majority.
@@ -65,9 +68,9 @@ pub struct FromLeader {
     pub ahead_ms: Option<i64>,
 }
 
-impl Contact {
-    pub fn new() -> Contact {
-        let inner = Inner {
+impl ContactTracker {
+    pub fn new() -> ContactTracker {
+        let inner = ContactState {
             since: clock::now(),
             responses: BTreeMap::new(),
             leader: None,
@@ -75,12 +78,12 @@ impl Contact {
             reports: BTreeMap::new(),
             copied_bytes: BTreeMap::new(),
             hints: LeaderHints::default(),
-            behind: Behind::default(),
+            behind: ApplyLagDetector::default(),
         };
-        Contact { inner: Arc::new(Mutex::new(inner)) }
+        ContactTracker { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, ContactState> {
         self.inner.lock()
     }
 
@@ -98,7 +101,7 @@ impl Contact {
     pub fn note_report(&self, node_id: u64, response: &AppendResponse) {
         let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *response;
         let mut inner = self.lock();
-        inner.reports.insert(node_id, Report { no_space, cannot_call, disk_stalled });
+        inner.reports.insert(node_id, FollowerReport { no_space, cannot_call, disk_stalled });
         inner.responses.insert(node_id, clock::now());
     }
 
@@ -113,36 +116,36 @@ impl Contact {
     }
 
     /// The followers whose last response said that their disk is full.
-    pub fn full(&self) -> BTreeMap<u64, NoSpace> {
+    pub fn full_followers(&self) -> BTreeMap<u64, NoSpace> {
         self.lock().reports.iter().filter_map(|(node_id, report)| Some((*node_id, report.no_space?))).collect()
     }
 
-    /// The followers whose last report fits `wanted`.
-    pub fn reporting(&self, wanted: impl Fn(&Report) -> bool) -> BTreeSet<u64> {
+    /// The followers whose last report satisfies the predicate `wanted`.
+    pub fn followers_reporting(&self, wanted: impl Fn(&FollowerReport) -> bool) -> BTreeSet<u64> {
         self.lock().reports.iter().filter(|(_, report)| wanted(report)).map(|(node_id, _)| *node_id).collect()
     }
 
-    /// Notes a request of `leader`. A request of an earlier leader counts for nothing.
+    /// Records a request from `leader`, unless a leader of a later term has been heard.
     pub fn note_leader(&self, leader: Vote, missing: Vec<u64>, stuck: BTreeSet<u64>, ahead_ms: Option<i64>) {
         let mut inner = self.lock();
         let term = |vote: &Vote| vote.leader_id.term;
         if inner.leader.as_ref().is_none_or(|before| term(&before.leader) <= term(&leader)) {
-            inner.leader = Some(FromLeader { leader, at: clock::now(), missing, stuck, ahead_ms });
+            inner.leader = Some(LastLeaderRequest { leader, at: clock::now(), missing, stuck, ahead_ms });
         }
     }
 
-    /// The last request of the newest leader, if it is not older than `longest`.
-    pub fn leader(&self, longest: Duration) -> Option<FromLeader> {
-        self.lock().leader.clone().filter(|last| last.at.elapsed() <= longest)
+    /// The last request of the newest leader, if it is not older than `timeout`.
+    pub fn recent_leader_request(&self, timeout: Duration) -> Option<LastLeaderRequest> {
+        self.lock().leader.clone().filter(|last| last.at.elapsed() <= timeout)
     }
 
-    /// See [`Behind::note`].
-    pub fn note_committed(&self, committed: Option<u64>, applied: Option<u64>, longest: Duration) {
-        self.lock().behind.note(committed, applied, clock::now(), longest);
+    /// See [`ApplyLagDetector::note`].
+    pub fn note_committed(&self, committed: Option<u64>, applied: Option<u64>, timeout: Duration) {
+        self.lock().behind.note(committed, applied, clock::now(), timeout);
     }
 
-    pub fn is_behind(&self, applied: Option<u64>, longest: Duration) -> bool {
-        self.lock().behind.is_behind(applied, clock::now(), longest)
+    pub fn is_behind(&self, applied: Option<u64>, timeout: Duration) -> bool {
+        self.lock().behind.is_behind(applied, clock::now(), timeout)
     }
 
     pub fn set_unreachable(&self, leader: Option<Vote>) {
@@ -155,13 +158,13 @@ impl Contact {
         inner.leader.as_ref().is_some_and(|last| inner.unreachable == Some(last.leader))
     }
 
-    /// Whether the node has not responded for longer than `longest`. A node that follows a leader calls no other node,
+    /// Whether the node has not responded for longer than `timeout`. A node that follows a leader calls no other node,
     /// so this time begins at the leader's last request.
-    pub fn is_silent(&self, node_id: u64, longest: Duration) -> bool {
-        self.silence(node_id) > longest
+    pub fn is_silent(&self, node_id: u64, timeout: Duration) -> bool {
+        self.silence(node_id) > timeout
     }
 
-    /// For how long the node has not responded, as [`Contact::is_silent`] counts it.
+    /// For how long the node has not responded, as [`ContactTracker::is_silent`] counts it.
     pub fn silence(&self, node_id: u64) -> Duration {
         let inner = self.lock();
         let last = inner.responses.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));
@@ -182,24 +185,26 @@ mod tests {
     use super::*;
 
     /// Long enough for a busy machine to come back to the test.
-    const LONGEST: Duration = Duration::from_millis(500);
+    const TIMEOUT: Duration = Duration::from_millis(500);
     const LONGER: Duration = Duration::from_millis(600);
 
     #[tokio::test]
     async fn a_node_is_silent_when_neither_it_nor_a_leader_was_heard_for_long_enough() {
-        let contact = Contact::new();
-        assert!(!contact.is_silent(2, LONGEST));
+        let contact = ContactTracker::new();
+        assert!(!contact.is_silent(2, TIMEOUT));
         clock::sleep(LONGER).await;
         contact.note_response(3);
-        assert!(contact.is_silent(2, LONGEST) && !contact.is_silent(3, LONGEST));
+        assert!(contact.is_silent(2, TIMEOUT) && !contact.is_silent(3, TIMEOUT));
         contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
-        assert!(!contact.is_silent(2, LONGEST));
+        assert!(!contact.is_silent(2, TIMEOUT));
     }
 
     #[tokio::test]
     async fn only_the_newest_leader_is_heard_and_only_for_a_while() {
-        let contact = Contact::new();
-        let heard = |contact: &Contact| contact.leader(LONGEST).map(|last| (last.leader.leader_id.term, last.missing));
+        let contact = ContactTracker::new();
+        let heard = |contact: &ContactTracker| {
+            contact.recent_leader_request(TIMEOUT).map(|last| (last.leader.leader_id.term, last.missing))
+        };
         assert_eq!(heard(&contact), None);
         contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
         contact.note_leader(Vote::new_committed(3, 2), vec![1], BTreeSet::new(), None);

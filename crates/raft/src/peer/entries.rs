@@ -7,7 +7,7 @@ use crate::storage::log_store::LogStore;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::EntrySource;
 use seedlog_runtime::{blocking, spawn};
-use seedlog_state::checkpoint::{Checkpoint, Pieces};
+use seedlog_state::checkpoint::{Checkpoint, CheckpointPieces};
 use seedlog_state::entry::{Entry, EntryId};
 use std::future::Future;
 use std::ops::Range;
@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 use tonic::Status;
 
 /// A log from which entries are served: that of a running node, or that of a node during its start-up repair.
-pub trait Source: Sync {
+pub trait RepairSource: Sync {
     /// The last index that is known to be committed.
     fn committed(&self) -> Option<u64>;
 
@@ -27,7 +27,7 @@ pub trait Source: Sync {
     fn entries(&self, range: Range<u64>, bytes_max: usize) -> impl Future<Output = Result<Vec<Entry>, String>> + Send;
 }
 
-impl Source for LogStore {
+impl RepairSource for LogStore {
     fn committed(&self) -> Option<u64> {
         LogStore::committed(self).map(|committed| committed.index)
     }
@@ -41,7 +41,7 @@ impl Source for LogStore {
     }
 }
 
-impl Source for Arc<EntrySource> {
+impl RepairSource for Arc<EntrySource> {
     fn committed(&self) -> Option<u64> {
         EntrySource::committed(self)
     }
@@ -54,7 +54,7 @@ impl Source for Arc<EntrySource> {
         let source = self.clone();
         let read = blocking(move || EntrySource::entries(&source, range.start, range.end, bytes_max)).await;
         let mut entries = read.map_err(|error| error.to_string())?;
-        budget::fit(&mut entries, bytes_max);
+        budget::truncate_to_fit(&mut entries, bytes_max);
         Ok(entries)
     }
 }
@@ -65,23 +65,25 @@ impl Source for Arc<EntrySource> {
 pub struct EntryQuery {
     pub entries: Range<u64>,
     pub before: Option<EntryId>,
+    /// The entry after the gap.
     pub then: Option<EntryId>,
     pub committed: bool,
     /// If the entries are trimmed: the position of the wanted piece of the checkpoint after them.
     pub checkpoint_position: u64,
 }
 
-/// The start of the log in its encoded form, from the first piece that a peer asks for until the last one.
+/// Caches the checkpoint at the start of the log in encoded form while a peer fetches it piece by piece. The key is the
+/// log's first index.
 #[derive(Clone, Default)]
-pub struct SentStart(Arc<Mutex<Option<(u64, Pieces)>>>);
+pub struct EncodedCheckpointCache(Arc<Mutex<Option<(u64, CheckpointPieces)>>>);
 
-impl SentStart {
+impl EncodedCheckpointCache {
     async fn piece(self, start: Checkpoint, position: usize) -> v1::EntriesResponse {
         let mut kept = self.0.lock().await;
         let first_index = start.next_index();
         let pieces = match kept.take() {
             Some((index, pieces)) if index == first_index => pieces,
-            _ => budget::pieces(start).await,
+            _ => budget::encode_checkpoint(start).await,
         };
         let piece = pieces.at(position);
         *kept = (!pieces.is_last(position)).then_some((first_index, pieces));
@@ -99,6 +101,7 @@ struct LocalView {
     then: Option<EntryId>,
 }
 
+/// Why a query is not answered with entries.
 #[derive(Debug, PartialEq, Eq)]
 enum NoEntries {
     /// The asking node has an entry at this index that was never committed.
@@ -109,6 +112,8 @@ enum NoEntries {
 }
 
 impl EntryQuery {
+    /// Decodes a peer's request.
+    ///
     /// # Errors
     /// If the range is empty.
     pub fn of(request: &v1::EntriesRequest) -> Result<EntryQuery, Status> {
@@ -182,7 +187,11 @@ fn not_committed(local: LocalView) -> NoEntries {
 }
 
 /// Responds to the query.
-pub async fn respond(source: &impl Source, query: &EntryQuery, sent_start: &SentStart) -> v1::EntriesResponse {
+pub async fn respond(
+    source: &impl RepairSource,
+    query: &EntryQuery,
+    checkpoint_cache: &EncodedCheckpointCache,
+) -> v1::EntriesResponse {
     match read_entries(source, query).await {
         Ok(entries) => v1::EntriesResponse {
             entries: entries.into_iter().map(wire::entry_from_log).collect(),
@@ -193,7 +202,7 @@ pub async fn respond(source: &impl Source, query: &EntryQuery, sent_start: &Sent
         }
         Err(NoEntries::Trimmed(start)) => {
             // If the caller gives up during the encoding, its next call finds the result.
-            let piece = spawn(sent_start.clone().piece(*start, query.checkpoint_position as usize)).await;
+            let piece = spawn(checkpoint_cache.clone().piece(*start, query.checkpoint_position as usize)).await;
             piece.unwrap_or_else(|ended| v1::EntriesResponse { refused: ended.to_string(), ..Default::default() })
         }
         Err(NoEntries::Refused(refused)) => v1::EntriesResponse { refused, ..v1::EntriesResponse::default() },
@@ -217,7 +226,7 @@ pub fn take_entries(response: v1::EntriesResponse, query: &EntryQuery) -> Result
     Ok(entries)
 }
 
-async fn read_entries(source: &impl Source, query: &EntryQuery) -> Result<Vec<Entry>, NoEntries> {
+async fn read_entries(source: &impl RepairSource, query: &EntryQuery) -> Result<Vec<Entry>, NoEntries> {
     let start = source.start();
     if query.entries.start < start.next_index() {
         return Err(NoEntries::Trimmed(Box::new(start)));
@@ -233,7 +242,7 @@ async fn read_entries(source: &impl Source, query: &EntryQuery) -> Result<Vec<En
     Ok(entries)
 }
 
-async fn local_view(source: &impl Source, query: &EntryQuery) -> Result<LocalView, NoEntries> {
+async fn local_view(source: &impl RepairSource, query: &EntryQuery) -> Result<LocalView, NoEntries> {
     let is_committed = query.committed && source.committed() >= Some(query.last());
     Ok(LocalView {
         before: id_at(source, query.before).await?,
@@ -244,7 +253,7 @@ async fn local_view(source: &impl Source, query: &EntryQuery) -> Result<LocalVie
     })
 }
 
-async fn id_at(source: &impl Source, id: Option<EntryId>) -> Result<Option<EntryId>, NoEntries> {
+async fn id_at(source: &impl RepairSource, id: Option<EntryId>) -> Result<Option<EntryId>, NoEntries> {
     let Some(EntryId { index, .. }) = id else { return Ok(None) };
     let entries = source.entries(index..index + 1, 0).await.map_err(NoEntries::Refused)?;
     Ok(entries.first().map(|entry| entry.id).filter(|id| id.index == index))

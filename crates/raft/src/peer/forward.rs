@@ -1,15 +1,15 @@
 //! Sends the produce calls of a follower to the leader. All calls share one stream, so the leader proposes them in the
 //! order in which the follower received them.
 
-use super::ack_timeout::InFlight;
+use super::ack_timeout::InFlightRequests;
 use super::budget::payload_bytes_max;
 use super::peers::Peers;
-use super::session::{Session, cancellable};
-use crate::error::{LeaderHint, ProduceError};
-use crate::propose::admission::Draft;
-use crate::propose::backlog::Place;
+use super::stream_guard::{StreamGuard, cancellable};
+use crate::error::{LeaderHint, ProposeError};
+use crate::propose::admission::EntryDraft;
+use crate::propose::backlog::BacklogPermit;
 use crate::stop::StopReason;
-use crate::storage::reserved::Reserved;
+use crate::storage::entry_reservation::EntryReservation;
 use futures_util::stream::{self, Stream, StreamExt};
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
@@ -29,8 +29,9 @@ use tonic::Status;
 const TRACE_FIELD_BYTES: usize = 4;
 
 /// The result of a proposal.
-pub type Applied = Result<AppliedEntry, ProduceError>;
+pub type ProposeResult = Result<AppliedEntry, ProposeError>;
 
+/// An entry that is committed and applied, with the outcome that the state machine computed for it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AppliedEntry {
     pub term: u64,
@@ -43,33 +44,33 @@ pub struct AppliedEntry {
 #[derive(Clone)]
 pub struct Forwarder {
     peers: Peers,
-    patience: Duration,
+    response_timeout: Duration,
     session: Arc<Mutex<Option<LeaderStream>>>,
 }
 
 struct LeaderStream {
     leader_id: u64,
-    calls: mpsc::UnboundedSender<Call>,
+    calls: mpsc::UnboundedSender<QueuedCall>,
 }
 
-struct Call {
+struct QueuedCall {
     trace: Option<v1::Trace>,
     command: bool,
     payload: CheckedBytes,
-    waiting: Waiting,
+    waiting: WaitingCaller,
     /// Kept until the call is sent, even if its caller waits no longer.
-    reserved: Reserved,
+    reserved: EntryReservation,
 }
 
-/// The caller of a forwarded call, and the call's place in this node's backlog.
-struct Waiting {
-    caller: oneshot::Sender<Applied>,
-    place: Option<Place>,
+/// The channel to the caller of a forwarded call, and the permit that the call holds in this node's backlog.
+struct WaitingCaller {
+    caller: oneshot::Sender<ProposeResult>,
+    backlog_permit: Option<BacklogPermit>,
 }
 
 impl Forwarder {
-    pub fn new(peers: Peers, patience: Duration) -> Forwarder {
-        Forwarder { peers, patience, session: Arc::default() }
+    pub fn new(peers: Peers, response_timeout: Duration) -> Forwarder {
+        Forwarder { peers, response_timeout, session: Arc::default() }
     }
 
     /// Queues a proposal for the leader. If the sender of the response is dropped, the proposal was never sent.
@@ -77,16 +78,16 @@ impl Forwarder {
         &self,
         leader: &LeaderHint,
         trace: Option<v1::Trace>,
-        draft: &Draft,
-        reserved: Reserved,
-        place: Option<Place>,
-    ) -> oneshot::Receiver<Applied> {
+        draft: &EntryDraft,
+        reserved: EntryReservation,
+        backlog_permit: Option<BacklogPermit>,
+    ) -> oneshot::Receiver<ProposeResult> {
         let (caller, response) = oneshot::channel();
-        let mut call = Call {
+        let mut call = QueuedCall {
             trace,
             command: draft.is_command(),
             payload: draft.payload.clone(),
-            waiting: Waiting { caller, place },
+            waiting: WaitingCaller { caller, backlog_permit },
             reserved,
         };
 
@@ -104,7 +105,7 @@ impl Forwarder {
         // This cannot fail, because `queue` still exists.
         let _ = calls.send(call);
         *session = Some(LeaderStream { leader_id: leader.node_id, calls });
-        drop(seedlog_runtime::spawn(run(self.peers.clone(), leader.clone(), self.patience, queue)));
+        drop(seedlog_runtime::spawn(run(self.peers.clone(), leader.clone(), self.response_timeout, queue)));
         response
     }
 }
@@ -112,19 +113,19 @@ impl Forwarder {
 /// The calls that were sent and have no response yet.
 #[derive(Clone, Default)]
 struct PendingCalls {
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<CallTable>>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct CallTable {
     ended: bool,
     next_id: u64,
-    by_id: BTreeMap<u64, Waiting>,
+    by_id: BTreeMap<u64, WaitingCaller>,
 }
 
 impl PendingCalls {
     /// Returns the id for the call's response. `None` if the stream has ended.
-    fn add(&self, waiting: Waiting) -> Option<u64> {
+    fn add(&self, waiting: WaitingCaller) -> Option<u64> {
         let mut inner = self.inner.lock();
         if inner.ended {
             return None;
@@ -136,10 +137,10 @@ impl PendingCalls {
         Some(id)
     }
 
-    fn complete(&self, id: u64, applied: Applied) {
-        if let Some(Waiting { caller, place }) = self.inner.lock().by_id.remove(&id) {
-            if let Some(place) = place.filter(|_| applied.is_ok()) {
-                place.committed();
+    fn complete(&self, id: u64, applied: ProposeResult) {
+        if let Some(WaitingCaller { caller, backlog_permit }) = self.inner.lock().by_id.remove(&id) {
+            if let Some(backlog_permit) = backlog_permit.filter(|_| applied.is_ok()) {
+                backlog_permit.note_committed();
             }
             // The receiver may be gone.
             let _ = caller.send(applied);
@@ -149,21 +150,22 @@ impl PendingCalls {
     fn end(&self, reason: &str) {
         let mut inner = self.inner.lock();
         inner.ended = true;
-        for Waiting { caller, .. } in std::mem::take(&mut inner.by_id).into_values() {
-            let _ = caller.send(Err(ProduceError::Unknown { reason: reason.to_owned() }));
+        for WaitingCaller { caller, .. } in std::mem::take(&mut inner.by_id).into_values() {
+            let _ = caller.send(Err(ProposeError::Unknown { reason: reason.to_owned() }));
         }
     }
 }
 
-async fn run(peers: Peers, leader: LeaderHint, patience: Duration, queue: mpsc::UnboundedReceiver<Call>) {
+/// Runs one stream to the leader until it fails or times out. The outcome of all unanswered calls is then unknown.
+async fn run(peers: Peers, leader: LeaderHint, response_timeout: Duration, queue: mpsc::UnboundedReceiver<QueuedCall>) {
     let pending = PendingCalls::default();
-    let in_flight = InFlight::default();
+    let in_flight = InFlightRequests::default();
     let route = peers.route(leader.node_id);
     let requests = requests(route, queue, pending.clone(), in_flight.clone());
-    let (_session, requests): (Session, _) = cancellable(requests);
+    let (_session, requests): (StreamGuard, _) = cancellable(requests);
     let ended = select! {
         ended = exchange(&peers, &leader, requests, &pending, &in_flight) => ended,
-        () = in_flight.overdue(patience) => Status::deadline_exceeded(format!("no response for {patience:?}")),
+        () = in_flight.wait_until_overdue(response_timeout) => Status::deadline_exceeded(format!("no response for {response_timeout:?}")),
     };
     let reason =
         format!("the leader, node {:016x} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());
@@ -172,18 +174,18 @@ async fn run(peers: Peers, leader: LeaderHint, patience: Duration, queue: mpsc::
 
 fn requests(
     route: Option<v1::Route>,
-    queue: mpsc::UnboundedReceiver<Call>,
+    queue: mpsc::UnboundedReceiver<QueuedCall>,
     pending: PendingCalls,
-    in_flight: InFlight,
+    in_flight: InFlightRequests,
 ) -> impl Stream<Item = v1::ForwardRequest> + Send + 'static {
     stream::unfold((route, queue), move |(route, mut queue)| {
         let pending = pending.clone();
         let in_flight = in_flight.clone();
         async move {
-            let Call { trace, command, payload, waiting, reserved: _reserved } = queue.recv().await?;
+            let QueuedCall { trace, command, payload, waiting, reserved: _reserved } = queue.recv().await?;
             let id = pending.add(waiting)?;
-            in_flight.sent(payload.len());
-            // The largest payload leaves no space for it.
+            in_flight.note_sent(payload.len());
+            // Omit the trace context if it would make the message too large.
             let trace =
                 trace.filter(|trace| payload.len() + TRACE_FIELD_BYTES + trace.encoded_len() <= payload_bytes_max());
             let payload_crc = payload.crc();
@@ -193,13 +195,13 @@ fn requests(
     })
 }
 
-/// Returns the status with which the stream ended.
+/// Sends the requests and passes each response to its caller. Returns the status with which the stream ended.
 async fn exchange(
     peers: &Peers,
     leader: &LeaderHint,
     requests: impl Stream<Item = v1::ForwardRequest> + Send + 'static,
     pending: &PendingCalls,
-    in_flight: &InFlight,
+    in_flight: &InFlightRequests,
 ) -> Status {
     let peer = match peers.connection(leader.node_id, &leader.rpc_addr) {
         Ok(peer) => peer,
@@ -223,12 +225,12 @@ async fn exchange(
     }
 }
 
-fn from_response(response: Option<Response>) -> Applied {
-    let unknown = |reason: &str| ProduceError::Unknown { reason: reason.to_owned() };
+fn from_response(response: Option<Response>) -> ProposeResult {
+    let unknown = |reason: &str| ProposeError::Unknown { reason: reason.to_owned() };
     match response {
         Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
             Ok(outcome) => {
-                let bookmark = applied.bookmark.map(crate::peer::wire::from_bookmark);
+                let bookmark = applied.bookmark.map(crate::peer::wire::decode_bookmark);
                 Ok(AppliedEntry { term: applied.term, outcome, bookmark })
             }
             Err(_) => Err(unknown("cannot decode the leader's response")),
@@ -238,56 +240,57 @@ fn from_response(response: Option<Response>) -> Applied {
     }
 }
 
-pub fn from_failure(failure: v1::Failure) -> ProduceError {
+pub fn from_failure(failure: v1::Failure) -> ProposeError {
     use v1::FailureKind;
     let leader = (failure.leader_id != 0)
         .then(|| LeaderHint { node_id: failure.leader_id, rpc_addr: failure.leader_rpc_addr.clone() });
     match failure.kind() {
-        FailureKind::Unspecified => ProduceError::Unknown { reason: failure.reason },
-        FailureKind::NotLeader | FailureKind::Stopped => ProduceError::NotLeader { leader },
+        FailureKind::Unspecified => ProposeError::Unknown { reason: failure.reason },
+        FailureKind::NotLeader | FailureKind::Stopped => ProposeError::NotLeader { leader },
         FailureKind::DiskFull => {
             let v1::Failure { wanted_bytes, free_bytes, reserve_bytes, .. } = failure;
-            ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
+            ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
         }
-        FailureKind::Busy => ProduceError::Busy { reason: failure.reason },
+        FailureKind::Busy => ProposeError::Busy { reason: failure.reason },
         // This node checks a call before it forwards it. So the leader's version or feature level differs.
-        FailureKind::Refused => ProduceError::Unreadable { reason: failure.reason },
+        FailureKind::Refused => ProposeError::Unreadable { reason: failure.reason },
     }
 }
 
-pub fn failure(error: &ProduceError) -> v1::Failure {
+/// Encodes the leader's error for the follower. [`from_failure`] decodes it.
+pub fn failure(error: &ProposeError) -> v1::Failure {
     use v1::FailureKind;
     let failure =
         |kind: FailureKind| v1::Failure { kind: kind.into(), reason: error.to_string(), ..v1::Failure::default() };
     match error {
-        ProduceError::Unknown { reason } => v1::Failure { reason: reason.clone(), ..v1::Failure::default() },
-        ProduceError::NotLeader { leader } => {
+        ProposeError::Unknown { reason } => v1::Failure { reason: reason.clone(), ..v1::Failure::default() },
+        ProposeError::NotLeader { leader } => {
             let (leader_id, leader_rpc_addr) =
                 leader.as_ref().map_or((0, String::new()), |leader| (leader.node_id, leader.rpc_addr.clone()));
             v1::Failure { leader_id, leader_rpc_addr, ..failure(FailureKind::NotLeader) }
         }
-        &ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
+        &ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
             v1::Failure { wanted_bytes, free_bytes, reserve_bytes, ..failure(FailureKind::DiskFull) }
         }
-        ProduceError::Busy { reason } => v1::Failure { reason: reason.clone(), ..failure(FailureKind::Busy) },
-        ProduceError::Stopped(StopReason::Shutdown | StopReason::Failed(_)) => failure(FailureKind::Stopped),
-        ProduceError::Empty
-        | ProduceError::TooLarge { .. }
-        | ProduceError::Refused(_)
-        | ProduceError::Unreadable { .. } => failure(FailureKind::Refused),
+        ProposeError::Busy { reason } => v1::Failure { reason: reason.clone(), ..failure(FailureKind::Busy) },
+        ProposeError::Stopped(StopReason::Shutdown | StopReason::Failed(_)) => failure(FailureKind::Stopped),
+        ProposeError::Empty
+        | ProposeError::TooLarge { .. }
+        | ProposeError::Refused(_)
+        | ProposeError::Unreadable { .. } => failure(FailureKind::Refused),
     }
 }
 
 /// The leader's response to a forwarded call.
-pub(super) fn response_of(id: u64, applied: Applied) -> v1::ForwardResponse {
+pub(super) fn response_of(id: u64, applied: ProposeResult) -> v1::ForwardResponse {
     let result = match applied {
         Ok(AppliedEntry { term, outcome, bookmark }) => {
             let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
-            let bookmark = bookmark.map(crate::peer::wire::bookmark);
+            let bookmark = bookmark.map(crate::peer::wire::encode_bookmark);
             Response::Applied(v1::Applied { term, outcome, bookmark })
         }
         // For the follower, a refusal by the leader is the same as one by the state machine.
-        Err(ProduceError::Refused(refusal)) => {
+        Err(ProposeError::Refused(refusal)) => {
             return response_of(id, Ok(AppliedEntry { term: 0, outcome: Outcome::Refused(refusal), bookmark: None }));
         }
         Err(error) => Response::Failure(failure(&error)),
@@ -315,31 +318,31 @@ mod tests {
     fn a_forwarded_error_keeps_its_meaning() {
         let leader = Some(LeaderHint { node_id: 9, rpc_addr: "a:1".into() });
         let as_it_was = [
-            ProduceError::NotLeader { leader },
-            ProduceError::NotLeader { leader: None },
-            ProduceError::DiskFull { wanted_bytes: 3, free_bytes: 1, reserve_bytes: 2 },
-            ProduceError::Unknown { reason: "why".into() },
-            ProduceError::Busy { reason: "too much at once".into() },
-            ProduceError::Unreadable { reason: "this version does not know the command 9".into() },
+            ProposeError::NotLeader { leader },
+            ProposeError::NotLeader { leader: None },
+            ProposeError::DiskFull { wanted_bytes: 3, free_bytes: 1, reserve_bytes: 2 },
+            ProposeError::Unknown { reason: "why".into() },
+            ProposeError::Busy { reason: "too much at once".into() },
+            ProposeError::Unreadable { reason: "this version does not know the command 9".into() },
         ];
         for error in as_it_was {
             assert_eq!(from_response(response_of(0, Err(error.clone())).result), Err(error));
         }
-        assert!(matches!(from_response(None), Err(ProduceError::Unknown { .. })));
+        assert!(matches!(from_response(None), Err(ProposeError::Unknown { .. })));
         // Another node may accept the call.
-        let stopped = response_of(0, Err(ProduceError::Stopped(StopReason::Shutdown)));
-        assert_eq!(from_response(stopped.result), Err(ProduceError::NotLeader { leader: None }));
+        let stopped = response_of(0, Err(ProposeError::Stopped(StopReason::Shutdown)));
+        assert_eq!(from_response(stopped.result), Err(ProposeError::NotLeader { leader: None }));
     }
 
     #[tokio::test]
     async fn when_a_stream_ends_sent_calls_have_an_unknown_outcome_and_others_are_dropped() {
         let pending = PendingCalls::default();
         let (caller, response) = oneshot::channel();
-        assert_eq!(pending.add(Waiting { caller, place: None }), Some(0));
+        assert_eq!(pending.add(WaitingCaller { caller, backlog_permit: None }), Some(0));
         pending.end("gone");
-        assert_eq!(response.await.unwrap(), Err(ProduceError::Unknown { reason: "gone".into() }));
+        assert_eq!(response.await.unwrap(), Err(ProposeError::Unknown { reason: "gone".into() }));
         let (caller, response) = oneshot::channel();
-        assert_eq!(pending.add(Waiting { caller, place: None }), None);
+        assert_eq!(pending.add(WaitingCaller { caller, backlog_permit: None }), None);
         assert!(response.await.is_err());
     }
 }

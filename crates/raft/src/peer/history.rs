@@ -14,6 +14,8 @@ use seedlog_state::entry::EntryId;
 use seedlog_state::history::Bookmark;
 use tonic::Status;
 
+/// Checks that the entry ids and the bookmark in an append request are consistent with what this node has applied.
+///
 /// # Errors
 /// If the request shows that the leader has another history. The node has stopped then.
 pub(super) fn check(

@@ -9,14 +9,19 @@
 //! - `acknowledged.rs`: what each follower has acknowledged to this leader.
 //! - `budget.rs`: limits the size of messages that carry entries.
 //! - `contact.rs`: when this node last heard from each other node. `clocks.rs`: their wall clocks.
-//! - `ack_timeout.rs`: notices when a response takes too long.
+//! - `ack_timeout.rs`: notices when a response takes too long. `stream_guard.rs` ends an abandoned stream.
+//! - `call_limit.rs`: limits the calls to a node that does not respond.
+//! - `coordinate.rs`: carries the requests of consumer groups to the leader.
+//! - `history.rs`: stops a follower whose leader has lost committed entries.
+//! - `ping.rs`, `stuck.rs`, `apply_lag.rs`: detect one-way connectivity, stuck replication and slow followers.
+//! - `wire.rs`: converts between openraft's types and the protobuf messages.
 
 mod ack_timeout;
 mod acknowledged;
 pub mod addresses;
 mod append;
 mod append_window;
-pub mod behind;
+pub mod apply_lag;
 pub mod budget;
 mod call_limit;
 mod clocks;
@@ -31,13 +36,13 @@ mod peers;
 pub mod ping;
 mod serve_forward;
 mod service;
-mod session;
+mod stream_guard;
 pub mod stuck;
 pub(crate) mod wire;
 
 pub use coordinate::{CoordinatorCall, CoordinatorHandler};
 pub use entries::{EntryQuery, take_entries};
-pub use forward::{Applied, AppliedEntry, Forwarder};
+pub use forward::{AppliedEntry, Forwarder, ProposeResult};
 pub use network::Network;
 pub use peers::{Peers, status_reason};
 pub use service::{PEER_SERVICE, add_entries_service, add_peer_service};

@@ -1,13 +1,13 @@
 //! openraft's calls to other nodes: votes, appends, snapshots and leadership transfers.
 
-use super::ack_timeout::InFlight;
+use super::ack_timeout::InFlightRequests;
 use super::budget;
 use super::connection::{Client, Connection};
-use super::contact::{Contact, LeaderHints};
+use super::contact::{ContactTracker, LeaderHints};
 use super::peers::Peers;
 use crate::peer::wire;
 use crate::storage::shared::{SharedLog, SharedState};
-use crate::telemetry::journal::Action;
+use crate::telemetry::trace_events::TraceEventKind;
 use crate::types::{Peer, Snapshot, TypeConfig, Vote, entry_id};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
@@ -32,12 +32,12 @@ use tonic::{Code, Status, Streaming};
 /// How long new entries gather into one append request while the follower has not responded to the last one. Fewer
 /// requests wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even
 /// more.
-const GATHER_MAX: Duration = Duration::from_millis(2);
+const BATCHING_DELAY_MAX: Duration = Duration::from_millis(2);
 
 /// The follower decodes and stores a snapshot before it responds to the last piece.
 const INSTALL_PER_MIB: Duration = Duration::from_secs(1);
 
-type Failure = RPCError<TypeConfig>;
+type RpcError = RPCError<TypeConfig>;
 
 /// Opens openraft's connections.
 pub struct Network {
@@ -47,95 +47,97 @@ pub struct Network {
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Link;
+    type Network = PeerLink;
 
-    async fn new_client(&mut self, target: u64, peer: &Peer) -> Link {
+    async fn new_client(&mut self, target: u64, peer: &Peer) -> PeerLink {
         let Network { peers, log, state } = self;
-        Link {
+        PeerLink {
             peers: peers.clone(),
             log: log.clone(),
             state: state.clone(),
             target,
-            known: peer.rpc_addr.clone(),
+            fallback_addr: peer.rpc_addr.clone(),
             connection: None,
         }
     }
 }
 
 /// openraft's connection to one node. openraft opens several, so that votes and heartbeats do not wait behind records.
-pub struct Link {
+pub struct PeerLink {
     peers: Peers,
     log: Arc<SharedLog>,
     state: SharedState,
     target: u64,
-    known: String,
+    /// The address in the membership, which is used unless gossip has reported one.
+    fallback_addr: String,
     connection: Option<Connection>,
 }
 
-impl Link {
-    fn client(&mut self) -> Result<Client, Failure> {
-        let address = self.peers.addresses.of(self.target, &self.known);
-        if let Some(connection) = self.connection.as_ref().filter(|it| it.is_fit_for(&address)) {
+impl PeerLink {
+    fn client(&mut self) -> Result<Client, RpcError> {
+        let address = self.peers.addresses.latest_or(self.target, &self.fallback_addr);
+        if let Some(connection) = self.connection.as_ref().filter(|it| it.is_reusable_for(&address)) {
             return Ok(connection.client());
         }
-        let connection = Connection::new(&self.peers.dialer, address).map_err(|status| self.unreachable(&status))?;
+        let connection =
+            Connection::new(&self.peers.dialer, address).map_err(|status| self.unreachable_error(&status))?;
         Ok(self.connection.insert(connection).client())
     }
 
-    /// A call has ended with `status` before its first response.
-    fn failed(&self, status: &Status) -> Failure {
+    /// Marks the connection for replacement after a failed call, and converts `status` to openraft's error.
+    fn note_failure(&self, status: &Status) -> RpcError {
         if let Some(connection) = &self.connection {
             connection.note_failure();
         }
-        self.unreachable(status)
+        self.unreachable_error(status)
     }
 
     fn route(&self) -> Option<v1::Route> {
         self.peers.route(self.target)
     }
 
-    fn unreachable(&self, status: &Status) -> Failure {
-        let address = self.peers.addresses.of(self.target, &self.known);
+    fn unreachable_error(&self, status: &Status) -> RpcError {
+        let address = self.peers.addresses.latest_or(self.target, &self.fallback_addr);
         let what = format!("node {:016x} at {address}: {:?}: {}", self.target, status.code(), status.message());
         Unreachable::from_string(what).into()
     }
 
-    fn malformed(&self, malformed: wire::Malformed) -> Failure {
-        self.unreachable(&malformed.into())
+    fn malformed_error(&self, malformed: wire::MalformedMessage) -> RpcError {
+        self.unreachable_error(&malformed.into())
     }
 
-    fn late(&self, action: RPCTypes, timeout: Duration) -> Failure {
+    fn timeout_error(&self, action: RPCTypes, timeout: Duration) -> RpcError {
         Timeout { action, id: self.peers.me.node_id, target: self.target, timeout }.into()
     }
 
     async fn call<M: Message + Default>(
         &self,
         action: RPCTypes,
-        longest: Duration,
+        timeout: Duration,
         call: impl Future<Output = Result<tonic::Response<M>, Status>>,
-    ) -> Result<M, Failure> {
-        match clock::timeout(longest, call).await {
-            Err(_) => Err(self.late(action, longest)),
-            Ok(Err(status)) => Err(self.failed(&status)),
+    ) -> Result<M, RpcError> {
+        match clock::timeout(timeout, call).await {
+            Err(_) => Err(self.timeout_error(action, timeout)),
+            Ok(Err(status)) => Err(self.note_failure(&status)),
             Ok(Ok(response)) => {
                 self.peers.contact().note_response(self.target);
-                as_encoded(response.into_inner()).map_err(|status| self.unreachable(&status))
+                as_encoded(response.into_inner()).map_err(|status| self.unreachable_error(&status))
             }
         }
     }
 
-    /// Sends the pieces one after the other, and returns the response to the last one. Each piece may take `longest`.
+    /// Sends the pieces one after the other, and returns the response to the last one. Each piece may take `timeout`.
     async fn send_snapshot(
         &mut self,
         vote: &Vote,
         checkpoint: Checkpoint,
-        longest: Duration,
-    ) -> Result<v1::InstallSnapshotResponse, Failure> {
+        timeout: Duration,
+    ) -> Result<v1::InstallSnapshotResponse, RpcError> {
         let mut client = self.client()?;
         // openraft keeps retrying a node that is down, and a large checkpoint takes long to encode.
-        self.call(RPCTypes::InstallSnapshot, longest, client.ping(v1::PingRequest { route: self.route() })).await?;
+        self.call(RPCTypes::InstallSnapshot, timeout, client.ping(v1::PingRequest { route: self.route() })).await?;
 
-        let pieces = budget::pieces(checkpoint).await;
+        let pieces = budget::encode_checkpoint(checkpoint).await;
         let mut response = v1::InstallSnapshotResponse::default();
         let mut left = pieces.iter();
         let mut sent_bytes = 0;
@@ -144,21 +146,21 @@ impl Link {
             sent_bytes += piece_bytes;
             let request = v1::InstallSnapshotRequest {
                 route: self.route(),
-                leader: Some(wire::ballot(vote)),
+                leader: Some(wire::encode_ballot(vote)),
                 checkpoint_crc: piece.crc(),
                 checkpoint: piece.into_bytes(),
-                acknowledged: self.peers.acknowledged.to(vote, self.target).map(wire::log_id),
+                acknowledged: self.peers.acknowledged.last_acknowledged(vote, self.target).map(wire::encode_log_id),
             };
             let installing = if left.len() == 0 { INSTALL_PER_MIB * (sent_bytes >> 20) as u32 } else { Duration::ZERO };
             response =
-                self.call(RPCTypes::InstallSnapshot, longest + installing, client.install_snapshot(request)).await?;
+                self.call(RPCTypes::InstallSnapshot, timeout + installing, client.install_snapshot(request)).await?;
             self.peers.contact().note_copied(self.target, piece_bytes);
         }
         Ok(response)
     }
 
-    fn check_may_stand(&self) -> Result<(), Failure> {
-        if self.peers.may_stand.load(Ordering::Relaxed) {
+    fn check_may_campaign(&self) -> Result<(), RpcError> {
+        if self.peers.may_campaign.load(Ordering::Relaxed) {
             return Ok(());
         }
         Err(Unreachable::from_string("this node has lost the end of its log, and does not stand for election").into())
@@ -168,26 +170,27 @@ impl Link {
     /// bookmark.
     fn opening_request(&self, request: &AppendEntriesRequest<TypeConfig>) -> v1::AppendRequest {
         let route = self.route();
-        let acknowledged = self.peers.acknowledged.to(&request.vote, self.target).map(wire::log_id);
-        let bookmark = self.state.lock().state.history.bookmark().map(wire::bookmark);
-        v1::AppendRequest { route, acknowledged, bookmark, ..wire::append(request) }
+        let acknowledged =
+            self.peers.acknowledged.last_acknowledged(&request.vote, self.target).map(wire::encode_log_id);
+        let bookmark = self.state.lock().state.history.bookmark().map(wire::encode_bookmark);
+        v1::AppendRequest { route, acknowledged, bookmark, ..wire::encode_append_request(request) }
     }
 
     /// Decodes the responses of an append stream. The first rejection, error or timeout ends the stream.
     fn append_results(
         &self,
         responses: Streaming<v1::AppendResponse>,
-        in_flight: InFlight,
+        in_flight: InFlightRequests,
         leader: Vote,
-    ) -> BoxStream<'_, Result<AppendResult<TypeConfig>, Failure>> {
-        let patience = self.peers.patience;
+    ) -> BoxStream<'_, Result<AppendResult<TypeConfig>, RpcError>> {
+        let peer_timeout = self.peers.peer_timeout;
         let open = Some((responses, in_flight));
         let results = stream::unfold(open, move |open| async move {
             let (mut responses, in_flight) = open?;
             let response = select! {
                 response = responses.next() => response?,
-                () = in_flight.overdue(patience) => {
-                    return Some((Err(self.late(RPCTypes::AppendEntries, patience)), None));
+                () = in_flight.wait_until_overdue(peer_timeout) => {
+                    return Some((Err(self.timeout_error(RPCTypes::AppendEntries, peer_timeout)), None));
                 }
                 failure = self.overtaken_by_purge(&in_flight) => return Some((Err(failure), None)),
             };
@@ -199,8 +202,8 @@ impl Link {
                     self.peers.contact().note_copied(self.target, with_entries.bytes);
                 }
                 let began = sent.map_or_else(clock::now, |request| request.at);
-                let replicate = (Action::Replicate { peer: self.target }, began, clock::now());
-                self.log.journal.note(Some(entry_id(last)), [replicate]);
+                let replicate = (TraceEventKind::Replicate { peer: self.target }, began, clock::now());
+                self.log.trace_events.note(Some(entry_id(last)), [replicate]);
                 self.peers.acknowledged.note(self.target, &leader, *last);
             }
 
@@ -211,17 +214,17 @@ impl Link {
     }
 
     /// Returns when the stream holds up a purge: see [`Peers::stop_sending_before`].
-    async fn overtaken_by_purge(&self, in_flight: &InFlight) -> Failure {
+    async fn overtaken_by_purge(&self, in_flight: &InFlightRequests) -> RpcError {
         // The channel cannot close, because this link has the sender.
         _ = self.peers.first_sent_index.subscribe().wait_for(|index| in_flight.has_entry_before(*index)).await;
-        self.unreachable(&Status::aborted("the node is too slow for the entries that are being purged"))
+        self.unreachable_error(&Status::aborted("the node is too slow for the entries that are being purged"))
     }
 
     /// Decodes a follower's response to an append, and notes what the follower reports about itself.
     fn receive_appended(
         &self,
         response: Result<v1::AppendResponse, Status>,
-    ) -> Result<AppendResult<TypeConfig>, Failure> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         if let Ok(response) = &response {
             self.peers.contact().note_report(self.target, response);
             self.peers.call_limit.note_response(self.target);
@@ -235,55 +238,56 @@ impl Link {
                     // checks the entries.
                     self.log.recent().forget_durable();
                 }
-                return Err(self.unreachable(&status));
+                return Err(self.unreachable_error(&status));
             }
         };
         self.peers.clocks().note(self.target, response.clock_ms);
-        wire::from_appended(response).map_err(|malformed| self.malformed(malformed))
+        wire::decode_append_response(response).map_err(|malformed| self.malformed_error(malformed))
     }
 
     async fn ask_for_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        longest: Duration,
-        pre: bool,
-    ) -> Result<VoteResponse<TypeConfig>, Failure> {
-        self.check_may_stand()?;
+        timeout: Duration,
+        is_pre_vote: bool,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        self.check_may_campaign()?;
         let mut client = self.client()?;
-        let voted = if pre {
-            let request = v1::PreVoteRequest { route: self.route(), ..wire::pre_vote(&request) };
-            wire::from_pre_voted(self.call(RPCTypes::Vote, longest, client.pre_vote(request)).await?)
+        let voted = if is_pre_vote {
+            let request = v1::PreVoteRequest { route: self.route(), ..wire::encode_pre_vote_request(&request) };
+            wire::decode_pre_vote_response(self.call(RPCTypes::Vote, timeout, client.pre_vote(request)).await?)
         } else {
-            let request = v1::VoteRequest { route: self.route(), ..wire::vote(&request) };
-            let response = self.call(RPCTypes::Vote, longest, client.vote(request)).await?;
+            let request = v1::VoteRequest { route: self.route(), ..wire::encode_vote_request(&request) };
+            let response = self.call(RPCTypes::Vote, timeout, client.vote(request)).await?;
             self.peers.clocks().note(self.target, response.clock_ms);
-            wire::from_voted(response)
+            wire::decode_vote_response(response)
         };
-        self.check_may_stand()?;
-        voted.map_err(|malformed| self.malformed(malformed))
+        self.check_may_campaign()?;
+        voted.map_err(|malformed| self.malformed_error(malformed))
     }
 }
 
-/// Encodes the requests after the first one. Each waits for the outstanding responses, for at most [`GATHER_MAX`].
-fn paced_requests<S>(requests: S, in_flight: InFlight) -> impl Stream<Item = v1::AppendRequest> + Send + 'static
+/// Encodes the requests after the first one. Each waits for the outstanding responses, for at most
+/// [`BATCHING_DELAY_MAX`].
+fn paced_requests<S>(requests: S, in_flight: InFlightRequests) -> impl Stream<Item = v1::AppendRequest> + Send + 'static
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
 {
     stream::unfold((requests, in_flight), |(mut requests, in_flight)| async move {
-        in_flight.settled(GATHER_MAX).await;
-        requests.next().await.map(|request| (wire::append(&request), (requests, in_flight)))
+        in_flight.wait_for_responses(BATCHING_DELAY_MAX).await;
+        requests.next().await.map(|request| (wire::encode_append_request(&request), (requests, in_flight)))
     })
 }
 
 /// Adds the leader's current [`LeaderHints`] to a request.
-fn with_hints(request: v1::AppendRequest, contact: &Contact) -> v1::AppendRequest {
+fn with_hints(request: v1::AppendRequest, contact: &ContactTracker) -> v1::AppendRequest {
     let LeaderHints { missing, stuck, majority_ahead_ms, use_reserve } = contact.hints();
     let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
     let stuck = stuck.into_iter().collect();
     v1::AppendRequest { missing, stuck, clock_ms, use_reserve, ..request }
 }
 
-impl RaftNetworkV2<TypeConfig> for Link {
+impl RaftNetworkV2<TypeConfig> for PeerLink {
     type SnapshotData = Checkpoint;
 
     /// Sends one request. openraft itself uses the stream.
@@ -291,16 +295,16 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendResult<TypeConfig>, Failure> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let response = self.stream_append(stream::iter([request]), option).await?.next().await;
-        response.unwrap_or_else(|| Err(self.unreachable(&Status::unavailable("the node sent no response"))))
+        response.unwrap_or_else(|| Err(self.unreachable_error(&Status::unavailable("the node sent no response"))))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut requests: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, Failure>>, Failure>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -309,10 +313,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
             // that request arrives, and a node that is down is not called without pause.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
             // A leader also opens a stream for each read that it confirms.
-            self.peers.call_limit.begin(self.target).map_err(|status| self.unreachable(&status))?;
+            self.peers.call_limit.begin(self.target).map_err(|status| self.unreachable_error(&status))?;
             let mut client = self.client()?;
 
-            let in_flight = InFlight::default();
+            let in_flight = InFlightRequests::default();
             let leader = first.vote;
             let first = self.opening_request(&first);
             let rest = paced_requests(requests, in_flight.clone());
@@ -322,19 +326,19 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let requests = stream::iter([first]).chain(rest).map(move |request| {
                 let request = with_hints(request, &contact);
                 let first_index = request.previous.map_or(0, |previous| previous.index + 1);
-                counted.sent_entries(request.encoded_len(), (!request.entries.is_empty()).then_some(first_index));
+                counted.note_sent_entries(request.encoded_len(), (!request.entries.is_empty()).then_some(first_index));
                 request
             });
 
-            let patience = self.peers.patience;
+            let peer_timeout = self.peers.peer_timeout;
             let responses = select! {
                 responses = client.append(requests) => responses,
-                () = in_flight.overdue(patience) => return Err(self.late(RPCTypes::AppendEntries, patience)),
+                () = in_flight.wait_until_overdue(peer_timeout) => return Err(self.timeout_error(RPCTypes::AppendEntries, peer_timeout)),
                 failure = self.overtaken_by_purge(&in_flight) => return Err(failure),
             };
-            let responses = responses.map_err(|status| self.failed(&status))?.into_inner();
+            let responses = responses.map_err(|status| self.note_failure(&status))?.into_inner();
 
-            let link: &'s Link = self;
+            let link: &'s PeerLink = self;
             Ok(link.append_results(responses, in_flight, leader))
         })
     }
@@ -343,7 +347,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, Failure> {
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         self.ask_for_vote(request, option.hard_ttl(), false).await
     }
 
@@ -351,7 +355,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, Failure> {
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         self.ask_for_vote(request, option.hard_ttl(), true).await
     }
 
@@ -366,7 +370,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             closed = cancel => return Err(closed.into()),
             response = self.send_snapshot(&vote, snapshot.snapshot, option.hard_ttl()) => response?,
         };
-        let vote = wire::from_ballot(response.ballot).map_err(|malformed| self.malformed(malformed))?;
+        let vote = wire::decode_ballot(response.ballot).map_err(|malformed| self.malformed_error(malformed))?;
         Ok(SnapshotResponse::new(vote))
     }
 
@@ -374,13 +378,13 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, Failure> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
         let mut client = self.client()?;
         let leader = *request.from_leader();
         let message = v1::TransferLeaderRequest {
             route: self.route(),
-            leader: Some(wire::ballot(&leader)),
-            last: request.last_log_id().copied().map(wire::log_id),
+            leader: Some(wire::encode_ballot(&leader)),
+            last: request.last_log_id().copied().map(wire::encode_log_id),
             to: *request.to_node_id(),
         };
 

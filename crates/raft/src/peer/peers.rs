@@ -1,11 +1,11 @@
 //! [`Peers`]: this node's connections to the other nodes, and its own calls to them.
 
 use super::CoordinatorCall;
-use super::acknowledged::Acknowledged;
+use super::acknowledged::FollowerAcks;
 use super::call_limit::CallLimit;
 use super::clocks::PeerClocks;
 use super::connection::Connection;
-use super::contact::Contact;
+use super::contact::ContactTracker;
 use super::entries::EntryQuery;
 use crate::error::{ChangeError, LeaderHint};
 use crate::peer::addresses::Addresses;
@@ -24,13 +24,13 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status};
 
-/// A node takes 1,024 calls on a connection.
+/// How many consumer group calls share a connection. This is half of the 1,024 concurrent calls that a node accepts.
 const GROUP_CALLS_PER_CONNECTION: usize = 512;
 
-/// The bytes of the large requests of groups that this node has open at the leader, for each GiB. The leader's limits
-/// for clients do not apply to other nodes.
+/// Limits the total size of the large consumer group requests that this node has open at the leader, per GiB of memory.
+/// The sender enforces this, because the leader's limits for clients do not apply to other nodes.
 const GROUP_CALL_BYTES_MAX: usize = 4 << 20;
-/// The leader limits the number of smaller ones.
+/// The size from which a request counts as large. The leader limits smaller requests by their number.
 const LARGE_GROUP_CALL_BYTES: usize = 2 << 10;
 
 /// Calls other nodes: for openraft, and for this node's own questions.
@@ -40,45 +40,45 @@ pub struct Peers {
     pub(super) dialer: Dialer,
     pub(super) addresses: Addresses,
     /// How long a response may take.
-    pub(super) patience: Duration,
+    pub(super) peer_timeout: Duration,
     /// For single calls, by node.
     connections: Arc<Mutex<BTreeMap<u64, Arc<Connection>>>>,
     /// For the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
     group_connections: Arc<Mutex<Vec<Arc<Connection>>>>,
     group_call_bytes: Arc<Semaphore>,
     pub(super) call_limit: CallLimit,
-    pub(super) acknowledged: Acknowledged,
+    pub(super) acknowledged: FollowerAcks,
     /// See [`Peers::stop_sending_before`].
     pub(super) first_sent_index: Arc<watch::Sender<u64>>,
     clocks: PeerClocks,
-    contact: Contact,
+    contact: ContactTracker,
     /// Whether this node may stand for election.
-    pub(super) may_stand: Arc<AtomicBool>,
+    pub(super) may_campaign: Arc<AtomicBool>,
 }
 
 impl Peers {
-    pub fn new(me: Identity, dialer: Dialer, addresses: Addresses, patience: Duration) -> Peers {
+    pub fn new(me: Identity, dialer: Dialer, addresses: Addresses, peer_timeout: Duration) -> Peers {
         Peers {
             me,
             dialer,
             addresses,
-            patience,
+            peer_timeout,
             connections: Arc::default(),
             group_connections: Arc::default(),
             group_call_bytes: Arc::new(Semaphore::new(Budget::current().per_gib(GROUP_CALL_BYTES_MAX))),
             call_limit: CallLimit::default(),
-            acknowledged: Acknowledged::default(),
+            acknowledged: FollowerAcks::default(),
             first_sent_index: Arc::new(watch::channel(0).0),
             clocks: PeerClocks::default(),
-            contact: Contact::new(),
-            may_stand: Arc::default(),
+            contact: ContactTracker::new(),
+            may_campaign: Arc::default(),
         }
     }
 
     /// Allows or forbids elections. openraft does not stop an election that it has begun, so `network.rs` checks this
     /// value before and after each request for a vote.
-    pub fn set_may_stand(&self, may_stand: bool) {
-        self.may_stand.store(may_stand, Ordering::Relaxed);
+    pub fn set_may_campaign(&self, may_campaign: bool) {
+        self.may_campaign.store(may_campaign, Ordering::Relaxed);
     }
 
     /// Fails the append streams that are sending entries before `index`. Their followers get a snapshot instead.
@@ -90,7 +90,7 @@ impl Peers {
         &self.clocks
     }
 
-    pub fn contact(&self) -> &Contact {
+    pub fn contact(&self) -> &ContactTracker {
         &self.contact
     }
 
@@ -98,12 +98,14 @@ impl Peers {
         Some(wire::route(self.me, to))
     }
 
+    /// Returns the cached connection to a node, or a new one if it has failed or the address has changed.
+    ///
     /// # Errors
     /// If the address is invalid.
-    pub(super) fn connection(&self, node_id: u64, known: &str) -> Result<Arc<Connection>, Status> {
-        let address = self.addresses.of(node_id, known);
+    pub(super) fn connection(&self, node_id: u64, fallback_addr: &str) -> Result<Arc<Connection>, Status> {
+        let address = self.addresses.latest_or(node_id, fallback_addr);
         let mut all = self.connections.lock();
-        if !all.get(&node_id).is_some_and(|connection| connection.is_fit_for(&address)) {
+        if !all.get(&node_id).is_some_and(|connection| connection.is_reusable_for(&address)) {
             all.insert(node_id, Connection::new(&self.dialer, address)?.into());
         }
         Ok(all[&node_id].clone())
@@ -117,9 +119,9 @@ impl Peers {
         let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
         self.call_limit.begin(leader.node_id)?;
-        let response = as_encoded(peer.response(self.patience, peer.client().read_index(request)).await?)?;
+        let response = as_encoded(peer.response(self.peer_timeout, peer.client().read_index(request)).await?)?;
         self.call_limit.note_response(leader.node_id);
-        response.read.map(wire::from_log_id).ok_or_else(|| Status::internal("the response has no log id"))
+        response.read.map(wire::decode_log_id).ok_or_else(|| Status::internal("the response has no log id"))
     }
 
     /// Gives the request of a group's member to the leader.
@@ -133,19 +135,20 @@ impl Peers {
                 let max = Budget::current().per_gib(GROUP_CALL_BYTES_MAX);
                 Status::unavailable(format!("pending consumer group requests have reached the limit of {max} bytes"))
             })?;
-        let peer = self.group_connection(self.addresses.of(leader.node_id, &leader.rpc_addr))?;
-        let longest = if call.may_wait { Duration::MAX } else { 2 * self.patience };
+        let peer = self.group_connection(self.addresses.latest_or(leader.node_id, &leader.rpc_addr))?;
+        let timeout = if call.may_wait { Duration::MAX } else { 2 * self.peer_timeout };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: call.request };
         self.call_limit.begin(leader.node_id)?;
-        let response = as_encoded(peer.response(longest, peer.client().coordinate(request)).await?)?;
+        let response = as_encoded(peer.response(timeout, peer.client().coordinate(request)).await?)?;
         self.call_limit.note_response(leader.node_id);
         Ok(response.response)
     }
 
-    /// Each call holds a reference to its connection.
+    /// Returns a connection with room for another consumer group call. Each call holds a reference to its connection,
+    /// so the reference count shows the load.
     fn group_connection(&self, address: String) -> Result<Arc<Connection>, Status> {
         let mut all = self.group_connections.lock();
-        all.retain(|connection| connection.is_fit_for(&address));
+        all.retain(|connection| connection.is_reusable_for(&address));
         if let Some(connection) = all.iter().find(|it| Arc::strong_count(it) <= GROUP_CALLS_PER_CONNECTION) {
             return Ok(connection.clone());
         }
@@ -158,17 +161,20 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not respond in time.
-    pub async fn free_record_bytes(&self, node_id: u64, known: &str) -> Result<u64, Status> {
-        let peer = self.connection(node_id, known)?;
+    pub async fn free_record_bytes(&self, node_id: u64, fallback_addr: &str) -> Result<u64, Status> {
+        let peer = self.connection(node_id, fallback_addr)?;
         let request = v1::RoomRequest { route: self.route(node_id) };
-        Ok(as_encoded(peer.response(self.patience, peer.client().room(request)).await?)?.bytes)
+        Ok(as_encoded(peer.response(self.peer_timeout, peer.client().room(request)).await?)?.bytes)
     }
 
+    /// Checks that this node's calls reach another node.
+    ///
     /// # Errors
     /// If the node does not respond in time, on the connection that carries the writes and reads of clients.
-    pub async fn ping(&self, node_id: u64, known: &str) -> Result<(), Status> {
-        let peer = self.connection(node_id, known)?;
-        match peer.response(self.patience, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await {
+    pub async fn ping(&self, node_id: u64, fallback_addr: &str) -> Result<(), Status> {
+        let peer = self.connection(node_id, fallback_addr)?;
+        match peer.response(self.peer_timeout, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await
+        {
             // A node of an older version has responded, too.
             Err(status) if status.code() != Code::Unimplemented => Err(status),
             _ => Ok(()),
@@ -179,10 +185,15 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not respond in time.
-    pub async fn entries(&self, node_id: u64, known: &str, query: &EntryQuery) -> Result<v1::EntriesResponse, Status> {
-        let peer = self.connection(node_id, known)?;
+    pub async fn entries(
+        &self,
+        node_id: u64,
+        fallback_addr: &str,
+        query: &EntryQuery,
+    ) -> Result<v1::EntriesResponse, Status> {
+        let peer = self.connection(node_id, fallback_addr)?;
         let request = query.request(self.route(node_id));
-        as_encoded(peer.response(self.patience, peer.client().entries(request)).await?)
+        as_encoded(peer.response(self.peer_timeout, peer.client().entries(request)).await?)
     }
 
     /// Tells a leader that this node has lost acknowledged entries, or has them again. Returns the term in which the
@@ -190,21 +201,21 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not respond in time.
-    pub async fn lost(&self, node_id: u64, known: &str, lost: bool) -> Result<u64, Status> {
-        let peer = self.connection(node_id, known)?;
+    pub async fn report_loss(&self, node_id: u64, fallback_addr: &str, lost: bool) -> Result<u64, Status> {
+        let peer = self.connection(node_id, fallback_addr)?;
         let request = v1::LostRequest { route: self.route(node_id), lost };
-        Ok(as_encoded(peer.response(self.patience, peer.client().lost(request)).await?)?.term)
+        Ok(as_encoded(peer.response(self.peer_timeout, peer.client().lost(request)).await?)?.term)
     }
 
     /// Asks a voter for the end of its log, as a candidate does before an election. The question changes nothing there.
     ///
     /// # Errors
     /// If the voter does not respond in time, or cannot vote: it has lost the end of its log, or its disk is stalled.
-    pub async fn pre_vote(&self, node_id: u64, known: &str, term: u64) -> Result<v1::PreVoteResponse, Status> {
-        let peer = self.connection(node_id, known)?;
+    pub async fn pre_vote(&self, node_id: u64, fallback_addr: &str, term: u64) -> Result<v1::PreVoteResponse, Status> {
+        let peer = self.connection(node_id, fallback_addr)?;
         let candidate = Some(v1::Ballot { term, node_id: self.me.node_id, committed: false });
         let request = v1::PreVoteRequest { route: self.route(node_id), candidate, last: None };
-        let response = peer.response(self.patience, peer.client().pre_vote(request)).await?;
+        let response = peer.response(self.peer_timeout, peer.client().pre_vote(request)).await?;
         self.contact.note_response(node_id);
         as_encoded(response)
     }
@@ -216,7 +227,7 @@ impl Peers {
     /// the leader got the change and does not respond in time.
     pub async fn change(&self, leader: &LeaderHint, change: v1::change_request::Change) -> Result<(), ChangeError> {
         // The leader may take this long for a change.
-        const CHANGE_MAX: Duration = Duration::from_secs(15);
+        const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
         // A change without a response has an unknown outcome. So a dead leader does not get the change, and the caller
         // can ask the next leader.
         if self.ping(leader.node_id, &leader.rpc_addr).await.is_err() {
@@ -226,12 +237,12 @@ impl Peers {
         let unknown = |status: Status| ChangeError::Unknown { reason: status.to_string() };
         let peer = self.connection(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
         let request = v1::ChangeRequest { route: self.route(leader.node_id), change: Some(change) };
-        let response = peer.response(CHANGE_MAX, peer.client().change(request)).await.map_err(unknown)?;
+        let response = peer.response(CHANGE_TIMEOUT, peer.client().change(request)).await.map_err(unknown)?;
         response.failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
     }
 }
 
-/// The text of a failed call, for people. A node of an older version does not know some calls, and gives no text.
+/// Describes a failed call for an error message. An older node that does not know the call sends no text of its own.
 pub fn status_reason(status: &Status) -> String {
     match status.code() {
         Code::Unimplemented => "its version does not support this call".to_owned(),

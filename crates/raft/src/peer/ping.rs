@@ -1,11 +1,11 @@
-//! Notices that a follower's calls do not reach a leader whose own calls arrive, as behind a firewall. Such a follower
-//! replicates, but it can neither forward a write nor confirm a read.
+//! Detects one-way connectivity: the leader can call this follower, but the follower cannot call the leader, for
+//! example because of a firewall. Such a follower replicates, but it can neither forward a write nor confirm a read.
 //!
 //! The follower tells the leader, which transfers the leadership if a majority cannot call it.
 //!
-//! A gap: the simulation cannot cut only the connections that one side opens, so only real processes test the failure.
+//! The simulation cannot block connections in one direction only, so only tests with real processes cover this.
 
-use crate::leader::Leading;
+use crate::leader::KnownLeader;
 use crate::node::Node;
 use seedlog_runtime::clock;
 use std::convert::Infallible;
@@ -13,11 +13,11 @@ use std::convert::Infallible;
 /// The leader counts as unreachable after this many failed pings in a row. A busy leader may miss one or two.
 const FAILURES_MAX: u32 = 3;
 
-/// Calls the leader every few seconds, and notes in the node's contact whether it is unreachable.
+/// Pings the leader every few seconds, and records in the node's `ContactTracker` whether it is unreachable.
 pub async fn run(node: &Node) -> Infallible {
     let contact = node.peers().contact();
-    let patience = node.config().patience();
-    let heard = || contact.leader(patience).map(|last| last.leader);
+    let peer_timeout = node.config().peer_timeout();
+    let heard = || contact.recent_leader_request(peer_timeout).map(|last| last.leader);
     let mut failures = 0;
     loop {
         let leader = heard();
@@ -27,7 +27,7 @@ pub async fn run(node: &Node) -> Infallible {
                 response.inspect(|()| contact.note_response(node_id)).is_err()
             }
             // The node is not ready before its first successful call.
-            None if !contact.has_reached_a_peer() && node.leader_now() != Leading::ThisNode => {
+            None if !contact.has_reached_a_peer() && node.known_leader() != KnownLeader::ThisNode => {
                 clock::sleep(node.config().heartbeat / 4).await;
                 continue;
             }
@@ -37,8 +37,8 @@ pub async fn run(node: &Node) -> Infallible {
         if !has_failed {
             contact.set_unreachable(None);
         }
-        clock::sleep(if has_failed { patience } else { 2 * patience }).await;
-        // A leader that has crashed is not heard any more.
+        clock::sleep(if has_failed { peer_timeout } else { 2 * peer_timeout }).await;
+        // A failure counts only if the same leader's requests still arrive. Otherwise it may simply have crashed.
         failures = if has_failed && heard() == leader { failures + 1 } else { 0 };
         contact.set_unreachable(leader.filter(|_| failures >= FAILURES_MAX));
     }

@@ -1,10 +1,13 @@
-//! Responds to the calls of other nodes.
+//! The gRPC service `raft.v1.RaftService`, which handles the calls of other nodes.
+//!
+//! Each handler first checks the request's route, which names the intended cluster and node. During a start-up repair,
+//! Raft is not running yet, and the service answers only pings and requests for entries.
 
-use super::entries::{self, EntryQuery, SentStart};
+use super::entries::{self, EncodedCheckpointCache, EntryQuery};
 use super::{CoordinatorHandler, append, serve_forward};
 use crate::node::Node;
 use crate::peer::wire;
-use crate::repair::context::Repairing;
+use crate::repair::context::StartupRepairStatus;
 use crate::repair::counters::RepairCounters;
 use crate::types::{self, TypeConfig};
 use futures_util::stream::BoxStream;
@@ -33,25 +36,31 @@ pub fn add_peer_service(services: Services, node: Node, coordinator: Coordinator
 }
 
 /// Adds the part of `raft.v1.RaftService` that a node offers during its start-up repair: it serves entries.
-pub fn add_entries_service(services: Services, repairing: &Repairing) -> Services {
-    let Repairing { me, source, counters, .. } = repairing.clone();
+pub fn add_entries_service(services: Services, repairing: &StartupRepairStatus) -> Services {
+    let StartupRepairStatus { me, source, counters, .. } = repairing.clone();
     add(services, me, Backend::EntrySource(source), counters)
 }
 
 fn add(services: Services, me: Identity, backend: Backend, counters: RepairCounters) -> Services {
-    let service = Service { me, backend, counters, snapshot: Arc::default(), sent_start: SentStart::default() };
+    let service = PeerService {
+        me,
+        backend,
+        counters,
+        snapshot: Arc::default(),
+        checkpoint_cache: EncodedCheckpointCache::default(),
+    };
     let server = RaftServer::new(service);
     services.add(server.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX))
 }
 
 #[derive(Clone)]
-struct Service {
+struct PeerService {
     me: Identity,
     backend: Backend,
     counters: RepairCounters,
     /// The snapshot that a leader is sending.
     snapshot: Arc<Mutex<ReceivedPieces>>,
-    sent_start: SentStart,
+    checkpoint_cache: EncodedCheckpointCache,
 }
 
 #[derive(Clone)]
@@ -60,9 +69,11 @@ enum Backend {
     EntrySource(Arc<EntrySource>),
 }
 
-impl Service {
+impl PeerService {
+    /// Checks the route, and returns the running node.
+    ///
     /// # Errors
-    /// As [`Service::check`], or if the node still repairs its log.
+    /// As [`PeerService::check`], or if the node still repairs its log.
     fn node(&self, route: Option<&v1::Route>) -> Result<&Node, Status> {
         self.check(route)?;
         match &self.backend {
@@ -71,6 +82,8 @@ impl Service {
         }
     }
 
+    /// Checks that the call is addressed to this node.
+    ///
     /// # Errors
     /// If the call is for another node or another cluster, which had this address before.
     fn check(&self, route: Option<&v1::Route>) -> Result<(), Status> {
@@ -90,19 +103,19 @@ fn still_repairing() -> Status {
     Status::unavailable("this node is repairing its log")
 }
 
-fn stopped(node: &Node, fatal: &Fatal<TypeConfig>) -> Status {
+fn stopped_status(node: &Node, fatal: &Fatal<TypeConfig>) -> Status {
     Status::unavailable(node.stopped_by(fatal).to_string())
 }
 
 /// # Errors
 /// If the node cannot save a vote now. openraft would wait for the disk, and the caller for openraft.
-fn can_save_vote(node: &Node) -> Result<(), Status> {
+fn check_can_save_vote(node: &Node) -> Result<(), Status> {
     node.monitor().check_disk().map_err(|stalled| Status::unavailable(stalled.to_string()))
 }
 
-fn failed(node: &Node, error: &RaftError<TypeConfig>) -> Status {
+fn error_status(node: &Node, error: &RaftError<TypeConfig>) -> Status {
     match error {
-        RaftError::Fatal(fatal) => stopped(node, fatal),
+        RaftError::Fatal(fatal) => stopped_status(node, fatal),
         RaftError::APIError(never) => match *never {},
     }
 }
@@ -131,7 +144,7 @@ fn with_first<M: Clone + Send + 'static>(first: M, rest: BoxStream<'static, Resu
 }
 
 #[tonic::async_trait]
-impl Raft for Service {
+impl Raft for PeerService {
     type AppendStream = Responses<v1::AppendResponse>;
     type ForwardStream = Responses<v1::ForwardResponse>;
 
@@ -141,8 +154,8 @@ impl Raft for Service {
     ) -> Result<Response<Self::AppendStream>, Status> {
         let (first, rest) = first_message(request).await?;
         let node = self.node(first.route.as_ref())?;
-        let leader = wire::from_ballot(first.leader)?;
-        node.may_append(&leader, first.acknowledged)?;
+        let leader = wire::decode_ballot(first.leader)?;
+        node.check_may_append(&leader, first.acknowledged)?;
         let responses =
             append::serve(node.clone(), with_first(first, rest)).take_until(node.clone().peer_streams_ended());
         Ok(Response::new(responses.map(|response| response.and_then(as_encoded)).boxed()))
@@ -151,23 +164,23 @@ impl Raft for Service {
     async fn vote(&self, request: Request<v1::VoteRequest>) -> Result<Response<v1::VoteResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
-        node.tail_lost().may_vote()?;
-        let request = wire::from_vote(request, node.log_store().vote())?;
+        node.tail_lost().check_may_vote()?;
+        let request = wire::decode_vote_request(request, node.log_store().vote())?;
         let voted = node.raft().vote(request).await;
-        let voted = wire::voted(&voted.map_err(|error| failed(node, &error))?);
+        let voted = wire::encode_vote_response(&voted.map_err(|error| error_status(node, &error))?);
         respond(v1::VoteResponse { clock_ms: clock::wall_ms(), ..voted })
     }
 
     async fn pre_vote(&self, request: Request<v1::PreVoteRequest>) -> Result<Response<v1::PreVoteResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
-        node.tail_lost().may_vote()?;
-        can_save_vote(node)?;
+        node.tail_lost().check_may_vote()?;
+        check_can_save_vote(node)?;
         let caller = request.route.as_ref().map(|route| route.from).unwrap_or_default();
-        let voted = node.raft().pre_vote(wire::from_pre_vote(request)?).await;
-        let voted = wire::pre_voted(&voted.map_err(|error| failed(node, &error))?);
+        let voted = node.raft().pre_vote(wire::decode_pre_vote_request(request)?).await;
+        let voted = wire::encode_pre_vote_response(&voted.map_err(|error| error_status(node, &error))?);
         respond(v1::PreVoteResponse {
-            without_caller: node.monitor().membership_without(caller).map(wire::log_id),
+            without_caller: node.monitor().membership_without(caller).map(wire::encode_log_id),
             ..voted
         })
     }
@@ -178,9 +191,9 @@ impl Raft for Service {
     ) -> Result<Response<v1::InstallSnapshotResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
-        let leader = wire::from_ballot(request.leader)?;
-        node.may_append(&leader, request.acknowledged)?;
-        let piece = wire::intact(request.checkpoint, request.checkpoint_crc)?;
+        let leader = wire::decode_ballot(request.leader)?;
+        node.check_may_append(&leader, request.acknowledged)?;
+        let piece = wire::verify_checksum(request.checkpoint, request.checkpoint_crc)?;
         let added = self.snapshot.lock().add(&piece);
         let Some(checkpoint) = added.map_err(|bad| Status::aborted(bad.to_string()))? else {
             return respond(v1::InstallSnapshotResponse::default());
@@ -193,8 +206,8 @@ impl Raft for Service {
         let snapshot =
             snapshot.map_err(|bad| Status::invalid_argument(format!("cannot decode the snapshot: {bad}")))?;
         let installed = node.raft().install_full_snapshot(leader, snapshot).await;
-        let installed = installed.map_err(|fatal| stopped(node, &fatal))?;
-        respond(v1::InstallSnapshotResponse { ballot: Some(wire::ballot(&installed.vote)) })
+        let installed = installed.map_err(|fatal| stopped_status(node, &fatal))?;
+        respond(v1::InstallSnapshotResponse { ballot: Some(wire::encode_ballot(&installed.vote)) })
     }
 
     async fn transfer_leader(
@@ -203,15 +216,15 @@ impl Raft for Service {
     ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
-        let leader = wire::from_ballot(request.leader)?;
+        let leader = wire::decode_ballot(request.leader)?;
         if request.to == self.me.node_id {
-            node.tail_lost().may_vote()?;
-            can_save_vote(node)?;
+            node.tail_lost().check_may_vote()?;
+            check_can_save_vote(node)?;
         }
 
-        let request = TransferLeaderRequest::new(leader, request.to, request.last.map(wire::from_log_id));
+        let request = TransferLeaderRequest::new(leader, request.to, request.last.map(wire::decode_log_id));
         let taken = node.raft().handle_transfer_leader(request).await;
-        let taken = taken.map_err(|fatal| stopped(node, &fatal))?;
+        let taken = taken.map_err(|fatal| stopped_status(node, &fatal))?;
         let refused = taken.err().map_or_else(String::new, |refused| refused.to_string());
         respond(v1::TransferLeaderResponse { refused })
     }
@@ -222,8 +235,8 @@ impl Raft for Service {
     ) -> Result<Response<v1::ReadIndexResponse>, Status> {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
-        let read = node.read_log_id_here().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        respond(v1::ReadIndexResponse { read: Some(wire::log_id(read)) })
+        let read = node.confirm_leadership().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        respond(v1::ReadIndexResponse { read: Some(wire::encode_log_id(read)) })
     }
 
     async fn coordinate(
@@ -282,8 +295,8 @@ impl Raft for Service {
         self.check(request.route.as_ref())?;
         let query = EntryQuery::of(&request)?;
         let served = match &self.backend {
-            Backend::Node { node, .. } => entries::respond(node.log_store(), &query, &self.sent_start).await,
-            Backend::EntrySource(source) => entries::respond(source, &query, &self.sent_start).await,
+            Backend::Node { node, .. } => entries::respond(node.log_store(), &query, &self.checkpoint_cache).await,
+            Backend::EntrySource(source) => entries::respond(source, &query, &self.checkpoint_cache).await,
         };
         self.counters.lock().served_entries += served.entries.len() as u64;
         respond(served)

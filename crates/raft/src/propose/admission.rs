@@ -1,78 +1,82 @@
-//! What an entry needs before a node proposes, forwards or stores it. A payload is decoded once for all these checks.
+//! Determines what an entry requires before a node proposes, forwards or stores it: a feature level, and a class of
+//! disk space. An [`EntryDraft`] keeps the decoded payload, so that it is decoded only once for all checks.
 
-use crate::storage::reserve::Purpose;
-use seedlog_state::entry::{CheckedBytes, Decoded, Kind, Unreadable};
+use crate::storage::reserve::WritePurpose;
+use seedlog_state::entry::{CheckedBytes, DecodedPayload, EntryKind, UnreadablePayload};
 use seedlog_state::{Command, FeatureLevel};
 
 /// The payload of an entry that is not proposed yet.
-pub struct Draft {
+pub struct EntryDraft {
     pub(crate) payload: CheckedBytes,
-    pub(crate) decoded: Decoded,
+    pub(crate) decoded: DecodedPayload,
 }
 
-impl Draft {
+impl EntryDraft {
+    /// Creates a draft from an encoded payload.
+    ///
     /// # Errors
     /// If this version cannot read the payload.
-    pub fn decode(kind: Kind, payload: CheckedBytes) -> Result<Draft, Unreadable> {
-        Ok(Draft { decoded: Decoded::of(kind, &payload)?, payload })
+    pub fn decode(kind: EntryKind, payload: CheckedBytes) -> Result<EntryDraft, UnreadablePayload> {
+        Ok(EntryDraft { decoded: DecodedPayload::of(kind, &payload)?, payload })
     }
 
     pub fn is_command(&self) -> bool {
-        matches!(self.decoded, Decoded::Command(_))
+        matches!(self.decoded, DecodedPayload::Command(_))
     }
 
-    pub(crate) fn admission(&self) -> Admission {
-        Admission::of(&self.decoded)
+    pub(crate) fn requirements(&self) -> EntryRequirements {
+        EntryRequirements::of(&self.decoded)
     }
 
     /// Whether the entry could undo later changes if it were appended late. Records and transactions have sequences and
     /// turns for that, and a producer with `acks=0` would not repeat refused records.
     pub fn must_be_fresh(&self) -> bool {
-        let Decoded::Command(command) = &self.decoded else { return false };
+        let DecodedPayload::Command(command) = &self.decoded else { return false };
         !matches!(**command, Command::Transaction { .. } | Command::RegisterProducer { .. })
     }
 
     /// The transactional id, if this is a command of a transaction.
     pub fn transactional_id(&self) -> Option<&str> {
-        let Decoded::Command(command) = &self.decoded else { return None };
+        let DecodedPayload::Command(command) = &self.decoded else { return None };
         let Command::Transaction { name, .. } = &**command else { return None };
         Some(name)
     }
 }
 
-impl From<Command> for Draft {
-    fn from(command: Command) -> Draft {
-        Draft { payload: command.encode().into(), decoded: Decoded::Command(command.into()) }
+impl From<Command> for EntryDraft {
+    fn from(command: Command) -> EntryDraft {
+        EntryDraft { payload: command.encode().into(), decoded: DecodedPayload::Command(command.into()) }
     }
 }
 
+/// The conditions under which a node admits an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Admission {
+pub(crate) struct EntryRequirements {
     /// The feature level that all members must support.
     pub level: FeatureLevel,
-    /// The purpose for which a leader reserves disk space. `None` for an entry that it always takes, because nobody can
-    /// repeat it without end.
-    pub purpose: Option<Purpose>,
+    /// The purpose for which the leader reserves disk space. `None` if the entry is accepted even on a full disk,
+    /// because no client can cause an unlimited number of such entries.
+    pub purpose: Option<WritePurpose>,
 }
 
-impl Admission {
-    pub fn of(decoded: &Decoded) -> Admission {
+impl EntryRequirements {
+    pub fn of(decoded: &DecodedPayload) -> EntryRequirements {
         let purpose = match decoded {
-            Decoded::Records(_) => Some(Purpose::Records),
-            Decoded::Other => None,
-            Decoded::Command(command) => match &**command {
+            DecodedPayload::Records(_) => Some(WritePurpose::Records),
+            DecodedPayload::Other => None,
+            DecodedPayload::Command(command) => match &**command {
                 Command::CreateTopic { .. } | Command::RegisterProducer { .. } | Command::Group { .. } => {
-                    Some(Purpose::Records)
+                    Some(WritePurpose::Records)
                 }
                 // Otherwise a transaction would hold back the trims that could free a full disk.
-                Command::Transaction { change, .. } if change.may_end() => Some(Purpose::Trim),
-                Command::Transaction { .. } => Some(Purpose::Records),
-                Command::Relocate(_) => Some(Purpose::Freeing),
-                Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(Purpose::TopicChange),
+                Command::Transaction { change, .. } if change.may_end() => Some(WritePurpose::Trim),
+                Command::Transaction { .. } => Some(WritePurpose::Records),
+                Command::Relocate(_) => Some(WritePurpose::Freeing),
+                Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(WritePurpose::TopicChange),
                 // An operator must be able to lock out the client that fills the disk.
-                Command::Access(_) => Some(Purpose::TopicChange),
+                Command::Access(_) => Some(WritePurpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.
-                Command::Trim(points) => (!points.is_empty()).then_some(Purpose::Trim),
+                Command::Trim(points) => (!points.is_empty()).then_some(WritePurpose::Trim),
                 Command::DeleteTopic { .. }
                 | Command::CountTime { .. }
                 | Command::RaiseLevel { .. }
@@ -86,13 +90,13 @@ impl Admission {
                 Command::Next => None,
             },
         };
-        Admission { level: decoded.level(), purpose }
+        EntryRequirements { level: decoded.level(), purpose }
     }
 
-    /// Whether the entry needs neither the memory of records nor free disk space. The reserve of the disk exists so
-    /// that an operator can delete records on a full disk. Of all that producers and consumers cause, only the end
-    /// of a transaction may use it.
+    /// Whether the entry is a small command that has its own memory pool and may use the disk reserve. The reserve
+    /// exists so that an operator can delete records on a full disk. Among the requests of producers and consumers,
+    /// only the end of a transaction qualifies.
     pub fn may_use_reserve(self) -> bool {
-        !matches!(self.purpose, Some(Purpose::Records | Purpose::Freeing))
+        !matches!(self.purpose, Some(WritePurpose::Records | WritePurpose::Freeing))
     }
 }

@@ -13,12 +13,13 @@ const AHEAD_MS_MAX: u64 = 60_000;
 /// A smaller difference between two clocks is normal.
 pub const TOLERATED_MS: u64 = 60_000;
 
+/// Remembers whether a lagging clock has been reported, so that the warning is not logged for every entry.
 #[derive(Default)]
-pub struct LateClock {
+pub struct ClockLagWarning {
     reported: AtomicBool,
 }
 
-impl LateClock {
+impl ClockLagWarning {
     /// Returns how far the clock is behind `time_ms`, if this is more than normal. Reports it only once until the clock
     /// has caught up.
     pub fn newly_behind(&self, clock_ms: u64, time_ms: u64) -> Option<u64> {
@@ -43,7 +44,9 @@ impl Node {
     /// The append time of an entry that this node proposes now, in milliseconds since 1970.
     pub(crate) fn append_time_ms(&self) -> u64 {
         let own_ms = clock::wall_ms();
-        if let Some(behind_ms) = self.group.proposer.late_clock.newly_behind(own_ms, self.progress().now().time_ms) {
+        if let Some(behind_ms) =
+            self.group.proposer.clock_behind_log.newly_behind(own_ms, self.progress().now().time_ms)
+        {
             tracing::warn!(
                 behind_ms,
                 "this node's clock is behind the log's last append time: append times stand still until the clock has \
@@ -52,7 +55,7 @@ impl Node {
         }
 
         let Some(majority_ms) = self.majority_clock(own_ms) else { return own_ms };
-        if let Some(ahead_ms) = self.group.proposer.late_majority.newly_behind(majority_ms, own_ms) {
+        if let Some(ahead_ms) = self.group.proposer.majority_behind_clock.newly_behind(majority_ms, own_ms) {
             tracing::warn!(
                 ahead_ms,
                 "this node's clock is ahead of the clocks of a majority of the voters: append times follow the majority. \
@@ -62,13 +65,14 @@ impl Node {
         own_ms.min(majority_ms.saturating_add(AHEAD_MS_MAX))
     }
 
-    /// While the voters change, both the old and the new voters need a majority.
+    /// The time that the clocks of a majority have reached. In a joint membership, this is the earlier of the times of
+    /// the old and the new voters.
     fn majority_clock(&self, own_ms: u64) -> Option<u64> {
-        let seen = self.server_metrics().borrow_watched();
-        let voters = seen.membership_config.membership().get_joint_config();
+        let metrics = self.server_metrics().borrow_watched();
+        let voters = metrics.membership_config.membership().get_joint_config();
         let own = (self.config().node_id, own_ms);
         // `None` is the smallest value.
-        voters.iter().map(|voters| self.peers().clocks().majority(own, voters)).min().flatten()
+        voters.iter().map(|voters| self.peers().clocks().majority_time_ms(own, voters)).min().flatten()
     }
 
     /// How far this node's clock is ahead of the clocks of a majority of the voters.
@@ -84,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_clock_set_back_is_told_once_until_it_has_caught_up() {
-        let late = LateClock::default();
+        let late = ClockLagWarning::default();
         assert_eq!(late.newly_behind(5_000_000, 5_000_000), None);
         assert_eq!(late.newly_behind(5_000_000 - TOLERATED_MS, 5_000_000), None);
         assert_eq!(late.newly_behind(1_400_000, 5_000_000), Some(3_600_000));

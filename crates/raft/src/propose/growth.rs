@@ -1,22 +1,27 @@
-//! Keeps the state within the leader's [`StateLimits`], also while entries are proposed and not applied yet.
+//! Keeps the state (topics, producers, groups and so on) within the leader's
+//! [`StateLimits`](seedlog_state::limits::StateLimits).
+//!
+//! The leader checks an entry before proposing it. The applied state does not include the entries in flight, so what
+//! they will add is reserved until they are applied.
 
-use crate::error::ProduceError;
+use crate::error::ProposeError;
 use crate::node::Node;
 use seedlog_runtime::{Mutex, clock, watch};
-use seedlog_state::entry::Decoded;
-use seedlog_state::limits::Growth;
+use seedlog_state::entry::DecodedPayload;
+use seedlog_state::limits::StateGrowth;
 use seedlog_state::refusal::Refusal;
 use std::sync::Arc;
 
+/// What all proposed but unapplied entries may add to the state.
 pub(crate) struct PendingGrowth {
-    sum: Mutex<Growth>,
+    sum: Mutex<StateGrowth>,
     released: watch::Sender<()>,
 }
 
 /// The growth of one entry. Drop it when the entry is applied or discarded.
-pub(crate) struct Admitted {
-    growth: Growth,
-    all: Arc<PendingGrowth>,
+pub(crate) struct GrowthReservation {
+    growth: StateGrowth,
+    pending: Arc<PendingGrowth>,
 }
 
 impl PendingGrowth {
@@ -27,12 +32,12 @@ impl PendingGrowth {
     /// Adds the growth that `admit` returns for the present sum. `None` if there is no growth.
     pub fn add(
         self: &Arc<Self>,
-        admit: impl FnOnce(Growth) -> Result<Growth, Refusal>,
-    ) -> Result<Option<Admitted>, Refusal> {
+        admit: impl FnOnce(StateGrowth) -> Result<StateGrowth, Refusal>,
+    ) -> Result<Option<GrowthReservation>, Refusal> {
         let mut sum = self.sum.lock();
         let growth = admit(*sum)?;
         *sum += growth;
-        Ok((growth != Growth::default()).then(|| Admitted { growth, all: self.clone() }))
+        Ok((growth != StateGrowth::default()).then(|| GrowthReservation { growth, pending: self.clone() }))
     }
 
     /// Changes whenever the sum falls.
@@ -41,41 +46,42 @@ impl PendingGrowth {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for GrowthReservation {
     fn drop(&mut self) {
-        *self.all.sum.lock() -= self.growth;
-        self.all.released.send(());
+        *self.pending.sum.lock() -= self.growth;
+        self.pending.released.send(());
     }
 }
 
 impl Node {
-    /// `None` if the entry adds nothing to the state.
+    /// Checks an entry against the limits and reserves its growth. Returns `None` if it adds nothing to the state.
     ///
     /// # Errors
-    /// [`ProduceError::Refused`] names the limit that the entry would exceed.
-    pub(crate) async fn admit_growth(&self, entry: &Decoded) -> Result<Option<Admitted>, ProduceError> {
-        if matches!(entry, Decoded::Records(append) if append.producer.is_none()) {
+    /// [`ProposeError::Refused`] names the limit that the entry would exceed.
+    pub(crate) async fn admit_growth(&self, entry: &DecodedPayload) -> Result<Option<GrowthReservation>, ProposeError> {
+        if matches!(entry, DecodedPayload::Records(append) if append.producer.is_none()) {
             return Ok(None);
         }
         match self.try_admit(entry) {
             Ok(admitted) => Ok(admitted),
-            // Producers try again.
+            // Producers retry after this refusal, so it need not be confirmed.
             Err(refusal) if refusal.is_producer_limit() => Err(refusal.into()),
             Err(_) => Box::pin(self.admit_confirmed(entry)).await,
         }
     }
 
-    fn try_admit(&self, entry: &Decoded) -> Result<Option<Admitted>, Refusal> {
+    fn try_admit(&self, entry: &DecodedPayload) -> Result<Option<GrowthReservation>, Refusal> {
         self.group
             .proposer
             .pending_growth
             .add(|pending| self.config().limits.admit(&self.applied().state, entry, pending))
     }
 
-    /// Clients take any other refusal as final. So it must not come from an old state, or from pending entries, which
-    /// may add less than they were counted with.
-    async fn admit_confirmed(&self, entry: &Decoded) -> Result<Option<Admitted>, ProduceError> {
-        self.linearize().await.map_err(|_| ProduceError::NotLeader { leader: None })?;
+    /// Repeats the check on an up-to-date state, and waits for pending entries if only they are in the way. Clients
+    /// treat a refusal as final, so it must not result from a stale state or from reservations, which may be
+    /// overestimates.
+    async fn admit_confirmed(&self, entry: &DecodedPayload) -> Result<Option<GrowthReservation>, ProposeError> {
+        self.linearize().await.map_err(|_| ProposeError::NotLeader { leader: None })?;
         let deadline = clock::now() + self.config().leader_wait_max;
         let mut releases = self.group.proposer.pending_growth.releases();
         loop {
@@ -84,9 +90,9 @@ impl Node {
                 Err(refusal) => refusal,
             };
 
-            self.config().limits.admit(&self.applied().state, entry, Growth::default())?;
+            self.config().limits.admit(&self.applied().state, entry, StateGrowth::default())?;
             if clock::timeout(deadline - clock::now(), releases.changed()).await.is_err() {
-                return Err(ProduceError::Busy { reason: format!("with the changes in progress, {refusal}") });
+                return Err(ProposeError::Busy { reason: format!("with the changes in progress, {refusal}") });
             }
         }
     }

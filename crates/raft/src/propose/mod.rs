@@ -11,19 +11,19 @@ pub(crate) mod proposer;
 pub(crate) mod responder;
 pub(crate) mod run_id;
 
-use crate::error::ProduceError;
-use crate::leader::{self, AttemptError, Leading};
+use crate::error::ProposeError;
+use crate::leader::{self, AttemptError, KnownLeader};
 use crate::node::Node;
 use crate::peer::budget::payload_bytes_max;
-use crate::peer::{Applied, AppliedEntry};
-use crate::propose::admission::Draft;
-use crate::propose::backlog::Place;
+use crate::peer::{AppliedEntry, ProposeResult};
+use crate::propose::admission::EntryDraft;
+use crate::propose::backlog::BacklogPermit;
 use crate::propose::responder::Responder;
 use crate::stop::StopReason;
-use crate::storage::disk_space::{Full, Reservation};
-use crate::storage::reserve::Purpose;
-use crate::storage::reserved::Reserved;
-use crate::telemetry::{Forward, Traced, to_leader};
+use crate::storage::disk_space::{DiskFullError, DiskReservation};
+use crate::storage::entry_reservation::EntryReservation;
+use crate::storage::reserve::WritePurpose;
+use crate::telemetry::{ForwardSpan, TracedProposal, begin_forward_span};
 use crate::types::{Proposal, TypeConfig, WriteError, entry_id};
 use futures_util::future::BoxFuture;
 use openraft::errors::ClientWriteError;
@@ -47,43 +47,43 @@ pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 296;
 const FREEING_BYTES_MAX: usize = 1 << 20;
 
 /// A proposed entry. Dropping this value does not withdraw the entry.
-pub struct Pending {
-    response: Response,
+pub struct PendingProposal {
+    response: OutcomeReceiver,
     node: Node,
     /// After this time the outcome counts as unknown.
     deadline: Instant,
-    traced: Option<Traced>,
-    /// The entry has the same reservation.
-    _reserved: Reserved,
+    traced: Option<TracedProposal>,
+    /// Shared with the entry, so that the reservation lasts until the caller has its response.
+    _reserved: EntryReservation,
 }
 
-enum Response {
+enum OutcomeReceiver {
     Local(OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>),
     /// The leader responds to a forwarded call.
-    Forwarded(oneshot::Receiver<Applied>),
+    Forwarded(oneshot::Receiver<ProposeResult>),
 }
 
 /// What an entry holds before it is proposed or forwarded.
-struct Permits {
+struct AdmissionPermits {
     memory: OwnedSemaphorePermit,
     /// `None` if the entry bypasses the backlog.
-    place: Option<Place>,
+    backlog_permit: Option<BacklogPermit>,
 }
 
 impl Node {
     /// Proposes a command, and returns what the log did with it.
     ///
     /// # Errors
-    /// As [`Node::persist`].
-    pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProduceError> {
+    /// As [`Node::commit_entry`].
+    pub async fn submit_command(&self, command: Command) -> Result<Outcome, ProposeError> {
         Ok(self.commit_command(command).await?.outcome)
     }
 
-    /// As [`Node::submit_command`], with the term and the bookmark.
-    pub fn commit_command(&self, command: Command) -> BoxFuture<'_, Applied> {
+    /// As [`Node::submit_command`], but also returns the entry's term and a bookmark that covers it.
+    pub fn commit_command(&self, command: Command) -> BoxFuture<'_, ProposeResult> {
         Box::pin(async move {
-            let draft = Draft::from(command);
-            let applied = self.persist(None, &draft).await;
+            let draft = EntryDraft::from(command);
+            let applied = self.commit_entry(None, &draft).await;
             if applied.is_err() && self.check_fresh(&draft).is_err() {
                 // Some clients retry only a few times. Their next attempt must not look stale, too.
                 self.monitor().recovered_from_pause().await;
@@ -100,35 +100,35 @@ impl Node {
     /// Returns when the entry is committed and applied.
     ///
     /// # Errors
-    /// Every error except [`ProduceError::Unknown`] guarantees that nothing was appended.
-    pub async fn persist(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Applied {
+    /// Every error except [`ProposeError::Unknown`] guarantees that nothing was appended.
+    pub async fn commit_entry(&self, call: Option<&Arc<Call>>, draft: &EntryDraft) -> ProposeResult {
         let deadline = clock::now() + self.config().leader_wait_max;
-        self.call_leader(deadline, |leading| async move {
-            let applied = match self.submit(&leading, call, draft).await {
+        self.call_leader(deadline, |known_leader| async move {
+            let applied = match self.submit(&known_leader, call, draft).await {
                 Ok(pending) => pending.applied().await,
                 Err(refused) => Err(refused),
             };
 
             // With a stalled disk, this node may not learn of its successor for a long time.
-            let is_stalled_leader = leading == Leading::ThisNode && self.monitor().check_disk().is_err();
+            let is_stalled_leader = known_leader == KnownLeader::ThisNode && self.monitor().check_disk().is_err();
             let is_stuck = is_stalled_leader || self.monitor().is_removed();
             applied.map_err(|error| match error {
-                ProduceError::NotLeader { .. } if !is_stuck => AttemptError::Retriable(error),
+                ProposeError::NotLeader { .. } if !is_stuck => AttemptError::Retriable(error),
                 _ => AttemptError::Final(error),
             })
         })
         .await
     }
 
-    /// Proposes the entry to the current leader, and neither waits for the outcome nor tries again. The entries that one
-    /// task proposes in turn keep their order.
+    /// Proposes the entry to the current leader, and neither waits for the outcome nor tries again. The entries that
+    /// one task proposes in turn keep their order.
     ///
     /// # Errors
-    /// As [`Node::persist`].
-    pub async fn propose(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
+    /// As [`Node::commit_entry`].
+    pub async fn propose(&self, call: Option<&Arc<Call>>, draft: &EntryDraft) -> Result<PendingProposal, ProposeError> {
         let deadline = clock::now() + self.config().leader_wait_max;
-        let leading = self.leader(deadline).await;
-        self.submit(&leading, call, draft).await
+        let known_leader = self.wait_for_leader(deadline).await;
+        self.submit(&known_leader, call, draft).await
     }
 
     /// Commits a command that this node issues as the leader: its run id, a time count or a new feature level.
@@ -140,52 +140,60 @@ impl Node {
         Ok(self.raft().client_write(proposal).await?.data)
     }
 
-    /// Commits that the monotonic clock of this node has run for `elapsed` while it led in `term`.
+    /// Commits a time count: `elapsed` has passed on this node's monotonic clock while it led in `term`.
     ///
     /// # Errors
     /// If the time count may be missing in the log.
-    pub fn commit_time_count(&self, term: u64, elapsed: Duration) -> BoxFuture<'_, Result<(), ProduceError>> {
+    pub fn commit_time_count(&self, term: u64, elapsed: Duration) -> BoxFuture<'_, Result<(), ProposeError>> {
         let command = Command::CountTime { term, ms: elapsed.as_millis() as u64 };
         Box::pin(async move {
             match clock::timeout(self.config().response_timeout, self.write_without_admission(command)).await {
                 Ok(Ok(_)) => Ok(()),
-                Ok(Err(error)) => Err(ProduceError::Unknown { reason: error.to_string() }),
-                Err(late) => Err(ProduceError::Unknown { reason: late.to_string() }),
+                Ok(Err(error)) => Err(ProposeError::Unknown { reason: error.to_string() }),
+                Err(late) => Err(ProposeError::Unknown { reason: late.to_string() }),
             }
         })
     }
 
+    /// Proposes the entry here or forwards it, depending on who leads.
     async fn submit(
         &self,
-        leading: &Leading,
+        known_leader: &KnownLeader,
         call: Option<&Arc<Call>>,
-        draft: &Draft,
-    ) -> Result<Pending, ProduceError> {
+        draft: &EntryDraft,
+    ) -> Result<PendingProposal, ProposeError> {
         self.check_running()?;
-        let leader = match leading {
-            Leading::ThisNode => return self.propose_here(call, draft).await,
-            Leading::OtherNode(leader) if !self.monitor().is_removed() => leader,
-            Leading::OtherNode(_) | Leading::Unknown => return Err(ProduceError::NotLeader { leader: None }),
+        let leader = match known_leader {
+            KnownLeader::ThisNode => return self.propose_here(call, draft).await,
+            KnownLeader::OtherNode(leader) if !self.monitor().is_removed() => leader,
+            KnownLeader::OtherNode(_) | KnownLeader::Unknown => return Err(ProposeError::NotLeader { leader: None }),
         };
 
-        let Permits { memory, place } = self.admit(draft).await?;
+        let AdmissionPermits { memory, backlog_permit } = self.admit(draft).await?;
         self.check_fresh(draft)?;
-        let reserved = Reserved::new(Some(memory), None);
-        let (forward, trace) = call.map(|call| to_leader(self, leader.node_id, call)).unzip();
-        let response = self.group.proposer.forwarder.submit(leader, trace, draft, reserved.clone(), place);
-        Ok(self.pending(Response::Forwarded(response), reserved).traced(call, forward))
+        let reserved = EntryReservation::new(Some(memory), None);
+        let (forward, trace) = call.map(|call| begin_forward_span(self, leader.node_id, call)).unzip();
+        let response = self.group.proposer.forwarder.submit(leader, trace, draft, reserved.clone(), backlog_permit);
+        Ok(self.pending(OutcomeReceiver::Forwarded(response), reserved).traced(call, forward))
     }
 
-    /// Proposes an entry on this node, which does not forward it.
-    pub async fn propose_here(&self, call: Option<&Arc<Call>>, draft: &Draft) -> Result<Pending, ProduceError> {
+    /// Proposes an entry only if this node is the leader; the entry is never forwarded. Does not wait for the outcome.
+    ///
+    /// # Errors
+    /// As [`Node::commit_entry`].
+    pub async fn propose_here(
+        &self,
+        call: Option<&Arc<Call>>,
+        draft: &EntryDraft,
+    ) -> Result<PendingProposal, ProposeError> {
         if self.monitor().check_disk().is_err() {
             // This node is about to transfer the leadership. New entries would only take memory.
-            return Err(ProduceError::NotLeader { leader: None });
+            return Err(ProposeError::NotLeader { leader: None });
         }
 
         // Entries without a purpose add no data. A node that has lost entries needs one of them before it can vote.
-        if draft.admission().purpose.is_some() && self.awaited_founders().is_some() {
-            return Err(ProduceError::NotLeader { leader: None });
+        if draft.requirements().purpose.is_some() && self.awaited_founders().is_some() {
+            return Err(ProposeError::NotLeader { leader: None });
         }
 
         let has_begun_run = *self.group.proposer.has_begun_run.borrow();
@@ -195,82 +203,83 @@ impl Node {
 
         // A former leader must not wait here. Its backlog may hold calls that it has forwarded to the new leader, while
         // the backlog of that node holds this call.
-        let Permits { memory, place } = select! {
+        let AdmissionPermits { memory, backlog_permit } = select! {
             permits = self.admit(draft) => permits?,
-            () = self.leader_differs(&Leading::ThisNode) => {
-                return Err(ProduceError::NotLeader { leader: self.monitor().leader_elsewhere() });
+            () = self.wait_for_leader_change(&KnownLeader::ThisNode) => {
+                return Err(ProposeError::NotLeader { leader: self.monitor().leader_elsewhere() });
             }
         };
-        let pending = self.append(draft, memory, place).await?;
+        let pending = self.append(draft, memory, backlog_permit).await?;
         Ok(pending.traced(call, None))
     }
 
-    async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<Place, ProduceError> {
+    async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<BacklogPermit, ProposeError> {
         let backlog = &self.group.proposer.backlog;
         let bytes = payload.len() + ENTRY_OVERHEAD_BYTES;
         match clock::timeout(deadline - clock::now(), backlog.enter(bytes)).await {
-            Ok(place) => Ok(place),
-            Err(_) if self.monitor().is_ready() => Err(ProduceError::Busy {
+            Ok(backlog_permit) => Ok(backlog_permit),
+            Err(_) if self.monitor().is_ready() => Err(ProposeError::Busy {
                 reason: format!(
                     "this node is waiting for the disks or the network to commit {} bytes",
                     backlog.bytes()
                 ),
             }),
-            Err(_) => Err(ProduceError::NotLeader { leader: None }),
+            Err(_) => Err(ProposeError::NotLeader { leader: None }),
         }
     }
 
     /// Reserves the memory of an entry and its share of the backlog, before the entry is proposed or forwarded.
-    async fn admit(&self, draft: &Draft) -> Result<Permits, ProduceError> {
+    async fn admit(&self, draft: &EntryDraft) -> Result<AdmissionPermits, ProposeError> {
         let deadline = clock::now() + self.config().leader_wait_max;
         let memory = self.reserve_memory(draft).await?;
 
         // A command that frees disk space does not wait behind records. Nor does an entry that full disks will refuse.
-        let frees = draft.admission().purpose != Some(Purpose::Records);
+        let frees = draft.requirements().purpose != Some(WritePurpose::Records);
         if frees || self.monitor().blocked_by_full_disks().is_some() {
-            return Ok(Permits { memory, place: None });
+            return Ok(AdmissionPermits { memory, backlog_permit: None });
         }
 
-        let place = self.enter_backlog(&draft.payload, deadline).await?;
-        Ok(Permits { memory, place: Some(place) })
+        let backlog_permit = self.enter_backlog(&draft.payload, deadline).await?;
+        Ok(AdmissionPermits { memory, backlog_permit: Some(backlog_permit) })
     }
 
-    async fn reserve_memory(&self, draft: &Draft) -> Result<OwnedSemaphorePermit, ProduceError> {
-        self.check_level(draft.admission().level)?;
+    async fn reserve_memory(&self, draft: &EntryDraft) -> Result<OwnedSemaphorePermit, ProposeError> {
+        self.check_level(draft.requirements().level)?;
 
         // The other nodes could never get a larger entry.
         let bytes = draft.payload.len();
         let max = payload_bytes_max();
         if bytes > max {
-            return Err(ProduceError::TooLarge { bytes, max });
+            return Err(ProposeError::TooLarge { bytes, max });
         }
 
         let proposer = &self.group.proposer;
-        let (memory, max) = if draft.admission().may_use_reserve() {
+        let (memory, max) = if draft.requirements().may_use_reserve() {
             (&proposer.freeing, FREEING_BYTES_MAX)
         } else {
             (&proposer.in_flight, self.config().in_flight_bytes_max)
         };
 
         let permits = (bytes + ENTRY_OVERHEAD_BYTES).min(max) as u32;
-        let longest = self.config().leader_wait_max;
-        match clock::timeout(longest, memory.clone().acquire_many_owned(permits)).await {
+        let timeout = self.config().leader_wait_max;
+        match clock::timeout(timeout, memory.clone().acquire_many_owned(permits)).await {
             Ok(Ok(memory)) => Ok(memory),
-            Ok(Err(_closed)) => Err(ProduceError::Stopped(self.stop_reason_or_shutdown())),
+            Ok(Err(_closed)) => Err(ProposeError::Stopped(self.stop_reason_or_shutdown())),
             Err(_late) => {
                 let reason =
-                    format!("the memory for pending requests ({max} bytes) has been exhausted for {longest:?}");
-                Err(ProduceError::Busy { reason })
+                    format!("the memory for pending requests ({max} bytes) has been exhausted for {timeout:?}");
+                Err(ProposeError::Busy { reason })
             }
         }
     }
 
+    /// Reserves the entry's growth of the state and its disk space, and hands the entry to openraft.
     async fn append(
         &self,
-        draft: &Draft,
+        draft: &EntryDraft,
         mut memory: OwnedSemaphorePermit,
-        place: Option<Place>,
-    ) -> Result<Pending, ProduceError> {
+        backlog_permit: Option<BacklogPermit>,
+    ) -> Result<PendingProposal, ProposeError> {
         let growth = self.admit_growth(&draft.decoded).await?;
         let payload = draft.payload.clone();
         let disk_bytes = (payload.len() + ENTRY_OVERHEAD_BYTES) as u64;
@@ -281,11 +290,11 @@ impl Node {
         self.check_running()?;
         self.check_fresh(draft)?;
 
-        if draft.admission().purpose != Some(Purpose::Freeing) {
+        if draft.requirements().purpose != Some(WritePurpose::Freeing) {
             self.group.proposer.client_bytes.fetch_add(payload.len() as u64, Ordering::Relaxed);
         }
-        let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), place, growth);
-        let reserved = Reserved::new(Some(memory), disk_space);
+        let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), backlog_permit, growth);
+        let reserved = EntryReservation::new(Some(memory), disk_space);
         let proposal = Proposal {
             command: draft.is_command(),
             time_ms: self.append_time_ms(),
@@ -293,31 +302,35 @@ impl Node {
             reserved: reserved.clone(),
         };
         match self.raft().client_write_ff(proposal, Some(responder)).await {
-            Ok(()) => Ok(self.pending(Response::Local(response), reserved)),
+            Ok(()) => Ok(self.pending(OutcomeReceiver::Local(response), reserved)),
             // openraft did not accept the proposal.
-            Err(fatal) => Err(ProduceError::Stopped(self.stopped_by(&fatal))),
+            Err(fatal) => Err(ProposeError::Stopped(self.stopped_by(&fatal))),
         }
     }
 
-    /// A client can repeat the end of a transaction without end. So it may use the reserve only while there is
-    /// something to end.
-    fn disk_purpose(&self, draft: &Draft) -> Option<Purpose> {
+    /// Returns the purpose for which disk space is reserved. The end of a transaction may use the reserve only while
+    /// that transaction is open, because a client can repeat the command indefinitely.
+    fn disk_purpose(&self, draft: &EntryDraft) -> Option<WritePurpose> {
         let is_open = |name| self.applied().state.transactions.get(name).is_some_and(|it| it.open().is_some());
         match draft.transactional_id() {
-            Some(name) if !is_open(name) => Some(Purpose::Records),
-            _ => draft.admission().purpose,
+            Some(name) if !is_open(name) => Some(WritePurpose::Records),
+            _ => draft.requirements().purpose,
         }
     }
 
     /// Reserves space on this leader's disk, if the followers that it needs have space, too.
-    async fn reserve_disk(&self, purpose: Purpose, bytes: u64) -> Result<Reservation, ProduceError> {
+    async fn reserve_disk(&self, purpose: WritePurpose, bytes: u64) -> Result<DiskReservation, ProposeError> {
         if let Some(NoSpace { wanted_bytes, free_bytes, reserve_bytes, .. }) = self.monitor().blocked_by_full_disks() {
             match purpose {
                 // The records could not be committed, and a trim would wait behind them.
-                Purpose::Records => return Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }),
-                Purpose::TopicChange | Purpose::Trim if purpose.room_bytes(free_bytes, reserve_bytes) <= bytes => {
+                WritePurpose::Records => {
+                    return Err(ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes });
+                }
+                WritePurpose::TopicChange | WritePurpose::Trim
+                    if purpose.room_bytes(free_bytes, reserve_bytes) <= bytes =>
+                {
                     let reserve_bytes = purpose.kept_bytes(reserve_bytes);
-                    return Err(ProduceError::DiskFull { wanted_bytes: bytes, free_bytes, reserve_bytes });
+                    return Err(ProposeError::DiskFull { wanted_bytes: bytes, free_bytes, reserve_bytes });
                 }
                 // The relocation has chosen its size by the followers' room.
                 _ => {}
@@ -325,22 +338,22 @@ impl Node {
         }
         match self.disk_space().reserve(purpose, bytes).await {
             Ok(reservation) => Ok(reservation),
-            Err(Full { wanted_bytes, free_bytes, reserve_bytes }) => {
-                if purpose == Purpose::Records {
+            Err(DiskFullError { wanted_bytes, free_bytes, reserve_bytes }) => {
+                if purpose == WritePurpose::Records {
                     self.group.proposer.disk_full_refusals.send_modify(|count| *count += 1);
                 }
-                Err(ProduceError::DiskFull { wanted_bytes, free_bytes, reserve_bytes })
+                Err(ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes })
             }
         }
     }
 
-    fn pending(&self, response: Response, reserved: Reserved) -> Pending {
+    fn pending(&self, response: OutcomeReceiver, reserved: EntryReservation) -> PendingProposal {
         let deadline = clock::now() + self.config().response_timeout;
-        Pending { response, node: self.clone(), deadline, traced: None, _reserved: reserved }
+        PendingProposal { response, node: self.clone(), deadline, traced: None, _reserved: reserved }
     }
 
-    /// Returns, with the reason, when a caller should wait no longer for an entry. The entry may still be committed.
-    async fn gives_up(&self, deadline: Instant) -> String {
+    /// Waits until `deadline` passes or the majority is lost, and returns the reason. The entry may still be committed.
+    async fn wait_until_abandoned(&self, deadline: Instant) -> String {
         let config = self.config();
         let proposed_at = deadline - config.response_timeout;
         let mut check_at = proposed_at + config.silence_max();
@@ -355,15 +368,15 @@ impl Node {
         format!("the entry is not committed after {:?}", config.response_timeout)
     }
 
-    pub(crate) fn check_fresh(&self, draft: &Draft) -> Result<(), ProduceError> {
+    pub(crate) fn check_fresh(&self, draft: &EntryDraft) -> Result<(), ProposeError> {
         if draft.must_be_fresh() {
             self.check_request_is_fresh()?;
         }
         Ok(())
     }
 
-    fn check_running(&self) -> Result<(), ProduceError> {
-        self.stop_reason().map_or(Ok(()), |reason| Err(ProduceError::Stopped(reason)))
+    fn check_running(&self) -> Result<(), ProposeError> {
+        self.stop_reason().map_or(Ok(()), |reason| Err(ProposeError::Stopped(reason)))
     }
 
     fn stop_reason_or_shutdown(&self) -> StopReason {
@@ -371,20 +384,23 @@ impl Node {
     }
 }
 
-impl Pending {
-    /// The same proposal, which belongs to `call`.
-    fn traced(self, call: Option<&Arc<Call>>, forward: Option<Forward>) -> Pending {
+impl PendingProposal {
+    /// Attaches the proposal to the trace of `call`.
+    fn traced(self, call: Option<&Arc<Call>>, forward: Option<ForwardSpan>) -> PendingProposal {
         let proposed = self.deadline - self.node.config().response_timeout;
-        Pending { traced: call.map(|call| Traced { call: call.clone(), proposed, forward }), ..self }
+        PendingProposal { traced: call.map(|call| TracedProposal { call: call.clone(), proposed, forward }), ..self }
     }
 
-    /// The entry's term and its outcome.
-    pub async fn applied(self) -> Applied {
-        let Pending { response, node, deadline, traced, _reserved } = self;
+    /// Waits until the leader has applied the entry, and returns its outcome.
+    ///
+    /// # Errors
+    /// As [`Node::commit_entry`].
+    pub async fn applied(self) -> ProposeResult {
+        let PendingProposal { response, node, deadline, traced, _reserved } = self;
         let mut entry = None;
         let receiving = async {
             match response {
-                Response::Local(response) => {
+                OutcomeReceiver::Local(response) => {
                     let response = response.await.ok();
                     if let Some(Ok(written)) = &response {
                         entry = Some(entry_id(&written.log_id));
@@ -392,15 +408,15 @@ impl Pending {
                     local_outcome(&node, response)
                 }
                 // The forwarder dropped the call before sending it.
-                Response::Forwarded(response) => {
-                    response.await.unwrap_or(Err(ProduceError::NotLeader { leader: None }))
+                OutcomeReceiver::Forwarded(response) => {
+                    response.await.unwrap_or(Err(ProposeError::NotLeader { leader: None }))
                 }
             }
         };
 
         let applied = select! {
             applied = receiving => applied,
-            reason = node.gives_up(deadline) => Err(ProduceError::Unknown { reason }),
+            reason = node.wait_until_abandoned(deadline) => Err(ProposeError::Unknown { reason }),
         };
         if let Some(traced) = traced {
             traced.end(&node, entry, applied.as_ref().err());
@@ -409,7 +425,7 @@ impl Pending {
     }
 }
 
-fn local_outcome(node: &Node, response: Option<ClientWriteResult<TypeConfig>>) -> Applied {
+fn local_outcome(node: &Node, response: Option<ClientWriteResult<TypeConfig>>) -> ProposeResult {
     match response {
         Some(Ok(response)) => Ok(AppliedEntry {
             term: response.log_id.leader_id.term,
@@ -419,10 +435,10 @@ fn local_outcome(node: &Node, response: Option<ClientWriteResult<TypeConfig>>) -
         // Each variant is matched here, because openraft's own conversion treats a discarded entry like one that was
         // never appended.
         Some(Err(ClientWriteError::ForwardToLeader(forward))) => {
-            Err(ProduceError::NotLeader { leader: leader::hint(forward) })
+            Err(ProposeError::NotLeader { leader: leader::leader_hint(forward) })
         }
-        Some(Err(error)) => Err(ProduceError::Unknown { reason: error.to_string() }),
+        Some(Err(error)) => Err(ProposeError::Unknown { reason: error.to_string() }),
         // The node has stopped, and the proposal may be in its log.
-        None => Err(ProduceError::Unknown { reason: node.stop_reason_or_shutdown().to_string() }),
+        None => Err(ProposeError::Unknown { reason: node.stop_reason_or_shutdown().to_string() }),
     }
 }

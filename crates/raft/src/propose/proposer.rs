@@ -1,7 +1,8 @@
-//! [`Proposer`]: the part of a node that proposals share.
+//! The state that all proposals of a node share: memory limits, the backlog, the stream to the leader, and counters for
+//! background tasks. The logic that uses it is in `mod.rs`.
 
 use super::FREEING_BYTES_MAX;
-use super::append_time::LateClock;
+use super::append_time::ClockLagWarning;
 use super::backlog::Backlog;
 use super::growth::PendingGrowth;
 use crate::peer::{Forwarder, Peers};
@@ -15,19 +16,19 @@ pub(crate) struct Proposer {
     in_flight_bytes_max: usize,
     /// Has a permit for each byte that uncommitted entries may take in memory.
     pub(super) in_flight: Arc<Semaphore>,
-    /// The same for commands that free disk space.
+    /// A separate memory pool for commands that free disk space, so that they never wait behind records.
     pub(super) freeing: Arc<Semaphore>,
     pub(super) forwarder: Forwarder,
     /// The uncommitted entries that this node has proposed or forwarded.
     pub(super) backlog: Arc<Backlog>,
     pub(super) pending_growth: Arc<PendingGrowth>,
-    /// This process has committed its run id; see `run.rs`.
+    /// Whether this process has committed its run id; see `run_id.rs`.
     pub(super) has_begun_run: watch::Sender<bool>,
     /// Compares this node's clock with the log's last append time.
-    pub(super) late_clock: LateClock,
+    pub(super) clock_behind_log: ClockLagWarning,
     /// Compares the clocks of a majority with this node's clock.
-    pub(super) late_majority: LateClock,
-    /// What this leader has appended, except by rewriting, since `lagging.rs` last took this value.
+    pub(super) majority_behind_clock: ClockLagWarning,
+    /// See [`Proposer::take_client_bytes`].
     pub(super) client_bytes: AtomicU64,
     /// Counts the produce calls that this node refused as leader because its disk was full.
     pub(super) disk_full_refusals: watch::Sender<u64>,
@@ -43,8 +44,8 @@ impl Proposer {
             backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
             pending_growth: PendingGrowth::new(),
             has_begun_run: watch::channel(false).0,
-            late_clock: LateClock::default(),
-            late_majority: LateClock::default(),
+            clock_behind_log: ClockLagWarning::default(),
+            majority_behind_clock: ClockLagWarning::default(),
             client_bytes: AtomicU64::new(0),
             disk_full_refusals: watch::channel(0).0,
         }

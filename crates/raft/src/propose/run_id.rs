@@ -1,19 +1,21 @@
-//! A process commits a random run id when it leads for the first time, and proposes no change before that. See
-//! [`seedlog_state::history::History`] for the reason.
+//! Commits the random run id of this process when it first becomes the leader. It proposes no change before that.
+//!
+//! Run ids are part of bookmarks. They distinguish two histories that have the same terms and indexes, as can happen
+//! after a rollback. See [`seedlog_state::history::History`].
 
-use crate::error::ProduceError;
-use crate::leader::Leading;
+use crate::error::ProposeError;
+use crate::leader::KnownLeader;
 use crate::node::Node;
 use rand::Rng as _;
 use seedlog_runtime::{clock, select};
 use seedlog_state::Command;
 
-/// Returns when the run id is committed and applied.
+/// Waits until this node leads and proposes the run id. Retries until it is applied.
 pub(crate) async fn begin(node: Node) {
     let run_id = seedlog_runtime::rng("run id").next_u64();
     let mut metrics = node.raft().server_metrics();
     loop {
-        while node.leader_now() != Leading::ThisNode {
+        while node.known_leader() != KnownLeader::ThisNode {
             if metrics.changed().await.is_err() {
                 return;
             }
@@ -21,7 +23,7 @@ pub(crate) async fn begin(node: Node) {
 
         let is_applied = select! {
             written = node.write_without_admission(Command::NewRun { run_id }) => written.is_ok(),
-            () = node.leader_differs(&Leading::ThisNode) => false,
+            () = node.wait_for_leader_change(&KnownLeader::ThisNode) => false,
         };
         if is_applied {
             node.group.proposer.has_begun_run.send(true);
@@ -36,16 +38,16 @@ impl Node {
     ///
     /// # Errors
     /// If this node does not lead, stops, or commits nothing within `leader_wait_max`.
-    pub(crate) async fn wait_for_run(&self) -> Result<(), ProduceError> {
+    pub(crate) async fn wait_for_run(&self) -> Result<(), ProposeError> {
         let mut has_begun = self.group.proposer.has_begun_run.subscribe();
         let begun = async { has_begun.wait_for(|has_begun| *has_begun).await.is_ok() };
         select! {
             _ = begun => Ok(()),
-            reason = self.stopped() => Err(ProduceError::Stopped(reason)),
-            () = self.leader_differs(&Leading::ThisNode) => {
-                Err(ProduceError::NotLeader { leader: self.monitor().leader_elsewhere() })
+            reason = self.stopped() => Err(ProposeError::Stopped(reason)),
+            () = self.wait_for_leader_change(&KnownLeader::ThisNode) => {
+                Err(ProposeError::NotLeader { leader: self.monitor().leader_elsewhere() })
             }
-            () = clock::sleep(self.config().leader_wait_max) => Err(ProduceError::NotLeader { leader: None }),
+            () = clock::sleep(self.config().leader_wait_max) => Err(ProposeError::NotLeader { leader: None }),
         }
     }
 }

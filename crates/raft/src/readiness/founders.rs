@@ -1,4 +1,5 @@
-//! A new cluster waits for its founders.
+//! Delays the first writes of a new cluster until enough of its founders, the nodes named in `--bootstrap-expect`,
+//! vote.
 //!
 //! The first founder creates the cluster as its only voter, and would acknowledge records that only its own disk has.
 //! So no leader accepts writes before the cluster has enough voters.

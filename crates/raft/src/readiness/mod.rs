@@ -1,16 +1,16 @@
-//! Whether clients can use this node, and if not, why. This file collects the facts; `ready/rules.rs` decides.
+//! Determines whether clients can use this node, and if not, why. This file collects the inputs; `rules.rs` decides.
 //!
 //! openraft's view is not enough: a leader without followers still says that it leads, and a follower still names a
 //! leader that is dead. So a node is ready only while a majority of the voters has been heard within
 //! [`NodeConfig::silence_max`](crate::NodeConfig): by this node if it leads, else by its leader, whose requests say so.
 
-use crate::error::{NotReady, ReadError};
-use crate::leader::Leading;
+use crate::error::{ReadError, StoppedBeforeReady};
+use crate::leader::KnownLeader;
 use crate::monitor::Monitor;
 use crate::node::Node;
-use crate::peer::contact::{FromLeader, LeaderHints};
-use crate::peer::stuck::Stuck;
-use crate::storage::reserve::Purpose;
+use crate::peer::contact::{LastLeaderRequest, LeaderHints};
+use crate::peer::stuck::StuckFollowerDetector;
+use crate::storage::reserve::WritePurpose;
 use crate::types::{LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
@@ -24,11 +24,11 @@ use std::time::Duration;
 pub(crate) mod founders;
 mod rules;
 
-pub use rules::Unready;
-use rules::{Facts, Leader};
+pub use rules::NotReadyReason;
+use rules::{LeaderContact, ReadinessInputs};
 
 /// The findings of a node's periodic checks.
-pub(crate) struct Readiness {
+pub(crate) struct ReadinessFlags {
     /// The wait for the founders is over; see `founders.rs`.
     has_formed: AtomicBool,
     /// Wakes the callers of [`Monitor::out_of_service`](crate::Monitor::out_of_service).
@@ -45,9 +45,9 @@ pub(crate) struct Readiness {
     is_removed: AtomicBool,
 }
 
-impl Readiness {
-    pub fn new(was_member: bool) -> Readiness {
-        Readiness {
+impl ReadinessFlags {
+    pub fn new(was_member: bool) -> ReadinessFlags {
+        ReadinessFlags {
             has_formed: AtomicBool::new(false),
             is_out_of_service: watch::channel(false).0,
             has_caught_up: AtomicBool::new(false),
@@ -66,13 +66,13 @@ impl Monitor {
     ///
     /// # Errors
     /// If the node stops first.
-    pub async fn ready(&self) -> Result<(), NotReady> {
-        let mut metrics = self.node.raft().metrics();
+    pub async fn ready(&self) -> Result<(), StoppedBeforeReady> {
+        let mut metrics_watch = self.node.raft().metrics();
         while !self.is_ready() {
             select! {
-                reason = self.node.stopped() => return Err(NotReady(reason)),
-                changed = metrics.changed() => if changed.is_err() {
-                    return Err(NotReady(self.node.stopped().await));
+                reason = self.node.stopped() => return Err(StoppedBeforeReady(reason)),
+                changed = metrics_watch.changed() => if changed.is_err() {
+                    return Err(StoppedBeforeReady(self.node.stopped().await));
                 },
             }
         }
@@ -92,11 +92,11 @@ impl Monitor {
     /// Returns when the node is not ready, or has stopped.
     pub async fn unready(&self) {
         // The other metrics change with every record.
-        let mut rare = self.node.raft().server_metrics();
+        let mut server_metrics = self.node.raft().server_metrics();
         while self.is_ready() {
             select! {
                 _ = self.node.stopped() => return,
-                changed = rare.changed() => if changed.is_err() {
+                changed = server_metrics.changed() => if changed.is_err() {
                     return;
                 },
                 // A peer may be silent, and openraft does nothing while it waits for a stalled disk.
@@ -105,14 +105,15 @@ impl Monitor {
         }
     }
 
-    /// Returns when the node is not ready for a reason that [lasts](Unready::is_lasting). A reader must not wait for
-    /// new records here, because the cluster may continue without this node. Never returns on a node that has no peers.
-    pub async fn out_of_service(&self) -> Unready {
+    /// Returns when the node is not ready for a reason that [lasts](NotReadyReason::is_lasting). A reader must not wait
+    /// for new records here, because the cluster may continue without this node. Never returns on a node that has no
+    /// peers.
+    pub async fn out_of_service(&self) -> NotReadyReason {
         let mut flag = self.node.group.readiness.is_out_of_service.subscribe();
         loop {
             // The channel cannot close, because this node has the sender.
-            let _ = flag.wait_for(|is_out| *is_out).await;
-            match self.why_not_ready().filter(Unready::is_lasting) {
+            let _ = flag.wait_for(|is_out_of_service| *is_out_of_service).await;
+            match self.why_not_ready().filter(NotReadyReason::is_lasting) {
                 Some(why) => return why,
                 // The flag is set once for each heartbeat.
                 None => clock::sleep(self.node.config().heartbeat).await,
@@ -125,11 +126,13 @@ impl Monitor {
         self.node.group.readiness.is_removed.load(Ordering::Relaxed)
     }
 
+    /// Checks that the disk is not stalled.
+    ///
     /// # Errors
     /// If the node waits for the disk for so long that this node should not lead.
-    pub fn check_disk(&self) -> Result<(), Unready> {
+    pub fn check_disk(&self) -> Result<(), NotReadyReason> {
         match self.disk_stalled_for() {
-            Some(longest) => Err(Unready::DiskStalled { longest }),
+            Some(timeout) => Err(NotReadyReason::DiskStalled { timeout }),
             None => Ok(()),
         }
     }
@@ -138,18 +141,18 @@ impl Monitor {
     fn disk_stalled_for(&self) -> Option<Duration> {
         let log = self.node.log_store().shared();
         let operation_max = self.node.config().disk_operation_max();
-        if log.is_disk_stalled(operation_max) || self.node.disk_space().is_stalled(operation_max) {
+        if log.is_writer_io_stalled(operation_max) || self.node.disk_space().is_stalled(operation_max) {
             return Some(operation_max);
         }
 
         // A read may wait for a thread or decode a checkpoint, and one removal frees a whole segment.
         let call_max = 3 * operation_max;
-        log.is_call_stalled(call_max).then_some(call_max)
+        log.is_background_io_stalled(call_max).then_some(call_max)
     }
 
     /// Returns when the disk is stalled, but after 10 s at the earliest. So a read that races this call still succeeds
     /// on a disk of which only the writes hang.
-    pub async fn disk_stalled(&self) -> Unready {
+    pub async fn disk_stalled(&self) -> NotReadyReason {
         loop {
             clock::sleep(Duration::from_secs(10)).await;
             if let Err(stalled) = self.check_disk() {
@@ -159,62 +162,63 @@ impl Monitor {
     }
 
     /// Why clients cannot use this node. `None` if they can.
-    pub fn why_not_ready(&self) -> Option<Unready> {
+    pub fn why_not_ready(&self) -> Option<NotReadyReason> {
         if let Some(why) = self.why_not_replicating() {
             return Some(why);
         }
 
-        // This is not one of the `Facts`, because the check has an effect: it can end the wait permanently.
+        // This is not one of the `ReadinessInputs`, because the check has an effect: it can end the wait permanently.
         let missing = self.node.awaited_founders()?;
-        Some(Unready::AwaitingFounders { missing })
+        Some(NotReadyReason::AwaitingFounders { missing })
     }
 
     /// All reasons except the wait for the founders, during which the leader must promote learners.
-    fn why_not_replicating(&self) -> Option<Unready> {
+    fn why_not_replicating(&self) -> Option<NotReadyReason> {
         let config = self.node.config();
         let contact = self.node.peers().contact();
         let has_stopped = self.node.stop_reason().is_some();
         let applied = self.node.progress().now().last;
         let is_leader_silent = self.node.group.readiness.is_leader_silent.load(Ordering::Relaxed);
 
-        let metrics = self.node.raft().metrics();
-        let seen = metrics.borrow_watched();
-        let heard = self.leader_heard(&seen);
+        let metrics_watch = self.node.raft().metrics();
+        let metrics = metrics_watch.borrow_watched();
+        let heard = self.leader_heard(&metrics);
         let leader = match heard {
-            Some(_) => Leader::Heard,
-            None if seen.state == ServerState::Leader => Leader::ThisNode,
-            None => Leader::NotHeard,
+            Some(_) => LeaderContact::Heard,
+            None if metrics.state == ServerState::Leader => LeaderContact::ThisNode,
+            None => LeaderContact::NotHeard,
         };
 
-        rules::decide(&Facts {
-            node_id: seen.id,
+        rules::decide(&ReadinessInputs {
+            node_id: metrics.id,
             node_name: &config.node_name,
             has_stopped,
             is_removed: self.is_removed(),
-            membership: seen.membership_config.membership(),
-            committed_membership: seen.committed_membership_config.membership(),
+            membership: metrics.membership_config.membership(),
+            committed_membership: metrics.committed_membership_config.membership(),
             disk_stalled_for: self.disk_stalled_for(),
             is_disk_unreadable: self.node.log_store().repair_queue().is_unreadable(),
             // The conditions on `leader` only avoid locks for facts that the rules would ignore.
-            is_disk_full: leader != Leader::ThisNode
+            is_disk_full: leader != LeaderContact::ThisNode
                 && self.node.disk_space().shortage().is_some_and(|it| it.has_refused),
-            is_leader_unreachable: leader == Leader::Heard && contact.is_leader_unreachable(),
-            has_reached_a_peer: leader == Leader::Heard && contact.has_reached_a_peer(),
-            is_behind: leader == Leader::Heard && contact.is_behind(applied.map(|it| it.index), config.leader_wait_max),
+            is_leader_unreachable: leader == LeaderContact::Heard && contact.is_leader_unreachable(),
+            has_reached_a_peer: leader == LeaderContact::Heard && contact.has_reached_a_peer(),
+            is_behind: leader == LeaderContact::Heard
+                && contact.is_behind(applied.map(|it| it.index), config.leader_wait_max),
             leader,
             leader_silent_for: is_leader_silent.then(|| config.election_max()),
-            missing: self.missing(&seen, heard.as_ref()),
+            missing: self.missing(&metrics, heard.as_ref()),
             stuck: heard.map_or_else(|| contact.hints().stuck, |heard| heard.stuck),
-            term: seen.current_term,
+            term: metrics.current_term,
             applied,
         })
     }
 
     /// Whether a majority of the voters responds, as far as this node or its leader knows.
     pub fn reaches_majority(&self) -> bool {
-        let metrics = self.node.raft().metrics();
-        let seen = metrics.borrow_watched();
-        self.node.stop_reason().is_none() && self.missing(&seen, self.leader_heard(&seen).as_ref()).is_empty()
+        let metrics_watch = self.node.raft().metrics();
+        let metrics = metrics_watch.borrow_watched();
+        self.node.stop_reason().is_none() && self.missing(&metrics, self.leader_heard(&metrics).as_ref()).is_empty()
     }
 
     /// Whether another node has responded recently.
@@ -226,7 +230,7 @@ impl Monitor {
     pub fn ready_followers(&self) -> Vec<u64> {
         let status = self.status();
         let contact = self.node.peers().contact();
-        let troubled = contact.reporting(|it| it.cannot_call || it.disk_stalled || it.no_space.is_some());
+        let troubled = contact.followers_reporting(|it| it.cannot_call || it.disk_stalled || it.no_space.is_some());
         let caught_up = status.members.iter().filter(|it| it.voter && it.matched_index >= Some(status.caught_up_index));
         let is_ready = |id: &u64| *id != status.node_id && self.is_reachable(*id) && !troubled.contains(id);
         caught_up.map(|member| member.node_id).filter(is_ready).collect()
@@ -240,31 +244,31 @@ impl Monitor {
     /// How far this node's clock is ahead of the clocks of a majority of the voters, in milliseconds. `None` if neither
     /// this node nor its leader knows their clocks.
     pub fn clock_offset_ms(&self) -> Option<i64> {
-        let metrics = self.node.raft().metrics();
-        let seen = metrics.borrow_watched();
-        match self.leader_heard(&seen) {
+        let metrics_watch = self.node.raft().metrics();
+        let metrics = metrics_watch.borrow_watched();
+        match self.leader_heard(&metrics) {
             Some(leader) => leader.ahead_ms,
             None => self.node.ahead_of_majority_ms(),
         }
     }
 
     /// The voters that do not respond. Empty if the others are a majority.
-    fn missing(&self, seen: &RaftMetrics<TypeConfig>, leader: Option<&FromLeader>) -> Vec<u64> {
-        leader.map_or_else(|| self.missing_voters(seen), |leader| leader.missing.clone())
+    fn missing(&self, metrics: &RaftMetrics<TypeConfig>, leader: Option<&LastLeaderRequest>) -> Vec<u64> {
+        leader.map_or_else(|| self.missing_voters(metrics), |leader| leader.missing.clone())
     }
 
     /// The last request of the leader that this node follows, if it is recent.
-    fn leader_heard(&self, seen: &RaftMetrics<TypeConfig>) -> Option<FromLeader> {
-        let last = self.node.peers().contact().leader(self.node.config().silence_max())?;
+    fn leader_heard(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<LastLeaderRequest> {
+        let last = self.node.peers().contact().recent_leader_request(self.node.config().silence_max())?;
         let leader = last.leader.leader_id;
-        let is_followed = leader.term == seen.current_term && Some(leader.voted_for) == seen.current_leader;
-        (is_followed && seen.state != ServerState::Leader).then_some(last)
+        let is_followed = leader.term == metrics.current_term && Some(leader.voted_for) == metrics.current_leader;
+        (is_followed && metrics.state != ServerState::Leader).then_some(last)
     }
 
     /// The voters that do not respond to this node. Empty if the others are a majority.
-    fn missing_voters(&self, seen: &RaftMetrics<TypeConfig>) -> Vec<u64> {
-        let silent = self.silent_voters(seen);
-        if is_majority_without(seen, &silent) { Vec::new() } else { silent.into_iter().collect() }
+    fn missing_voters(&self, metrics: &RaftMetrics<TypeConfig>) -> Vec<u64> {
+        let silent = self.silent_voters(metrics);
+        if is_majority_without(metrics, &silent) { Vec::new() } else { silent.into_iter().collect() }
     }
 
     /// Whether the other voters could elect a leader without this node. Asks them, because a voter with a stalled disk
@@ -284,87 +288,87 @@ impl Monitor {
 
     /// Whether a majority of the voters responds to this leader, and says that its own calls do not reach the leader.
     pub(crate) fn is_unreachable_for_a_majority(&self) -> bool {
-        let cannot_call = self.node.peers().contact().reporting(|report| report.cannot_call);
-        let metrics = self.node.raft().metrics();
-        let seen = metrics.borrow_watched();
-        let voters = seen.membership_config.membership().voter_ids();
+        let cannot_call = self.node.peers().contact().followers_reporting(|report| report.cannot_call);
+        let metrics_watch = self.node.raft().metrics();
+        let metrics = metrics_watch.borrow_watched();
+        let voters = metrics.membership_config.membership().voter_ids();
         let others = voters.filter(|voter| !cannot_call.contains(voter) || !self.is_reachable(*voter));
-        seen.state == ServerState::Leader && is_majority_without(&seen, &others.collect())
+        metrics.state == ServerState::Leader && is_majority_without(&metrics, &others.collect())
     }
 
-    /// The disk of a follower, if this node leads and the followers with full disks leave it no majority for records.
-    /// It is the fullest disk of the majority with the most free space.
+    /// If this leader cannot commit records without followers whose disks are full, returns the report of the limiting
+    /// disk: the fullest one within the majority that has the most free space.
     pub(crate) fn blocked_by_full_disks(&self) -> Option<NoSpace> {
-        let mut full = self.node.peers().contact().full();
+        let mut full = self.node.peers().contact().full_followers();
         if full.is_empty() {
             return None;
         }
 
-        let metrics = self.node.raft().metrics();
-        let seen = metrics.borrow_watched();
-        let silent = self.silent_voters(&seen);
+        let metrics_watch = self.node.raft().metrics();
+        let metrics = metrics_watch.borrow_watched();
+        let silent = self.silent_voters(&metrics);
         full.retain(|node_id, _| self.is_reachable(*node_id));
-        let needed = fullest_needed(full, |full| is_majority_without(&seen, &(full | &silent)));
-        needed.filter(|_| seen.state == ServerState::Leader)
+        let needed = fullest_disk_in_majority(full, |full| is_majority_without(&metrics, &(full | &silent)));
+        needed.filter(|_| metrics.state == ServerState::Leader)
     }
 
     /// The other voters that do not respond to this node.
-    fn silent_voters(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
+    fn silent_voters(&self, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
         let contact = self.node.peers().contact();
-        let longest = self.node.config().silence_max();
-        let others = seen.membership_config.membership().voter_ids().filter(|voter| *voter != seen.id);
-        others.filter(|voter| contact.is_silent(*voter, longest)).collect()
+        let timeout = self.node.config().silence_max();
+        let others = metrics.membership_config.membership().voter_ids().filter(|voter| *voter != metrics.id);
+        others.filter(|voter| contact.is_silent(*voter, timeout)).collect()
     }
 
     /// The followers that lack entries, with their last indexes, unless silence or a full disk explains that.
-    fn lagging(&self, seen: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = (u64, Option<u64>)> {
-        let full = self.node.peers().contact().full();
-        let matched = seen.replication.iter().flatten().map(|(node_id, last)| (*node_id, last.map(|it| it.index)));
+    fn lagging(&self, metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = (u64, Option<u64>)> {
+        let full = self.node.peers().contact().full_followers();
+        let matched = metrics.replication.iter().flatten().map(|(node_id, last)| (*node_id, last.map(|it| it.index)));
         matched.filter(move |(node_id, matched)| {
-            let is_explained = *node_id == seen.id || !self.is_reachable(*node_id) || full.contains_key(node_id);
-            *matched < seen.last_log_index && !is_explained
+            let is_explained = *node_id == metrics.id || !self.is_reachable(*node_id) || full.contains_key(node_id);
+            *matched < metrics.last_log_index && !is_explained
         })
     }
 
-    /// The voters that respond to this leader, but so late that its lease has ended: openraft accepts entries only
-    /// while a majority has responded to a request that is younger than the patience. Empty if the other voters are a
+    /// The voters that respond to this leader, but so late that its lease has ended. openraft accepts entries only
+    /// while a majority has responded to a request sent within the peer timeout. Empty if the other voters are a
     /// majority.
-    fn responding_late(&self, seen: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
-        let Some(heartbeats) = seen.heartbeat.as_ref().filter(|_| seen.state == ServerState::Leader) else {
+    fn responding_late(&self, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
+        let Some(heartbeats) = metrics.heartbeat.as_ref().filter(|_| metrics.state == ServerState::Leader) else {
             return BTreeSet::new();
         };
         let sent = |voter: &u64| heartbeats.get(voter).copied().flatten();
-        let is_late = |voter: &u64| sent(voter).is_none_or(|sent| sent.elapsed() >= self.node.config().patience());
-        let others = seen.membership_config.membership().voter_ids().filter(|voter| *voter != seen.id);
+        let is_late = |voter: &u64| sent(voter).is_none_or(|sent| sent.elapsed() >= self.node.config().peer_timeout());
+        let others = metrics.membership_config.membership().voter_ids().filter(|voter| *voter != metrics.id);
         let late: BTreeSet<u64> = others.filter(is_late).collect();
-        if is_majority_without(seen, &late) { BTreeSet::new() } else { &late - &self.silent_voters(seen) }
+        if is_majority_without(metrics, &late) { BTreeSet::new() } else { &late - &self.silent_voters(metrics) }
     }
 
     /// The members that take no entries of this leader: the `stuck` followers and all nodes with a stalled disk. Also
     /// the silent voters, if the majority is lost only with them.
-    fn taking_no_entries(&self, seen: &RaftMetrics<TypeConfig>, mut stuck: BTreeSet<u64>) -> BTreeSet<u64> {
+    fn taking_no_entries(&self, metrics: &RaftMetrics<TypeConfig>, mut stuck: BTreeSet<u64>) -> BTreeSet<u64> {
         // An idle leader has no entries that would show a stalled disk.
-        let stalled = self.node.peers().contact().reporting(|report| report.disk_stalled);
-        stuck.extend(stalled.into_iter().filter(|id| seen.membership_config.membership().get_node(id).is_some()));
+        let stalled = self.node.peers().contact().followers_reporting(|report| report.disk_stalled);
+        stuck.extend(stalled.into_iter().filter(|id| metrics.membership_config.membership().get_node(id).is_some()));
         if self.node.group.readiness.is_disk_stalled.load(Ordering::Relaxed) {
-            stuck.insert(seen.id);
+            stuck.insert(metrics.id);
         }
 
-        let with_silent = &stuck | &self.silent_voters(seen);
-        if stuck.is_empty() || is_majority_without(seen, &with_silent) { stuck } else { with_silent }
+        let with_silent = &stuck | &self.silent_voters(metrics);
+        if stuck.is_empty() || is_majority_without(metrics, &with_silent) { stuck } else { with_silent }
     }
 
     /// The entry with the newest committed membership, if `node_id` does not belong to this membership.
     pub(crate) fn membership_without(&self, node_id: u64) -> Option<LogId> {
-        let seen = self.node.server_metrics().borrow_watched();
-        let membership = &seen.committed_membership_config;
+        let metrics = self.node.server_metrics().borrow_watched();
+        let membership = &metrics.committed_membership_config;
         if membership.membership().get_node(&node_id).is_some() { None } else { *membership.log_id() }
     }
 }
 
 /// Adds the `full` disks to the other nodes, those with more room first, and returns the one that completes a majority.
 /// `None` if the majority needs none of them, or if all of them are not enough.
-fn fullest_needed(
+fn fullest_disk_in_majority(
     full: BTreeMap<u64, NoSpace>,
     is_majority_without: impl Fn(&BTreeSet<u64>) -> bool,
 ) -> Option<NoSpace> {
@@ -374,7 +378,7 @@ fn fullest_needed(
     }
 
     let mut disks = Vec::from_iter(full);
-    disks.sort_by_key(|(_, disk)| Reverse(Purpose::Freeing.room_bytes(disk.free_bytes, disk.reserve_bytes)));
+    disks.sort_by_key(|(_, disk)| Reverse(WritePurpose::Freeing.room_bytes(disk.free_bytes, disk.reserve_bytes)));
     for (node_id, disk) in disks {
         missing.remove(&node_id);
         if is_majority_without(&missing) {
@@ -384,8 +388,8 @@ fn fullest_needed(
     None
 }
 
-fn is_majority_without(seen: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) -> bool {
-    rules::is_majority_without(seen.membership_config.membership(), missing)
+fn is_majority_without(metrics: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) -> bool {
+    rules::is_majority_without(metrics.membership_config.membership(), missing)
 }
 
 /// Keeps up to date what [`Monitor::why_not_ready`] and the promotion of learners need. Runs until the node stops.
@@ -399,7 +403,7 @@ pub async fn run(node: Node) {
 
 async fn check_periodically(node: &Node) {
     let readiness = &node.group.readiness;
-    let mut stuck = Stuck::default();
+    let mut stuck = StuckFollowerDetector::default();
     let mut leaderless_since = None;
     loop {
         if node.membership().is_committed_member() {
@@ -409,41 +413,44 @@ async fn check_periodically(node: &Node) {
         let has_asked = ask_peers_if_leaderless(node).await;
         let why = node.monitor().why_not_replicating();
 
-        let leads = why.is_none() && node.leader_now() == Leading::ThisNode;
+        let leads = why.is_none() && node.known_leader() == KnownLeader::ThisNode;
         let applied_index = node.progress().now().last.map(|last| last.index);
         node.group.membership.catch_up.note(if leads { applied_index } else { None });
 
-        let is_leaderless = has_asked && matches!(why, Some(Unready::NoLeader | Unready::LeaderSilent { .. }));
+        let is_leaderless =
+            has_asked && matches!(why, Some(NotReadyReason::NoLeader | NotReadyReason::LeaderSilent { .. }));
         leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));
         let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());
         readiness.is_leader_silent.store(is_silent, Ordering::Relaxed);
 
         let is_ready = why.is_none();
-        let is_out = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
-        if is_ready || is_out {
+        let is_out_of_service = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();
+        if is_ready || is_out_of_service {
             readiness.has_caught_up.store(is_ready, Ordering::Relaxed);
         }
-        readiness.is_out_of_service.send_if_modified(|was_out| std::mem::replace(was_out, is_out) != is_out);
+        readiness
+            .is_out_of_service
+            .send_if_modified(|was_out| std::mem::replace(was_out, is_out_of_service) != is_out_of_service);
 
         // Together with the time that the responses take, this is less than `silence_max`.
-        let pause = if has_asked { node.config().patience() / 2 } else { node.config().heartbeat };
+        let pause = if has_asked { node.config().peer_timeout() / 2 } else { node.config().heartbeat };
         clock::sleep(pause).await;
     }
 }
 
 /// Updates what this node tells its followers while it leads.
-fn update_hints(node: &Node, stuck: &mut Stuck) {
+fn update_hints(node: &Node, stuck: &mut StuckFollowerDetector) {
     let monitor = node.monitor();
     let use_reserve = monitor.blocked_by_full_disks().is_some();
-    let metrics = node.raft().metrics();
-    let seen = metrics.borrow_watched();
-    let late = stuck.late(monitor.responding_late(&seen), node.config().patience());
-    let without_progress = stuck.update(monitor.lagging(&seen));
+    let metrics_watch = node.raft().metrics();
+    let metrics = metrics_watch.borrow_watched();
+    let late = stuck.update_late(monitor.responding_late(&metrics), node.config().peer_timeout());
+    let without_progress = stuck.update_lagging(monitor.lagging(&metrics));
 
-    let hints = if seen.state == ServerState::Leader {
+    let hints = if metrics.state == ServerState::Leader {
         LeaderHints {
-            stuck: monitor.taking_no_entries(&seen, &late | &without_progress),
-            missing: monitor.missing_voters(&seen),
+            stuck: monitor.taking_no_entries(&metrics, &late | &without_progress),
+            missing: monitor.missing_voters(&metrics),
             majority_ahead_ms: node.ahead_of_majority_ms().map(|ahead| -ahead),
             use_reserve,
         }
@@ -459,20 +466,22 @@ async fn ask_peers_if_leaderless(node: &Node) -> bool {
     let readiness = &node.group.readiness;
     let was_member = readiness.was_member.load(Ordering::Relaxed);
     let (term, newest) = {
-        let metrics = node.raft().metrics();
-        let seen = metrics.borrow_watched();
+        let metrics_watch = node.raft().metrics();
+        let metrics = metrics_watch.borrow_watched();
         // A leader sends requests only to members.
-        if seen.state == ServerState::Leader || node.peers().contact().leader(node.config().patience()).is_some() {
+        if metrics.state == ServerState::Leader
+            || node.peers().contact().recent_leader_request(node.config().peer_timeout()).is_some()
+        {
             readiness.is_removed.store(false, Ordering::Relaxed);
             return false;
         }
 
-        let newest = &seen.membership_config;
+        let newest = &metrics.membership_config;
         // No cluster has added this node yet.
-        if newest.membership().get_node(&seen.id).is_none() && !was_member {
+        if newest.membership().get_node(&metrics.id).is_none() && !was_member {
             return false;
         }
-        (seen.current_term, *newest.log_id())
+        (metrics.current_term, *newest.log_id())
     };
 
     let peers = node.known_addresses();
@@ -480,11 +489,11 @@ async fn ask_peers_if_leaderless(node: &Node) -> bool {
     let responses = futures_util::future::join_all(calls).await;
 
     for response in responses.into_iter().flatten() {
-        let excluded_at = response.without_caller.map(crate::peer::wire::from_log_id);
+        let excluded_at = response.without_caller.map(crate::peer::wire::decode_log_id);
         // A membership from before this node was added, or added again, proves nothing.
         let is_removed = was_member && excluded_at.is_some() && excluded_at >= newest;
         if is_removed && !readiness.is_removed.swap(true, Ordering::Relaxed) {
-            tracing::error!("{}", Unready::Removed { node_id: node.config().node_id });
+            tracing::error!("{}", NotReadyReason::Removed { node_id: node.config().node_id });
         }
     }
     true
@@ -514,8 +523,10 @@ mod tests {
         let full = BTreeMap::from(
             [(1, 10), (2, 30), (3, 20)].map(|(id, free_bytes)| (id, NoSpace { free_bytes, ..NoSpace::default() })),
         );
-        let needed = |spare| fullest_needed(full.clone(), |missing| missing.len() <= spare).map(|disk| disk.free_bytes);
+        let needed = |spare| {
+            fullest_disk_in_majority(full.clone(), |missing| missing.len() <= spare).map(|disk| disk.free_bytes)
+        };
         assert_eq!([3, 2, 1, 0].map(needed), [None, Some(30), Some(20), Some(10)]);
-        assert_eq!(fullest_needed(full, |_| false), None);
+        assert_eq!(fullest_disk_in_majority(full, |_| false), None);
     }
 }

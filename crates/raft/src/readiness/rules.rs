@@ -1,4 +1,5 @@
-//! The rules of readiness: a pure function of [`Facts`], without locks or clocks.
+//! Decides whether a node is ready for clients. The decision is a pure function of the [`ReadinessInputs`] that
+//! `mod.rs` collects, so it can be tested without locks or clocks.
 
 use crate::membership::VOTERS_MAX;
 use crate::types::Membership;
@@ -8,7 +9,7 @@ use std::time::Duration;
 
 /// Why clients cannot use a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unready {
+pub enum NotReadyReason {
     /// The cluster has removed the node.
     #[error(
         "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
@@ -24,9 +25,9 @@ pub enum Unready {
         if missing.len() == 1 { "is" } else { "are" }
     )]
     NoMajority { voters: usize, missing: Vec<String> },
-    /// The writer, a read or the probe of the disk has waited for the disk for longer than `longest`.
-    #[error("the disk has not finished a read or a write for more than {longest:?}")]
-    DiskStalled { longest: Duration },
+    /// The writer, a read or the probe of the disk has waited for the disk for longer than `timeout`.
+    #[error("the disk has not finished a read or a write for more than {timeout:?}")]
+    DiskStalled { timeout: Duration },
     /// A segment is still damaged after its repair, or its files do not open.
     #[error("the disk cannot read what this node has written")]
     DiskUnreadable,
@@ -44,8 +45,8 @@ pub enum Unready {
     #[error("the leader's entries do not reach {}: check the disks and the network", stuck.join(", "))]
     ReplicationStuck { stuck: Vec<String> },
     /// The node has reached a majority and heard no leader for longer than an election takes.
-    #[error("no leader has contacted this node for {longest:?}, although a majority of the voters is reachable")]
-    LeaderSilent { longest: Duration },
+    #[error("no leader has contacted this node for {timeout:?}, although a majority of the voters is reachable")]
+    LeaderSilent { timeout: Duration },
     #[error("no leader")]
     NoLeader,
     /// The node has not applied all entries that were committed before this term, or it follows the leader so late that
@@ -64,16 +65,22 @@ pub enum Unready {
     AwaitingFounders { missing: Vec<String> },
 }
 
-impl Unready {
+impl NotReadyReason {
     /// Whether the state probably lasts until a person acts. Otherwise it is over after an election or a start.
     pub fn is_lasting(&self) -> bool {
-        !matches!(self, Unready::NoLeader | Unready::Connecting | Unready::CatchingUp | Unready::NotVotingYet)
+        !matches!(
+            self,
+            NotReadyReason::NoLeader
+                | NotReadyReason::Connecting
+                | NotReadyReason::CatchingUp
+                | NotReadyReason::NotVotingYet
+        )
     }
 }
 
 /// This node's contact with a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leader {
+pub enum LeaderContact {
     ThisNode,
     /// The leader of the current term has sent a request recently.
     Heard,
@@ -81,7 +88,7 @@ pub enum Leader {
 }
 
 /// What a node knows at one moment. Collecting the facts of a ready node allocates nothing.
-pub struct Facts<'a> {
+pub struct ReadinessInputs<'a> {
     pub node_id: u64,
     pub node_name: &'a str,
     pub has_stopped: bool,
@@ -97,7 +104,7 @@ pub struct Facts<'a> {
     /// This node has refused a leader's entries, and they would still not fit.
     pub is_disk_full: bool,
 
-    pub leader: Leader,
+    pub leader: LeaderContact,
     /// This node's calls do not reach the newest leader.
     pub is_leader_unreachable: bool,
     /// Another node has responded to a call of this process.
@@ -117,65 +124,65 @@ pub struct Facts<'a> {
 
 /// Why the node is not ready; `None` if it is. If there are several reasons, returns the most likely cause of the
 /// others. Does not cover the wait for the founders.
-pub fn decide(facts: &Facts) -> Option<Unready> {
+pub fn decide(inputs: &ReadinessInputs) -> Option<NotReadyReason> {
     // After a stop, the other facts keep their last values.
-    if facts.has_stopped {
-        return Some(Unready::NoLeader);
+    if inputs.has_stopped {
+        return Some(NotReadyReason::NoLeader);
     }
-    if facts.is_removed && facts.leader == Leader::NotHeard {
-        return Some(Unready::Removed { node_id: facts.node_id });
-    }
-
-    if let Some(longest) = facts.disk_stalled_for {
-        return Some(Unready::DiskStalled { longest });
-    }
-    if facts.is_disk_unreadable {
-        return Some(Unready::DiskUnreadable);
-    }
-    if facts.is_disk_full && facts.leader != Leader::ThisNode {
-        return Some(Unready::DiskFull);
+    if inputs.is_removed && inputs.leader == LeaderContact::NotHeard {
+        return Some(NotReadyReason::Removed { node_id: inputs.node_id });
     }
 
-    if !facts.missing.is_empty() {
-        let voters = facts.membership.voter_ids().count();
-        return Some(Unready::NoMajority { voters, missing: names(facts.membership, &facts.missing) });
+    if let Some(timeout) = inputs.disk_stalled_for {
+        return Some(NotReadyReason::DiskStalled { timeout });
     }
-    if facts.stuck.contains(&facts.node_id) || !is_majority_without(facts.membership, &facts.stuck) {
-        return Some(Unready::ReplicationStuck { stuck: names(facts.membership, &facts.stuck) });
+    if inputs.is_disk_unreadable {
+        return Some(NotReadyReason::DiskUnreadable);
+    }
+    if inputs.is_disk_full && inputs.leader != LeaderContact::ThisNode {
+        return Some(NotReadyReason::DiskFull);
     }
 
-    if facts.leader == Leader::NotHeard {
-        return Some(match facts.leader_silent_for {
-            Some(longest) => Unready::LeaderSilent { longest },
-            None => Unready::NoLeader,
+    if !inputs.missing.is_empty() {
+        let voters = inputs.membership.voter_ids().count();
+        return Some(NotReadyReason::NoMajority { voters, missing: names(inputs.membership, &inputs.missing) });
+    }
+    if inputs.stuck.contains(&inputs.node_id) || !is_majority_without(inputs.membership, &inputs.stuck) {
+        return Some(NotReadyReason::ReplicationStuck { stuck: names(inputs.membership, &inputs.stuck) });
+    }
+
+    if inputs.leader == LeaderContact::NotHeard {
+        return Some(match inputs.leader_silent_for {
+            Some(timeout) => NotReadyReason::LeaderSilent { timeout },
+            None => NotReadyReason::NoLeader,
         });
     }
 
-    let follows = facts.leader == Leader::Heard;
-    if follows && facts.is_leader_unreachable {
-        return Some(Unready::LeaderUnreachable);
+    let follows = inputs.leader == LeaderContact::Heard;
+    if follows && inputs.is_leader_unreachable {
+        return Some(NotReadyReason::LeaderUnreachable);
     }
 
-    let has_applied_this_term = facts.applied.is_some_and(|last| last.term == facts.term);
-    if !has_applied_this_term || (follows && facts.is_behind) {
-        return Some(Unready::CatchingUp);
+    let has_applied_this_term = inputs.applied.is_some_and(|last| last.term == inputs.term);
+    if !has_applied_this_term || (follows && inputs.is_behind) {
+        return Some(NotReadyReason::CatchingUp);
     }
-    if follows && !facts.has_reached_a_peer {
-        return Some(Unready::Connecting);
+    if follows && !inputs.has_reached_a_peer {
+        return Some(NotReadyReason::Connecting);
     }
-    awaits_promotion(facts).then_some(Unready::NotVotingYet)
+    awaits_promotion(inputs).then_some(NotReadyReason::NotVotingYet)
 }
 
 /// Whether this node does not vote, although the cluster has room for a voter, or a voter has this node's name.
-fn awaits_promotion(facts: &Facts) -> bool {
-    let membership = facts.committed_membership;
+fn awaits_promotion(inputs: &ReadinessInputs) -> bool {
+    let membership = inputs.committed_membership;
     // A change that is half done still needs a majority of the old voters.
     let Some(old_voters) = membership.get_joint_config().first() else { return false };
-    if old_voters.contains(&facts.node_id) {
+    if old_voters.contains(&inputs.node_id) {
         return false;
     }
 
-    let has_this_name = |voter: &u64| membership.get_node(voter).is_some_and(|peer| peer.name == facts.node_name);
+    let has_this_name = |voter: &u64| membership.get_node(voter).is_some_and(|peer| peer.name == inputs.node_name);
     old_voters.len() < VOTERS_MAX || old_voters.iter().any(has_this_name)
 }
 
@@ -196,8 +203,8 @@ pub fn is_majority_without(membership: &Membership, missing: &BTreeSet<u64>) -> 
 
 #[cfg(test)]
 mod tests {
-    use super::Leader::{NotHeard, ThisNode};
-    use super::Unready::*;
+    use super::LeaderContact::{NotHeard, ThisNode};
+    use super::NotReadyReason::*;
     use super::*;
     use crate::types::Peer;
     use std::collections::BTreeMap;
@@ -211,8 +218,8 @@ mod tests {
     }
 
     /// Node 1 follows a leader, and has no fault.
-    fn healthy(membership: &Membership) -> Facts<'_> {
-        Facts {
+    fn healthy(membership: &Membership) -> ReadinessInputs<'_> {
+        ReadinessInputs {
             node_id: 1,
             node_name: "n1",
             has_stopped: false,
@@ -222,7 +229,7 @@ mod tests {
             disk_stalled_for: None,
             is_disk_unreadable: false,
             is_disk_full: false,
-            leader: Leader::Heard,
+            leader: LeaderContact::Heard,
             is_leader_unreachable: false,
             leader_silent_for: None,
             missing: Vec::new(),
@@ -236,34 +243,34 @@ mod tests {
 
     const LONGEST: Duration = Duration::from_secs(3);
 
-    fn stuck(names: &[&str]) -> Unready {
+    fn stuck(names: &[&str]) -> NotReadyReason {
         ReplicationStuck { stuck: names.iter().map(ToString::to_string).collect() }
     }
 
     #[test]
     fn each_fault_hides_the_less_basic_ones() {
-        type Fault = fn(&mut Facts);
-        let faults: [(Fault, Unready); 13] = [
+        type Fault = fn(&mut ReadinessInputs);
+        let faults: [(Fault, NotReadyReason); 13] = [
             (|it| it.node_id = 4, NotVotingYet),
             (|it| it.has_reached_a_peer = false, Connecting),
             (|it| it.is_behind = true, CatchingUp),
             (|it| it.is_leader_unreachable = true, LeaderUnreachable),
             (|it| it.leader = NotHeard, NoLeader),
-            (|it| it.leader_silent_for = Some(LONGEST), LeaderSilent { longest: LONGEST }),
+            (|it| it.leader_silent_for = Some(LONGEST), LeaderSilent { timeout: LONGEST }),
             (|it| it.stuck = [2, 3].into(), stuck(&["n2", "n3"])),
             (|it| it.missing = vec![1, 2], NoMajority { voters: 3, missing: vec!["n1".into(), "n2".into()] }),
             (|it| it.is_disk_full = true, DiskFull),
             (|it| it.is_disk_unreadable = true, DiskUnreadable),
-            (|it| it.disk_stalled_for = Some(LONGEST), DiskStalled { longest: LONGEST }),
+            (|it| it.disk_stalled_for = Some(LONGEST), DiskStalled { timeout: LONGEST }),
             (|it| it.is_removed = true, Removed { node_id: 4 }),
             (|it| it.has_stopped = true, NoLeader),
         ];
 
         let three = membership([1..=3]);
-        let mut facts = healthy(&three);
+        let mut inputs = healthy(&three);
         for (add_fault, expected) in faults {
-            add_fault(&mut facts);
-            assert_eq!(decide(&facts), Some(expected));
+            add_fault(&mut inputs);
+            assert_eq!(decide(&inputs), Some(expected));
         }
     }
 
@@ -274,29 +281,33 @@ mod tests {
         let promoting = membership([2..=3, 1..=3]);
         let complete = membership([2..=VOTERS_MAX as u64 + 1]);
         let follower = || healthy(&three);
-        let leader = || Facts { leader: ThisNode, ..follower() };
+        let leader = || ReadinessInputs { leader: ThisNode, ..follower() };
 
         let cases = [
             ("a follower", follower(), None),
             ("a leader", leader(), None),
-            ("added again", Facts { is_removed: true, ..follower() }, None),
-            ("the silence has ended", Facts { leader_silent_for: Some(LONGEST), ..follower() }, None),
-            ("a full follower", Facts { is_disk_full: true, ..follower() }, Some(DiskFull)),
-            ("a full leader", Facts { is_disk_full: true, ..leader() }, None),
-            ("lagged before it led", Facts { is_behind: true, ..leader() }, None),
-            ("cut off before it led", Facts { is_leader_unreachable: true, ..leader() }, None),
-            ("a new term", Facts { term: 8, ..leader() }, Some(CatchingUp)),
-            ("nothing applied", Facts { applied: None, ..follower() }, Some(CatchingUp)),
-            ("this node is stuck", Facts { stuck: [1].into(), ..follower() }, Some(stuck(&["n1"]))),
-            ("a minority is stuck", Facts { stuck: [2].into(), ..follower() }, None),
-            ("no new majority", Facts { stuck: [2].into(), ..healthy(&shrinking) }, Some(stuck(&["n2"]))),
-            ("no name", Facts { stuck: [1, 255].into(), ..follower() }, Some(stuck(&["n1", "00000000000000ff"]))),
-            ("half promoted", Facts { committed_membership: &promoting, ..follower() }, Some(NotVotingYet)),
+            ("added again", ReadinessInputs { is_removed: true, ..follower() }, None),
+            ("the silence has ended", ReadinessInputs { leader_silent_for: Some(LONGEST), ..follower() }, None),
+            ("a full follower", ReadinessInputs { is_disk_full: true, ..follower() }, Some(DiskFull)),
+            ("a full leader", ReadinessInputs { is_disk_full: true, ..leader() }, None),
+            ("lagged before it led", ReadinessInputs { is_behind: true, ..leader() }, None),
+            ("cut off before it led", ReadinessInputs { is_leader_unreachable: true, ..leader() }, None),
+            ("a new term", ReadinessInputs { term: 8, ..leader() }, Some(CatchingUp)),
+            ("nothing applied", ReadinessInputs { applied: None, ..follower() }, Some(CatchingUp)),
+            ("this node is stuck", ReadinessInputs { stuck: [1].into(), ..follower() }, Some(stuck(&["n1"]))),
+            ("a minority is stuck", ReadinessInputs { stuck: [2].into(), ..follower() }, None),
+            ("no new majority", ReadinessInputs { stuck: [2].into(), ..healthy(&shrinking) }, Some(stuck(&["n2"]))),
+            (
+                "no name",
+                ReadinessInputs { stuck: [1, 255].into(), ..follower() },
+                Some(stuck(&["n1", "00000000000000ff"])),
+            ),
+            ("half promoted", ReadinessInputs { committed_membership: &promoting, ..follower() }, Some(NotVotingYet)),
             ("a spare learner", healthy(&complete), None),
-            ("replaces a voter", Facts { node_name: "n2", ..healthy(&complete) }, Some(NotVotingYet)),
+            ("replaces a voter", ReadinessInputs { node_name: "n2", ..healthy(&complete) }, Some(NotVotingYet)),
         ];
-        for (case, facts, expected) in cases {
-            assert_eq!(decide(&facts), expected, "{case}");
+        for (case, inputs, expected) in cases {
+            assert_eq!(decide(&inputs), expected, "{case}");
         }
     }
 }

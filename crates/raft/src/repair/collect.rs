@@ -1,7 +1,7 @@
 //! Part of the start-up repair: asks peers for the missing entries and checks their responses.
 
-use super::context::{Repairing, StartContext};
-use super::fetch::Round;
+use super::context::{StartContext, StartupRepairStatus};
+use super::fetch::FetchRound;
 use crate::peer::addresses::peer_addresses;
 use crate::peer::{EntryQuery, Peers, take_entries};
 use seedlog_api::raft_v1 as v1;
@@ -15,21 +15,23 @@ use std::time::Duration;
 
 /// The progress of a repair.
 #[derive(Default)]
-pub(super) struct Repair {
+pub(super) struct RepairProgress {
     pub plan: RepairPlan,
     /// How many bytes of payload one round fetches.
     pub round_bytes: usize,
     /// The damage before the last round.
-    pub before: Option<DamageReport>,
+    pub previous_report: Option<DamageReport>,
+    /// The number of entries fetched so far.
     pub fetched: usize,
     /// The value of `fetched` before the last round.
     pub fetched_before: usize,
-    /// Counts refusals, so that the next question goes to another peer.
-    pub turn: usize,
+    /// Selects the peer to ask. It advances whenever a peer cannot help.
+    pub peer_cursor: usize,
     /// How often in a row the survey found nothing to repair, although the log did not open.
-    pub found_nothing: u32,
+    pub empty_surveys: u32,
 }
 
+/// How a peer's response resolves a gap in the log.
 enum Remedy {
     Entries(Vec<Entry>),
     /// The entries of this log from this index on were never committed. The peer has committed entries in their place.
@@ -38,20 +40,20 @@ enum Remedy {
     Trimmed(Box<Checkpoint>),
 }
 
-/// One survey of the damage, and what is needed to ask the peers.
-pub(super) struct Collect<'a> {
+/// Fetches the entries that one damage report lists as missing.
+pub(super) struct EntryCollector<'a> {
     pub peers: &'a Peers,
     pub context: &'a StartContext,
     pub me: Identity,
     /// The pause before the same peer is asked again.
-    pub pause: Duration,
+    pub retry_delay: Duration,
     pub report: &'a DamageReport,
     pub source: Arc<EntrySource>,
 }
 
-impl Collect<'_> {
+impl EntryCollector<'_> {
     /// Puts copies of the missing entries into the repair plan, or the fact that this log does not need them.
-    pub async fn missing(&self, repair: &mut Repair) {
+    pub async fn fetch_missing(&self, repair: &mut RepairProgress) {
         let is_missing = |index: &u64| self.report.missing.iter().any(|gap| (gap.from..gap.to).contains(index));
         repair.plan.copies.retain(|index, _| is_missing(index));
         let mut bytes = 0;
@@ -76,7 +78,7 @@ impl Collect<'_> {
 
                 let committed = self.report.committed >= Some(gap.to - 1);
                 let query =
-                    EntryQuery { entries: from..gap.to, before, then: gap.then, committed, checkpoint_position: 0 };
+                    EntryQuery { entries: from..gap.to, before, then: gap.anchor, committed, checkpoint_position: 0 };
                 match self.ask_peers(&query, repair).await {
                     Remedy::Entries(entries) => {
                         repair.fetched += entries.len();
@@ -100,23 +102,23 @@ impl Collect<'_> {
     }
 
     /// Asks one peer after another, repeatedly, until a response helps.
-    async fn ask_peers(&self, query: &EntryQuery, repair: &mut Repair) -> Remedy {
+    async fn ask_peers(&self, query: &EntryQuery, repair: &mut RepairProgress) -> Remedy {
         let Range { start, end } = query.entries;
         let lacks = format!("this node is repairing its log, which lacks entries {start}..{end}");
         self.report_progress(lacks.clone());
         loop {
             // The known peers may have changed since the last round.
             let addresses = peer_addresses(&self.context.addresses, &self.report.membership, self.me.node_id);
-            let mut round = Round::new(self.peers, &addresses, query, &mut repair.turn);
+            let mut round = FetchRound::new(self.peers, &addresses, query, &mut repair.peer_cursor);
             while let Some(response) = round.next_response().await {
                 match self.check_response(&round, response, query).await {
                     Ok(remedy) => return remedy,
-                    Err(why) => round.refuse(&why),
+                    Err(why) => round.skip_peer(&why),
                 }
             }
             let refusals = round.refusals();
             self.report_progress(format!("{lacks}{refusals}"));
-            clock::sleep(self.pause).await;
+            clock::sleep(self.retry_delay).await;
         }
     }
 
@@ -124,7 +126,7 @@ impl Collect<'_> {
     /// Why the response does not help.
     async fn check_response(
         &self,
-        round: &Round<'_>,
+        round: &FetchRound<'_>,
         response: v1::EntriesResponse,
         query: &EntryQuery,
     ) -> Result<Remedy, String> {
@@ -163,13 +165,13 @@ impl Collect<'_> {
         }
     }
 
-    fn report_progress(&self, about: String) {
+    fn report_progress(&self, description: String) {
         let StartContext { repairing, counters, .. } = self.context;
-        if repairing.borrow().as_ref().is_none_or(|repairing| repairing.about != about) {
-            tracing::info!("{about}");
+        if repairing.borrow().as_ref().is_none_or(|repairing| repairing.description != description) {
+            tracing::info!("{description}");
         }
         let me = self.me;
         let source = self.source.clone();
-        repairing.send(Some(Repairing { about, me, source, counters: counters.clone() }));
+        repairing.send(Some(StartupRepairStatus { description, me, source, counters: counters.clone() }));
     }
 }

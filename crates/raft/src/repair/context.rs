@@ -6,7 +6,7 @@ use seedlog_log::{EntrySource, Identity};
 use seedlog_runtime::watch;
 use std::sync::Arc;
 
-/// What a starting node shares with its surroundings.
+/// The state that a starting node shares with gossip and the listeners, which already run while the log is repaired.
 #[derive(Clone, Default)]
 pub struct StartContext {
     /// The addresses of the peers. Gossip updates them.
@@ -16,16 +16,16 @@ pub struct StartContext {
     /// Whether the node has ever been a member of its cluster.
     pub was_member: bool,
     /// The state of the start-up repair; `None` if there is none.
-    pub repairing: watch::Sender<Option<Repairing>>,
+    pub repairing: watch::Sender<Option<StartupRepairStatus>>,
     /// The counters, for the whole life of the node.
     pub counters: RepairCounters,
 }
 
 /// The state of a start-up repair.
 #[derive(Clone)]
-pub struct Repairing {
-    /// For people: which entries are missing, and what the peers responded.
-    pub about: String,
+pub struct StartupRepairStatus {
+    /// A message for operators that says which entries are missing and what the peers responded.
+    pub description: String,
     pub(crate) me: Identity,
     pub(crate) source: Arc<EntrySource>,
     pub(crate) counters: RepairCounters,

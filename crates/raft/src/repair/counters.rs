@@ -2,7 +2,7 @@
 //!
 //! The counters exist before the [`Node`](crate::Node), because the start-up repair counts, too.
 
-use seedlog_log::Scrubbed;
+use seedlog_log::ScrubOutcome;
 use seedlog_runtime::{Mutex, clock};
 use std::sync::{Arc, MutexGuard};
 
@@ -41,12 +41,12 @@ impl RepairCounters {
     }
 
     /// Counts one step of a scrub.
-    pub(crate) fn scrubbed(&self, step: &Scrubbed) {
+    pub(crate) fn record_scrub_step(&self, step: &ScrubOutcome) {
         let mut counts = self.lock();
         match step {
-            Scrubbed::Sound { bytes } => counts.scrubbed_bytes += bytes,
-            Scrubbed::Unsound { .. } => counts.scrub_damaged_segments += 1,
-            Scrubbed::End => {
+            ScrubOutcome::Sound { bytes } => counts.scrubbed_bytes += bytes,
+            ScrubOutcome::Unsound { .. } => counts.scrub_damaged_segments += 1,
+            ScrubOutcome::End => {
                 counts.scrub_ended_ms = Some(clock::wall_ms());
                 counts.scrub_passes += 1;
             }

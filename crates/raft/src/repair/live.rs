@@ -8,14 +8,14 @@
 //!
 //! A read of a damaged entry waits meanwhile.
 
-use super::fetch::Round;
+use super::fetch::FetchRound;
 use super::queue::{RepairQueue, RepairRequest, RepairStatus};
 use crate::peer::addresses::{Addresses, peer_addresses};
 use crate::peer::{EntryQuery, Peers, take_entries};
-use crate::stop::Stop;
+use crate::stop::StopSignal;
 use crate::storage::shared::{SharedLog, SharedState};
-use crate::storage::writer::{Queue, Request};
-use seedlog_log::{DamagedSegment, Examined, OpenError, RepairedSegment, SegmentRepairer};
+use crate::storage::writer::{WriterQueue, WriterRequest};
+use seedlog_log::{DamagedSegment, OpenError, RepairedSegment, SegmentCondition, SegmentRepairer};
 use seedlog_runtime::{blocking, clock, select};
 use seedlog_state::entry::Entry;
 use std::collections::BTreeMap;
@@ -27,28 +27,28 @@ use tokio::sync::{mpsc, oneshot};
 
 /// If the peers have trimmed the missing entries, this node will usually trim them soon, too. After this time without a
 /// trim, the node stops, because its next start can do without the entries.
-const TRIMMED_MAX: Duration = Duration::from_secs(5);
+const TRIM_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The pause between the repairs of a segment that the disk cannot read after its repair. Each one may fetch all
 /// entries.
 const UNREADABLE_PAUSE: Duration = Duration::from_secs(10);
 
 /// What the live repair needs.
-pub struct Parts {
+pub struct LiveRepairContext {
     pub repairer: SegmentRepairer,
-    pub queue: Queue,
+    pub queue: WriterQueue,
     pub shared: Arc<SharedLog>,
     pub peers: Peers,
     pub addresses: Addresses,
     pub node_id: u64,
     /// The pause before the same peer is asked again.
-    pub pause: Duration,
-    pub stop: Stop,
+    pub retry_delay: Duration,
+    pub stop: StopSignal,
 }
 
 /// The task that repairs segments, one at a time.
 pub struct RepairWorker {
-    parts: Parts,
+    context: LiveRepairContext,
     requests: mpsc::UnboundedReceiver<RepairRequest>,
     status: Arc<RepairStatus>,
     /// The first index of the segment from which the next start checks the log, as noted on the disk.
@@ -62,27 +62,27 @@ pub struct RepairWorker {
 
 /// The repair of one reported entry.
 #[derive(Default)]
-struct Job {
+struct RepairJob {
     index: u64,
     /// The entries of the damaged segment, once they are known. Their reports join this job.
     segment: Range<u64>,
-    turn: usize,
+    peer_cursor: usize,
     /// Since when peers report that they have trimmed the entries.
     trimmed_since: Option<clock::Instant>,
     /// How many attempts in a row could not open the segment's files.
-    unopened: u32,
+    open_failures: u32,
     /// How many repairs have left the segment damaged, and when the last one ended.
-    in_vain: u32,
+    ineffective_repairs: u32,
     repaired_at: Option<clock::Instant>,
     waiters: Vec<oneshot::Sender<Result<(), String>>>,
     last_message: String,
 }
 
-impl Job {
+impl RepairJob {
     /// Damage may hit a repaired segment once by chance. If it does so twice, or if the files keep failing to
     /// open, the disk is faulty.
     fn is_unreadable(&self) -> bool {
-        self.in_vain >= 2 || self.unopened >= 10
+        self.ineffective_repairs >= 2 || self.open_failures >= 10
     }
 
     /// The worker still examines the segment during a pause: the disk may work again, and reads wait for this job.
@@ -91,20 +91,20 @@ impl Job {
     }
 }
 
-enum Attempt {
+enum AttemptOutcome {
     Repaired,
     /// The worker tries again later. The text is for the log.
     Retry(String),
     Failed(String),
 }
 
-pub fn repair_queue(parts: Parts) -> (RepairQueue, RepairWorker) {
+pub fn repair_queue(context: LiveRepairContext) -> (RepairQueue, RepairWorker) {
     let (requests, receiver) = mpsc::unbounded_channel();
     let status = Arc::<RepairStatus>::default();
     (
         RepairQueue { requests, status: status.clone() },
         RepairWorker {
-            parts,
+            context,
             requests: receiver,
             status,
             noted_from: None,
@@ -117,7 +117,7 @@ pub fn repair_queue(parts: Parts) -> (RepairQueue, RepairWorker) {
 impl RepairWorker {
     /// Repairs segments until all senders of the queue are gone. `state` contains the membership.
     pub async fn run(mut self, state: SharedState) {
-        let mut jobs: Vec<Job> = Vec::new();
+        let mut jobs: Vec<RepairJob> = Vec::new();
         loop {
             if jobs.is_empty() {
                 let Some(request) = self.requests.recv().await else { return };
@@ -129,9 +129,9 @@ impl RepairWorker {
             }
             for mut job in std::mem::take(&mut jobs) {
                 let result = match self.attempt(&mut job, &state).await {
-                    Attempt::Repaired => Ok(()),
-                    Attempt::Failed(why) => Err(why),
-                    Attempt::Retry(why) => {
+                    AttemptOutcome::Repaired => Ok(()),
+                    AttemptOutcome::Failed(why) => Err(why),
+                    AttemptOutcome::Retry(why) => {
                         if job.last_message != why {
                             tracing::warn!("{why}");
                             job.last_message = why;
@@ -148,7 +148,7 @@ impl RepairWorker {
             }
 
             let damaged = !jobs.is_empty();
-            self.status.is_unreadable.store(jobs.iter().any(Job::is_unreadable), Ordering::Relaxed);
+            self.status.is_unreadable.store(jobs.iter().any(RepairJob::is_unreadable), Ordering::Relaxed);
             if !damaged {
                 self.copies.clear();
                 self.clear_damage_note().await;
@@ -161,66 +161,76 @@ impl RepairWorker {
             });
             if damaged {
                 select! {
-                    () = clock::sleep(self.parts.pause) => {}
+                    () = clock::sleep(self.context.retry_delay) => {}
                     added = next_job(&mut self.requests, &mut jobs) => if added.is_none() { return },
                 }
             }
         }
     }
 
-    async fn attempt(&mut self, job: &mut Job, state: &SharedState) -> Attempt {
-        let repairer = self.parts.repairer.clone();
+    /// Examines the segment of the job's entry, and makes one attempt to repair it.
+    async fn attempt(&mut self, job: &mut RepairJob, state: &SharedState) -> AttemptOutcome {
+        let repairer = self.context.repairer.clone();
         let index = job.index;
         let examined = blocking(move || repairer.examine(index)).await;
         // A single node stays ready, because its clients have no other node for their writes.
-        job.unopened =
-            if examined.is_err() && !self.peers_in(state).is_empty() { job.unopened.saturating_add(1) } else { 0 };
+        job.open_failures =
+            if examined.is_err() && !self.peers_in(state).is_empty() { job.open_failures.saturating_add(1) } else { 0 };
         match examined {
-            Ok(Examined::Gone) => Attempt::Repaired,
-            Ok(Examined::Open) => match self.parts.queue.ask(|done| Request::Close { index, done }).await {
-                // Only a closed segment can be examined.
-                Ok(()) => Attempt::Retry(format!("the segment of entry {index} is damaged; closed it for the repair")),
-                Err(error) => Attempt::Failed(error.to_string()),
-            },
+            Ok(SegmentCondition::Gone) => AttemptOutcome::Repaired,
+            Ok(SegmentCondition::Open) => {
+                match self.context.queue.ask(|done| WriterRequest::Close { index, done }).await {
+                    // Only a closed segment can be examined.
+                    Ok(()) => AttemptOutcome::Retry(format!(
+                        "the segment of entry {index} is damaged; closed it for the repair"
+                    )),
+                    Err(error) => AttemptOutcome::Failed(error.to_string()),
+                }
+            }
             // A read failed once, or the reader has an old file open. The writer opens the files again.
-            Ok(Examined::Sound(same)) => self.adopt(same).await,
-            Ok(Examined::Damaged(_)) if job.is_paused() => Attempt::Retry(job.last_message.clone()),
-            Ok(Examined::Damaged(damaged)) => {
+            Ok(SegmentCondition::Sound(same)) => self.adopt(same).await,
+            Ok(SegmentCondition::Damaged(_)) if job.is_paused() => AttemptOutcome::Retry(job.last_message.clone()),
+            Ok(SegmentCondition::Damaged(damaged)) => {
                 let end = damaged.end();
                 if index < end {
                     job.segment = damaged.first_index()..end;
                 }
                 match self.repair(damaged, job, state).await {
-                    Attempt::Repaired if end <= index => Attempt::Retry(format!(
+                    AttemptOutcome::Repaired if end <= index => AttemptOutcome::Retry(format!(
                         "repaired the segment before entry {end} first, to compute the state after it"
                     )),
-                    Attempt::Repaired => self.read_back(job).await,
+                    AttemptOutcome::Repaired => self.read_back(job).await,
                     attempt => attempt,
                 }
             }
-            Err(error) => Attempt::Retry(format!("cannot read a damaged segment: {error}")),
+            Err(error) => AttemptOutcome::Retry(format!("cannot read a damaged segment: {error}")),
         }
     }
 
     /// A repair counts only if the disk can read the new segment.
-    async fn read_back(&self, job: &mut Job) -> Attempt {
-        let repairer = self.parts.repairer.clone();
+    async fn read_back(&self, job: &mut RepairJob) -> AttemptOutcome {
+        let repairer = self.context.repairer.clone();
         let index = job.index;
-        if !blocking(move || matches!(repairer.examine(index), Ok(Examined::Damaged(_)))).await {
-            return Attempt::Repaired;
+        if !blocking(move || matches!(repairer.examine(index), Ok(SegmentCondition::Damaged(_)))).await {
+            return AttemptOutcome::Repaired;
         }
-        job.in_vain += 1;
+        job.ineffective_repairs += 1;
         job.repaired_at = Some(clock::now());
-        Attempt::Retry(format!("the disk cannot read the segment of entry {index} after its repair"))
+        AttemptOutcome::Retry(format!("the disk cannot read the segment of entry {index} after its repair"))
     }
 
-    async fn repair(&mut self, segment: Box<DamagedSegment>, job: &mut Job, state: &SharedState) -> Attempt {
+    async fn repair(
+        &mut self,
+        segment: Box<DamagedSegment>,
+        job: &mut RepairJob,
+        state: &SharedState,
+    ) -> AttemptOutcome {
         let damaged = format!("{} is damaged", segment.store().display());
         let last = segment.end() - 1;
-        let committed = self.parts.shared.committed().map(|committed| committed.index);
+        let committed = self.context.shared.committed().map(|committed| committed.index);
         if committed < Some(last) {
             // Raft may still remove uncommitted entries.
-            return Attempt::Retry(format!("{damaged}, and its last entry, {last}, is not committed yet"));
+            return AttemptOutcome::Retry(format!("{damaged}, and its last entry, {last}, is not committed yet"));
         }
         match self.fetch_missing(&segment, &damaged, job, state).await {
             Ok(()) => self.replace(segment, &damaged, job).await,
@@ -236,9 +246,9 @@ impl RepairWorker {
         &mut self,
         segment: &DamagedSegment,
         damaged: &str,
-        job: &mut Job,
+        job: &mut RepairJob,
         state: &SharedState,
-    ) -> Result<(), Attempt> {
+    ) -> Result<(), AttemptOutcome> {
         let addresses = self.peers_in(state);
         let missing = segment.missing();
         let is_missing = |index: &u64| missing.iter().any(|gap| (gap.from..gap.to).contains(index));
@@ -256,12 +266,12 @@ impl RepairWorker {
                 let query = EntryQuery {
                     entries: from..gap.to,
                     before,
-                    then: gap.then,
+                    then: gap.anchor,
                     committed: true,
                     checkpoint_position: 0,
                 };
 
-                let about = format!("{damaged} and lacks entries {from}..{}", gap.to);
+                let description = format!("{damaged} and lacks entries {from}..{}", gap.to);
                 if !addresses.is_empty() {
                     self.note_damage(segment.first_index()).await;
                 }
@@ -269,17 +279,17 @@ impl RepairWorker {
                     Ok(entries) => self.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry))),
                     Err(_) if addresses.is_empty() => {
                         self.count_abandoned();
-                        return Err(Attempt::Failed(format!("{about}; this node knows no peer")));
+                        return Err(AttemptOutcome::Failed(format!("{description}; this node knows no peer")));
                     }
-                    Err(refusals) if job.trimmed_since.is_some_and(|since| since.elapsed() > TRIMMED_MAX) => {
+                    Err(refusals) if job.trimmed_since.is_some_and(|since| since.elapsed() > TRIM_WAIT_MAX) => {
                         self.needs_restart = true;
                         self.count_abandoned();
-                        let why = format!("{about}{refusals}; the next start can do without these entries");
+                        let why = format!("{description}{refusals}; the next start can do without these entries");
                         // If this node was the leader, it has had enough time to transfer its leadership.
-                        self.parts.stop.fail(&why);
-                        return Err(Attempt::Failed(why));
+                        self.context.stop.fail(&why);
+                        return Err(AttemptOutcome::Failed(why));
                     }
-                    Err(refusals) => return Err(Attempt::Retry(format!("{about}{refusals}"))),
+                    Err(refusals) => return Err(AttemptOutcome::Retry(format!("{description}{refusals}"))),
                 }
             }
         }
@@ -287,7 +297,7 @@ impl RepairWorker {
     }
 
     /// Writes a new segment from the sound entries and the copies, and puts it in place of the damaged one.
-    async fn replace(&mut self, segment: Box<DamagedSegment>, damaged: &str, job: &mut Job) -> Attempt {
+    async fn replace(&mut self, segment: Box<DamagedSegment>, damaged: &str, job: &mut RepairJob) -> AttemptOutcome {
         let store = segment.store();
         let copies = std::mem::take(&mut self.copies);
         let entries = copies.len() as u64;
@@ -295,7 +305,7 @@ impl RepairWorker {
         match repaired {
             Ok(repaired) => {
                 let adopted = self.adopt(repaired).await;
-                if matches!(adopted, Attempt::Repaired) {
+                if matches!(adopted, AttemptOutcome::Repaired) {
                     tracing::info!(store = %store.display(), entries, "repaired a damaged segment");
                     self.status.repaired.send_modify(|repaired| {
                         repaired.segments += 1;
@@ -306,19 +316,19 @@ impl RepairWorker {
             }
             Err(bad @ OpenError::BadCopy { .. }) => {
                 tracing::error!(%bad, "a peer sent entries that do not match this log");
-                job.turn += 1;
-                Attempt::Retry(format!("{damaged}: {bad}"))
+                job.peer_cursor += 1;
+                AttemptOutcome::Retry(format!("{damaged}: {bad}"))
             }
             Err(error) => {
                 self.copies = copies;
-                Attempt::Retry(format!("{damaged}, and the repaired copy cannot be written: {error}"))
+                AttemptOutcome::Retry(format!("{damaged}, and the repaired copy cannot be written: {error}"))
             }
         }
     }
 
     fn peers_in(&self, state: &SharedState) -> BTreeMap<u64, String> {
         let membership = state.lock().membership.clone();
-        peer_addresses(&self.parts.addresses, &membership, self.parts.node_id)
+        peer_addresses(&self.context.addresses, &membership, self.context.node_id)
     }
 
     fn count_abandoned(&self) {
@@ -332,7 +342,7 @@ impl RepairWorker {
             return;
         }
         self.noted_from = Some(first_index);
-        let repairer = self.parts.repairer.clone();
+        let repairer = self.context.repairer.clone();
         if let Err(error) = blocking(move || repairer.note_damaged_from(Some(first_index))).await {
             tracing::warn!(%error, "cannot record the damaged segment for the next start");
         }
@@ -342,7 +352,7 @@ impl RepairWorker {
         if self.needs_restart || self.noted_from.take().is_none() {
             return;
         }
-        let repairer = self.parts.repairer.clone();
+        let repairer = self.context.repairer.clone();
         if let Err(error) = blocking(move || repairer.note_damaged_from(None)).await {
             tracing::warn!(%error, "cannot remove the note about a repaired segment; the next start checks more than necessary");
         }
@@ -356,37 +366,39 @@ impl RepairWorker {
         &self,
         query: &EntryQuery,
         addresses: &BTreeMap<u64, String>,
-        job: &mut Job,
+        job: &mut RepairJob,
     ) -> Result<Vec<Entry>, String> {
-        let mut round = Round::new(&self.parts.peers, addresses, query, &mut job.turn);
+        let mut round = FetchRound::new(&self.context.peers, addresses, query, &mut job.peer_cursor);
         while let Some(response) = round.next_response().await {
             if !response.checkpoint.is_empty() {
                 // This node will trim the entries, too, unless it needs them to apply the trim.
                 job.trimmed_since.get_or_insert_with(clock::now);
-                round.refuse("the entries are trimmed");
+                round.skip_peer("the entries are trimmed");
                 continue;
             }
             match take_entries(response, query) {
                 Ok(entries) => return Ok(entries),
-                Err(why) => round.refuse(&why),
+                Err(why) => round.skip_peer(&why),
             }
         }
         Err(round.refusals())
     }
 
-    async fn adopt(&self, repaired: Box<RepairedSegment>) -> Attempt {
-        match self.parts.queue.ask(|done| Request::Adopt { repaired, done }).await {
-            Ok(true) => Attempt::Repaired,
-            Ok(false) => Attempt::Retry("a damaged segment was truncated during its repair".to_owned()),
-            Err(error) => Attempt::Failed(error.to_string()),
+    /// Asks the writer to switch to the repaired segment.
+    async fn adopt(&self, repaired: Box<RepairedSegment>) -> AttemptOutcome {
+        match self.context.queue.ask(|done| WriterRequest::Adopt { repaired, done }).await {
+            Ok(true) => AttemptOutcome::Repaired,
+            Ok(false) => AttemptOutcome::Retry("a damaged segment was truncated during its repair".to_owned()),
+            Err(error) => AttemptOutcome::Failed(error.to_string()),
         }
     }
 }
 
 /// Waits for a report that begins a new job. Returns `None` if all senders are gone.
 ///
-/// Other reports end no pause: each attempt reads a whole segment, and clients decide how many reports arrive.
-async fn next_job(requests: &mut mpsc::UnboundedReceiver<RepairRequest>, jobs: &mut Vec<Job>) -> Option<()> {
+/// Reports for existing jobs do not cut the retry delay short, because each attempt reads a whole segment, and clients
+/// can cause any number of reports.
+async fn next_job(requests: &mut mpsc::UnboundedReceiver<RepairRequest>, jobs: &mut Vec<RepairJob>) -> Option<()> {
     let known = jobs.len();
     while jobs.len() == known {
         add_job(jobs, requests.recv().await?);
@@ -394,14 +406,14 @@ async fn next_job(requests: &mut mpsc::UnboundedReceiver<RepairRequest>, jobs: &
     Some(())
 }
 
-fn add_job(jobs: &mut Vec<Job>, RepairRequest { index, reply }: RepairRequest) {
+fn add_job(jobs: &mut Vec<RepairJob>, RepairRequest { index, reply }: RepairRequest) {
     match jobs.iter_mut().find(|job| job.index == index || job.segment.contains(&index)) {
         Some(job) => {
             // Readers give up after some seconds, and a job may last for days.
             job.waiters.retain(|waiter| !waiter.is_closed());
             job.waiters.push(reply);
         }
-        None => jobs.push(Job { index, waiters: vec![reply], ..Job::default() }),
+        None => jobs.push(RepairJob { index, waiters: vec![reply], ..RepairJob::default() }),
     }
 }
 
@@ -413,7 +425,7 @@ mod tests {
     #[test]
     fn only_the_report_of_another_segment_ends_a_pause() {
         let (reports, mut requests) = mpsc::unbounded_channel();
-        let mut jobs = vec![Job { index: 5, segment: 0..10, ..Job::default() }];
+        let mut jobs = vec![RepairJob { index: 5, segment: 0..10, ..RepairJob::default() }];
         for (index, ends_the_pause) in [(5, false), (9, false), (10, true)] {
             reports.send(RepairRequest { index, reply: oneshot::channel().0 }).unwrap();
             assert_eq!(next_job(&mut requests, &mut jobs).now_or_never().is_some(), ends_the_pause, "entry {index}");
@@ -422,7 +434,7 @@ mod tests {
 
     #[test]
     fn the_reports_of_one_segment_share_a_job_that_forgets_readers_who_have_gone() {
-        let mut jobs = vec![Job { index: 5, segment: 0..10, ..Job::default() }];
+        let mut jobs = vec![RepairJob { index: 5, segment: 0..10, ..RepairJob::default() }];
         for index in [0, 5, 9, 10] {
             add_job(&mut jobs, RepairRequest { index, reply: oneshot::channel().0 });
         }

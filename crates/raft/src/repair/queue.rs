@@ -1,4 +1,5 @@
-//! The queue of damaged entries for the live repair, and its results.
+//! The queue through which reads and the scrub report damaged entries to the repair task in `live.rs`, and the status
+//! that this task publishes.
 
 use seedlog_runtime::{clock, watch};
 use std::sync::Arc;

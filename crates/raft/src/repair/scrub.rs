@@ -5,7 +5,7 @@
 
 use crate::node::Node;
 use crate::stop::StopReason;
-use seedlog_log::{Scrub, Scrubbed};
+use seedlog_log::{Scrub, ScrubOutcome};
 use seedlog_runtime::{buggify, clock, select};
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const STEP_BYTES: usize = 256 << 10;
 
 /// The progress of a scrub.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Scrubbing {
+pub struct ScrubProgress {
     /// How many bytes of store files were sound.
     pub bytes: u64,
     /// How many segments were damaged.
@@ -31,7 +31,7 @@ pub async fn run(node: Node) {
     }
 
     loop {
-        if pass(&node, rate).await.is_err() {
+        if run_pass(&node, rate).await.is_err() {
             return;
         }
 
@@ -43,16 +43,16 @@ pub async fn run(node: Node) {
 }
 
 /// One scrub of the whole log. It does not wait for the repairs.
-async fn pass(node: &Node, rate: u64) -> Result<(), StopReason> {
+async fn run_pass(node: &Node, rate: u64) -> Result<(), StopReason> {
     let mut scrub = Scrub::new(node.group.repairer.clone());
     loop {
-        match step(node, &mut scrub).await? {
-            Scrubbed::End => return Ok(()),
-            Scrubbed::Unsound { index } => {
+        match run_step(node, &mut scrub).await? {
+            ScrubOutcome::End => return Ok(()),
+            ScrubOutcome::Unsound { index } => {
                 tracing::warn!(index, "the scrub found damage in the segment of this entry");
                 node.log_store().repair_queue().report(index);
             }
-            Scrubbed::Sound { bytes } => {
+            ScrubOutcome::Sound { bytes } => {
                 select! {
                     reason = node.stopped() => return Err(reason),
                     () = clock::sleep(Duration::from_secs_f64(bytes as f64 / rate as f64)) => {}
@@ -62,7 +62,7 @@ async fn pass(node: &Node, rate: u64) -> Result<(), StopReason> {
     }
 }
 
-async fn step(node: &Node, scrub: &mut Scrub) -> Result<Scrubbed, StopReason> {
+async fn run_step(node: &Node, scrub: &mut Scrub) -> Result<ScrubOutcome, StopReason> {
     if let Some(reason) = node.stop_reason() {
         return Err(reason);
     }
@@ -75,7 +75,7 @@ async fn step(node: &Node, scrub: &mut Scrub) -> Result<Scrubbed, StopReason> {
         })
         .await;
     *scrub = back;
-    node.monitor().repair_counters().scrubbed(&scrubbed);
+    node.monitor().repair_counters().record_scrub_step(&scrubbed);
     Ok(scrubbed)
 }
 
@@ -85,16 +85,19 @@ impl Node {
     ///
     /// # Errors
     /// If the node stops.
-    pub async fn scrub(&self, mut on_progress: impl FnMut(Scrubbing)) -> Result<(Scrubbing, Vec<String>), StopReason> {
+    pub async fn scrub(
+        &self,
+        mut on_progress: impl FnMut(ScrubProgress),
+    ) -> Result<(ScrubProgress, Vec<String>), StopReason> {
         let mut scrub = Scrub::new(self.group.repairer.clone());
-        let mut progress = Scrubbing::default();
+        let mut progress = ScrubProgress::default();
         let mut found = Vec::new();
         let mut failures = Vec::new();
         loop {
-            match step(self, &mut scrub).await? {
-                Scrubbed::End => break,
-                Scrubbed::Sound { bytes } => progress.bytes += bytes,
-                Scrubbed::Unsound { index } => {
+            match run_step(self, &mut scrub).await? {
+                ScrubOutcome::End => break,
+                ScrubOutcome::Sound { bytes } => progress.bytes += bytes,
+                ScrubOutcome::Unsound { index } => {
                     tracing::warn!(index, "the requested scrub found damage in the segment of this entry");
                     progress.damaged += 1;
                     self.log_store().repair_queue().report(index);

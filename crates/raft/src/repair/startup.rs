@@ -7,12 +7,12 @@
 use crate::error::StartError;
 use crate::peer::Peers;
 use crate::peer::addresses::peer_addresses;
-use crate::repair::collect::{Collect, Repair};
+use crate::repair::collect::{EntryCollector, RepairProgress};
 use crate::repair::context::StartContext;
 use crate::repair::tail_lost::TailLostFile;
 use crate::storage::vote::VoteFile;
 use crate::types::Vote;
-use seedlog_log::{Config, DamageReport, EntrySource, OpenError, Opened};
+use seedlog_log::{Config, DamageReport, EntrySource, OpenError, OpenedLog};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::{blocking, clock};
 use std::path::PathBuf;
@@ -34,12 +34,12 @@ pub(crate) struct LogOpener {
     pub peers: Peers,
     pub context: StartContext,
     /// The pause before the same peer is asked again.
-    pub pause: Duration,
+    pub retry_delay: Duration,
 }
 
 /// An opened log, ready for Raft.
-pub(crate) struct Ready {
-    pub opened: Opened,
+pub(crate) struct RecoveredStorage {
+    pub opened: OpenedLog,
     pub vote: Option<Vote>,
     /// Whether the 'tail lost' marker is set.
     pub is_tail_lost: bool,
@@ -50,18 +50,18 @@ pub(crate) struct Ready {
 impl LogOpener {
     /// # Errors
     /// The damage, if it cannot be repaired or there is no peer. The log has lost nothing more by then.
-    pub async fn open(&self) -> Result<Ready, StartError> {
-        let mut repair = Repair { round_bytes: ROUND_BYTES, ..Repair::default() };
+    pub async fn open(&self) -> Result<RecoveredStorage, StartError> {
+        let mut repair = RepairProgress { round_bytes: ROUND_BYTES, ..RepairProgress::default() };
         loop {
             let error = match self.try_open().await {
-                Ok(Ready { opened, vote, is_tail_lost, .. }) => {
+                Ok(RecoveredStorage { opened, vote, is_tail_lost, .. }) => {
                     self.context.counters.lock().is_repairing = false;
-                    let repaired = repair.before.map(|_| repair.fetched);
+                    let repaired = repair.previous_report.map(|_| repair.fetched);
                     if let Some(entries) = repaired {
                         tracing::info!(entries, "the log is repaired");
                     }
                     self.context.repairing.send(None);
-                    return Ok(Ready { opened, vote, is_tail_lost, repaired });
+                    return Ok(RecoveredStorage { opened, vote, is_tail_lost, repaired });
                 }
                 Err(error) if is_damage(&error) => error,
                 Err(error) => return Err(error),
@@ -74,7 +74,7 @@ impl LogOpener {
         }
     }
 
-    async fn try_open(&self) -> Result<Ready, StartError> {
+    async fn try_open(&self) -> Result<RecoveredStorage, StartError> {
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         let vote = self.vote.clone();
@@ -82,18 +82,18 @@ impl LogOpener {
         let mut config = self.config.clone();
         blocking(move || {
             let voted = vote.read()?;
-            let is_tail_lost = tail_lost.is_there()?;
+            let is_tail_lost = tail_lost.exists()?;
             // A node that has voted must have a log, even if it is empty.
             config.create &= voted.is_none() && !is_tail_lost;
             let opened = seedlog_log::open(disk, &dir, config)?;
             vote.check(voted.as_ref(), opened.recovered.last.map_or(0, |last| last.term))?;
-            Ok(Ready { opened, vote: voted, is_tail_lost, repaired: None })
+            Ok(RecoveredStorage { opened, vote: voted, is_tail_lost, repaired: None })
         })
         .await
     }
 
     /// Repairs what it can. Returns whether the caller should open the log again.
-    async fn repair(&self, repair: &mut Repair) -> Result<bool, StartError> {
+    async fn repair(&self, repair: &mut RepairProgress) -> Result<bool, StartError> {
         loop {
             let found = match self.survey().await {
                 // If the end of the log cannot be read now, a later start may be able to read it.
@@ -103,12 +103,12 @@ impl LogOpener {
 
             let Some(source) = found else {
                 // The damage may have been a single failed read. So the log is opened once more.
-                repair.found_nothing += 1;
-                return Ok(repair.found_nothing == 1);
+                repair.empty_surveys += 1;
+                return Ok(repair.empty_surveys == 1);
             };
 
             let report = source.report();
-            let stuck = repair.before.as_ref() == Some(&report);
+            let stuck = repair.previous_report.as_ref() == Some(&report);
             if stuck && (report.missing.is_empty() || repair.fetched == repair.fetched_before) {
                 return Ok(false);
             }
@@ -133,20 +133,20 @@ impl LogOpener {
                 );
             }
 
-            let collect = Collect {
+            let collector = EntryCollector {
                 peers: &self.peers,
                 context: &self.context,
                 me: self.config.owner,
-                pause: self.pause,
+                retry_delay: self.retry_delay,
                 report: &report,
                 source: Arc::new(source),
             };
-            collect.missing(repair).await;
+            collector.fetch_missing(repair).await;
             let is_replaced = repair.plan.start.as_ref().is_some_and(|start| start.next_index() >= report.end);
             self.apply(repair).await?;
-            repair.before = Some(report);
+            repair.previous_report = Some(report);
             // Something was repaired, so opening the log may work now.
-            repair.found_nothing = 0;
+            repair.empty_surveys = 0;
             if is_replaced {
                 return Ok(true);
             }
@@ -160,7 +160,7 @@ impl LogOpener {
         blocking(move || EntrySource::new(disk, &dir, &config)).await
     }
 
-    async fn apply(&self, repair: &mut Repair) -> Result<(), StartError> {
+    async fn apply(&self, repair: &mut RepairProgress) -> Result<(), StartError> {
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         let config = self.config.clone();
@@ -180,8 +180,8 @@ impl LogOpener {
             Ok(()) => repair.plan = plan,
             Err(bad @ OpenError::BadCopy { .. }) => {
                 tracing::error!(%bad, "a peer sent entries that do not match this log");
-                repair.turn += 1;
-                clock::sleep(self.pause).await;
+                repair.peer_cursor += 1;
+                clock::sleep(self.retry_delay).await;
             }
             Err(error) => return Err(error.into()),
         }
@@ -198,7 +198,7 @@ impl LogOpener {
             if !self.context.has_gossip || clock::now() > waits_until {
                 return false;
             }
-            clock::sleep(self.pause).await;
+            clock::sleep(self.retry_delay).await;
         }
     }
 }

@@ -23,6 +23,8 @@ use tonic::Status as Refusal;
 
 const MAGIC: [u8; 8] = *b"SLTAILL1";
 
+/// The marker file. Its body identifies the node to which it belongs:
+///
 /// ```text
 /// | cluster id u128 | node id u64 of its owner |
 /// ```
@@ -42,7 +44,7 @@ impl TailLostFile {
     ///
     /// # Errors
     /// If the file cannot be read or belongs to another node.
-    pub fn is_there(&self) -> Result<bool, OpenError> {
+    pub fn exists(&self) -> Result<bool, OpenError> {
         match atomic_file::read(&*self.disk, &self.path, MAGIC) {
             Ok(None) => Ok(false),
             Err(OpenError::DamagedFile { .. }) => Ok(true),
@@ -76,7 +78,7 @@ impl TailLostFile {
 }
 
 /// The state of the marker in a running node.
-pub struct TailLost {
+pub struct TailLostMarker {
     pub(super) file: TailLostFile,
     pub(super) is_tail_lost: watch::Sender<bool>,
     /// The last leader whose appends were refused because it does not know of the loss.
@@ -86,10 +88,10 @@ pub struct TailLost {
     pub(super) silently_lost_entries: AtomicU64,
 }
 
-impl TailLost {
-    pub fn new(file: TailLostFile, is_tail_lost: bool) -> TailLost {
+impl TailLostMarker {
+    pub fn new(file: TailLostFile, is_tail_lost: bool) -> TailLostMarker {
         let none = || watch::channel(None).0;
-        TailLost {
+        TailLostMarker {
             file,
             is_tail_lost: watch::channel(is_tail_lost).0,
             refused_leader: none(),
@@ -112,7 +114,7 @@ impl TailLost {
         self.is_tail_lost.send_if_modified(|is_tail_lost| {
             let begins = !*is_tail_lost;
             if begins {
-                // From an earlier loss, which is over.
+                // Forget the leaders that were recorded during an earlier loss.
                 self.refused_leader.send(None);
                 self.informed_leader.send(None);
             }
@@ -123,7 +125,7 @@ impl TailLost {
 
     /// # Errors
     /// If the marker is set.
-    pub fn may_vote(&self) -> Result<(), Refusal> {
+    pub fn check_may_vote(&self) -> Result<(), Refusal> {
         if self.is_tail_lost() {
             return Err(Refusal::unavailable("this node has lost the end of its log, and does not vote"));
         }
@@ -132,7 +134,7 @@ impl TailLost {
 
     /// # Errors
     /// If the marker is set and `leader` does not know of the loss.
-    pub fn may_append(&self, leader: &Vote) -> Result<(), Refusal> {
+    pub fn check_may_append(&self, leader: &Vote) -> Result<(), Refusal> {
         if !self.is_tail_lost() || self.informed_leader.borrow().as_ref() == Some(leader) {
             return Ok(());
         }
@@ -157,13 +159,13 @@ mod tests {
     #[test]
     fn a_marker_that_was_set_survives_a_power_loss_and_one_that_was_cleared_does_not_come_back() {
         let (disk, file) = file();
-        assert!(!file.is_there().unwrap());
+        assert!(!file.exists().unwrap());
         file.set().unwrap();
         disk.power_loss(1);
-        assert!(file.is_there().unwrap());
+        assert!(file.exists().unwrap());
         file.clear().unwrap();
         disk.power_loss(2);
-        assert!(!file.is_there().unwrap());
+        assert!(!file.exists().unwrap());
     }
 
     #[test]
@@ -171,22 +173,22 @@ mod tests {
         let (disk, file) = file();
         let damaged = disk.open("/raft/0/tail_lost".as_ref(), OpenMode::CreateNew).unwrap();
         damaged.write_all_at(b"nonsense", 0).unwrap();
-        assert!(file.is_there().unwrap());
+        assert!(file.exists().unwrap());
         file.set().unwrap();
         let other = TailLostFile { owner: Identity { cluster_id: 7, node_id: 2 }, ..file };
-        assert!(other.is_there().is_err());
+        assert!(other.exists().is_err());
     }
 
     #[test]
     fn a_node_with_a_lost_tail_gives_no_vote_and_only_an_informed_leader_appends() {
-        let tail_lost = TailLost::new(file().1, true);
+        let tail_lost = TailLostMarker::new(file().1, true);
         let leader = Vote::new_committed(3, 2);
-        assert!(tail_lost.may_vote().is_err() && tail_lost.may_append(&leader).is_err());
+        assert!(tail_lost.check_may_vote().is_err() && tail_lost.check_may_append(&leader).is_err());
         assert_eq!(*tail_lost.refused_leader.borrow(), Some(leader));
         tail_lost.informed_leader.send(Some(leader));
-        assert!(tail_lost.may_vote().is_err() && tail_lost.may_append(&leader).is_ok());
-        assert!(tail_lost.may_append(&Vote::new_committed(4, 2)).is_err());
-        let whole = TailLost::new(file().1, false);
-        assert!(whole.may_vote().is_ok() && whole.may_append(&leader).is_ok());
+        assert!(tail_lost.check_may_vote().is_err() && tail_lost.check_may_append(&leader).is_ok());
+        assert!(tail_lost.check_may_append(&Vote::new_committed(4, 2)).is_err());
+        let whole = TailLostMarker::new(file().1, false);
+        assert!(whole.check_may_vote().is_ok() && whole.check_may_append(&leader).is_ok());
     }
 }

@@ -7,11 +7,11 @@
 //! A start notices a lost end in most cases. If a disk loses its last writes without a trace, only the leader notices:
 //! with each append stream, it says up to which entry this node has acknowledged.
 
-use crate::leader::Leading;
+use crate::leader::KnownLeader;
 use crate::monitor::status::{Role, Status};
 use crate::node::Node;
 use crate::peer::status_reason;
-use crate::peer::wire::from_log_id;
+use crate::peer::wire::decode_log_id;
 use crate::types::{LogId, Vote, entry_id};
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::{blocking, clock, select};
@@ -23,11 +23,11 @@ impl Node {
     ///
     /// # Errors
     /// If the marker is set, also by this call, and `leader` does not know of the loss.
-    pub(crate) fn may_append(&self, leader: &Vote, acknowledged: Option<v1::LogId>) -> Result<(), Refusal> {
+    pub(crate) fn check_may_append(&self, leader: &Vote, acknowledged: Option<v1::LogId>) -> Result<(), Refusal> {
         if let Some(acknowledged) = acknowledged {
-            self.check_acknowledged(from_log_id(acknowledged), leader);
+            self.check_acknowledged(decode_log_id(acknowledged), leader);
         }
-        self.tail_lost().may_append(leader)
+        self.tail_lost().check_may_append(leader)
     }
 
     /// Sets the marker if this log ends before `acknowledged`: then the disk has lost entries without a trace.
@@ -42,7 +42,7 @@ impl Node {
             return;
         }
 
-        self.set_may_stand(false);
+        self.set_may_campaign(false);
         let lost = (acknowledged.index + 1).saturating_sub(last.map_or(0, |last| last.index + 1)).max(1);
         self.tail_lost().silently_lost_entries.fetch_add(lost, Ordering::Relaxed);
         tracing::error!(
@@ -52,9 +52,9 @@ impl Node {
         );
     }
 
-    fn set_may_stand(&self, may_stand: bool) {
-        self.peers().set_may_stand(may_stand);
-        self.raft().runtime_config().elect(may_stand);
+    fn set_may_campaign(&self, may_campaign: bool) {
+        self.peers().set_may_campaign(may_campaign);
+        self.raft().runtime_config().elect(may_campaign);
     }
 
     /// A follower reports that it has lost acknowledged entries, or has them again. Returns the term in which this node
@@ -131,13 +131,13 @@ async fn inform_leaders(node: &Node) {
 /// Returns whether `leader` still leads.
 async fn inform(node: &Node, leader: &Vote, lost: bool) -> Result<bool, Refusal> {
     let node_id = leader.leader_id.voted_for;
-    let term = node.peers().lost(node_id, &node.known_address(node_id), lost).await?;
+    let term = node.peers().report_loss(node_id, &node.known_address(node_id), lost).await?;
     Ok(term == leader.leader_id.term)
 }
 
 async fn recover(node: &Node) {
     loop {
-        match recovered(node).await {
+        match confirm_recovery(node).await {
             Ok(()) => break,
             Err(why) => tracing::debug!(why, "this node may still lack entries that it acknowledged"),
         }
@@ -151,7 +151,7 @@ async fn recover(node: &Node) {
     }
 
     node.tail_lost().is_tail_lost.send(false);
-    node.set_may_stand(true);
+    node.set_may_campaign(true);
     tracing::info!("this node has recovered all lost entries and can vote again");
     let informed = *node.tail_lost().informed_leader.borrow();
     if let Some(leader) = informed
@@ -165,13 +165,13 @@ async fn recover(node: &Node) {
 ///
 /// # Errors
 /// Why this is not certain yet.
-async fn recovered(node: &Node) -> Result<(), String> {
-    if node.leader_now() == Leading::Unknown {
+async fn confirm_recovery(node: &Node) -> Result<(), String> {
+    if node.known_leader() == KnownLeader::Unknown {
         return Err("there is no leader".to_owned());
     }
     // This command trims nothing.
     let proposed = node.submit_command(Command::Trim(Vec::new())).await;
     proposed.map_err(|error| error.to_string())?;
     let applied = node.linearize().await.map_err(|error| error.to_string())?;
-    node.durable(applied.last).await.map_err(|error| error.to_string())
+    node.wait_until_durable(applied.last).await.map_err(|error| error.to_string())
 }

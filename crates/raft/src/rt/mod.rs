@@ -15,63 +15,63 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 #[derive(Debug)]
-pub struct Rt;
+pub struct NodeRuntime;
 
 /// A time on the node's monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RtInstant(clock::Instant);
+pub struct NodeInstant(clock::Instant);
 
-impl RtInstant {
-    /// Whether this instant is at most `longest` ago.
-    pub fn is_within(self, longest: Duration) -> bool {
-        self.0.elapsed() <= longest
+impl NodeInstant {
+    /// Whether this instant is at most `age_max` ago.
+    pub fn is_within(self, age_max: Duration) -> bool {
+        self.0.elapsed() <= age_max
     }
 }
 
-impl Add<Duration> for RtInstant {
-    type Output = RtInstant;
-    fn add(self, rhs: Duration) -> RtInstant {
-        RtInstant(self.0 + rhs)
+impl Add<Duration> for NodeInstant {
+    type Output = NodeInstant;
+    fn add(self, rhs: Duration) -> NodeInstant {
+        NodeInstant(self.0 + rhs)
     }
 }
 
-impl AddAssign<Duration> for RtInstant {
+impl AddAssign<Duration> for NodeInstant {
     fn add_assign(&mut self, rhs: Duration) {
         *self = *self + rhs;
     }
 }
 
-impl Sub<Duration> for RtInstant {
-    type Output = RtInstant;
-    fn sub(self, rhs: Duration) -> RtInstant {
-        RtInstant(self.0 - rhs)
+impl Sub<Duration> for NodeInstant {
+    type Output = NodeInstant;
+    fn sub(self, rhs: Duration) -> NodeInstant {
+        NodeInstant(self.0 - rhs)
     }
 }
 
-impl SubAssign<Duration> for RtInstant {
+impl SubAssign<Duration> for NodeInstant {
     fn sub_assign(&mut self, rhs: Duration) {
         *self = *self - rhs;
     }
 }
 
-impl Sub<RtInstant> for RtInstant {
+impl Sub<NodeInstant> for NodeInstant {
     type Output = Duration;
-    fn sub(self, rhs: RtInstant) -> Duration {
+    fn sub(self, rhs: NodeInstant) -> Duration {
         self.0 - rhs.0
     }
 }
 
-impl openraft_rt::Instant for RtInstant {
-    fn now() -> RtInstant {
-        RtInstant(clock::now())
+impl openraft_rt::Instant for NodeInstant {
+    fn now() -> NodeInstant {
+        NodeInstant(clock::now())
     }
 
-    fn checked_add(&self, duration: Duration) -> Option<RtInstant> {
-        self.0.checked_add(duration).map(RtInstant)
+    fn checked_add(&self, duration: Duration) -> Option<NodeInstant> {
+        self.0.checked_add(duration).map(NodeInstant)
     }
 
-    fn checked_sub(&self, duration: Duration) -> Option<RtInstant> {
-        self.0.checked_sub(duration).map(RtInstant)
+    fn checked_sub(&self, duration: Duration) -> Option<NodeInstant> {
+        self.0.checked_sub(duration).map(NodeInstant)
     }
 }
 
@@ -79,7 +79,7 @@ type Sleep = BoxFuture<'static, ()>;
 
 #[derive(Debug, thiserror::Error)]
 #[error("deadline has elapsed")]
-pub struct Elapsed;
+pub struct DeadlineElapsed;
 
 pub struct Timeout<F> {
     future: Pin<Box<F>>,
@@ -87,28 +87,28 @@ pub struct Timeout<F> {
 }
 
 impl<F: Future> Future for Timeout<F> {
-    type Output = Result<F::Output, Elapsed>;
+    type Output = Result<F::Output, DeadlineElapsed>;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Poll::Ready(output) = self.future.as_mut().poll(cx) {
             return Poll::Ready(Ok(output));
         }
-        Pin::new(&mut self.deadline).poll(cx).map(|()| Err(Elapsed))
+        Pin::new(&mut self.deadline).poll(cx).map(|()| Err(DeadlineElapsed))
     }
 }
 
 /// The task panicked, or the runtime is shutting down.
 #[derive(Debug, thiserror::Error)]
 #[error("the task ended without a result")]
-pub struct Lost;
+pub struct TaskLostError;
 
-type Joined<T> = MapErr<oneshot::Receiver<T>, fn(oneshot::error::RecvError) -> Lost>;
+type TaskHandle<T> = MapErr<oneshot::Receiver<T>, fn(oneshot::error::RecvError) -> TaskLostError>;
 
-impl AsyncRuntime for Rt {
-    type JoinError = Lost;
-    type JoinHandle<T: Send + 'static> = Joined<T>;
+impl AsyncRuntime for NodeRuntime {
+    type JoinError = TaskLostError;
+    type JoinHandle<T: Send + 'static> = TaskHandle<T>;
     type Sleep = Sleep;
-    type Instant = RtInstant;
-    type TimeoutError = Elapsed;
+    type Instant = NodeInstant;
+    type TimeoutError = DeadlineElapsed;
     type Timeout<R, T: Future<Output = R> + Send> = Timeout<T>;
     type ThreadLocalRng = rand_chacha::ChaCha12Rng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
@@ -116,7 +116,7 @@ impl AsyncRuntime for Rt {
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: Send + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
-    fn spawn<T>(future: T) -> Joined<T::Output>
+    fn spawn<T>(future: T) -> TaskHandle<T::Output>
     where
         T: Future + Send + 'static,
         T::Output: Send + 'static,
@@ -126,14 +126,14 @@ impl AsyncRuntime for Rt {
             // The receiver may be gone. The task runs in any case.
             let _ = done.send(future.await);
         }));
-        joined.map_err(|_| Lost)
+        joined.map_err(|_| TaskLostError)
     }
 
     fn sleep(duration: Duration) -> Sleep {
         Box::pin(clock::sleep(duration))
     }
 
-    fn sleep_until(deadline: RtInstant) -> Sleep {
+    fn sleep_until(deadline: NodeInstant) -> Sleep {
         Box::pin(clock::sleep_until(deadline.0))
     }
 
@@ -141,11 +141,11 @@ impl AsyncRuntime for Rt {
         Timeout { future: Box::pin(future), deadline: Self::sleep(duration) }
     }
 
-    fn timeout_at<R, F: Future<Output = R> + Send>(deadline: RtInstant, future: F) -> Timeout<F> {
+    fn timeout_at<R, F: Future<Output = R> + Send>(deadline: NodeInstant, future: F) -> Timeout<F> {
         Timeout { future: Box::pin(future), deadline: Self::sleep_until(deadline) }
     }
 
-    fn is_panic(_lost: &Lost) -> bool {
+    fn is_panic(_lost: &TaskLostError) -> bool {
         true
     }
 
@@ -155,12 +155,12 @@ impl AsyncRuntime for Rt {
 
     /// # Panics
     /// Always, because a node runs inside the runtime of its process or of the simulation.
-    fn new(_threads: usize) -> Rt {
+    fn new(_threads: usize) -> NodeRuntime {
         panic!("a node does not start a runtime of its own")
     }
 
     /// # Panics
-    /// Always, as [`Rt::new`].
+    /// Always, as [`NodeRuntime::new`].
     fn block_on<F, T>(&mut self, _future: F) -> T
     where
         F: Future<Output = T>,
@@ -179,13 +179,13 @@ impl AsyncRuntime for Rt {
 
 #[cfg(test)]
 mod tests {
-    use super::Rt;
+    use super::NodeRuntime;
     use openraft_rt::testing::Suite;
 
     /// The tests of openraft's suite for the parts that this file implements. The channels have their own tests.
     #[tokio::test]
     async fn openrafts_suite() {
-        type S = Suite<Rt>;
+        type S = Suite<NodeRuntime>;
         S::test_spawn_join_handle().await;
         S::test_thread_rng().await;
         S::test_sleep().await;

@@ -15,14 +15,17 @@ use seedlog_runtime::disk::Disk;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The file `moved_to` has the node's last new address as text. The membership keeps the address with which it joined.
+/// Identifies the file `moved_to`, which contains the address to which the node last moved. The membership only has the
+/// address with which it joined.
 const MAGIC: [u8; 8] = *b"SLMOVED1";
 
-/// Notes the node's address in `dir` if this address is new.
+/// If the node's address has changed, checks that no node with the same identity runs at an earlier address, and then
+/// records the new address in `dir`.
 ///
 /// # Errors
-/// [`StartError::Copied`]. A file `moved_to` that cannot be read or written prevents no start, as on a full disk.
-pub async fn refuse(
+/// [`StartError::Copied`]. A failure to read or write `moved_to` is not an error, so that a node can start on a full
+/// disk.
+pub async fn check_not_a_copy(
     disk: Arc<dyn Disk>,
     dir: &Path,
     members: &Membership,
@@ -44,7 +47,7 @@ pub async fn refuse(
 
     let owner = Identity { cluster_id: config.cluster_id, node_id: config.node_id };
     for rpc_addr in moved_to.into_iter().chain([joined_at]) {
-        let peers = Peers::new(owner, config.dialer.clone(), Addresses::default(), config.patience());
+        let peers = Peers::new(owner, config.dialer.clone(), Addresses::default(), config.peer_timeout());
         // An earlier address may lead to this process. Unlike a ping, this call fails until a start has ended.
         if peers.free_record_bytes(owner.node_id, &rpc_addr).await.is_ok() {
             return Err(StartError::Copied { rpc_addr });

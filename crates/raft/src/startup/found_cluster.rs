@@ -1,11 +1,12 @@
-//! Founds a new cluster that continues the log of an old one.
+//! Creates a new single-voter cluster from an existing log, after restoring a backup or when recovering from one
+//! surviving node. This works on the files directly, before the node starts.
 
 use crate::storage::vote::VoteFile;
 use crate::types::{Membership, Peer, Vote, encode_membership};
 use rand::Rng as _;
 use seedlog_log::{Config, Identity, OpenError, WriteError, change_owner};
 use seedlog_runtime::disk::Disk;
-use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use seedlog_state::groups::{Generation, Group, GroupChange};
 use seedlog_state::{Command, FeatureLevel, State};
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 
 /// Why no cluster was founded. The directory cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum FoundError {
+pub enum FoundClusterError {
     #[error(transparent)]
     Open(#[from] OpenError),
     #[error(transparent)]
@@ -26,7 +27,7 @@ pub enum FoundError {
 /// Makes `founder` the owner of the log in `dir`, and the first and only voter of a new cluster. All entries stay, and
 /// all of them are committed from now on. `name` and `rpc_addr` are those of the founder in the membership.
 ///
-/// The log may come from any node, and from none. A membership entry in a new term follows its last entry, so that Raft
+/// The log may come from any node or a backup. A membership entry in a new term follows its last entry, so that Raft
 /// forgets the voters of the old cluster. The vote and the 'tail lost' marker of the old node are dropped: they are
 /// promises to a cluster to which the founder does not belong.
 ///
@@ -41,7 +42,7 @@ pub fn found_cluster(
     founder: Identity,
     name: &str,
     rpc_addr: &str,
-) -> Result<(), FoundError> {
+) -> Result<(), FoundClusterError> {
     change_owner(&**disk, dir, founder)?;
     for old in ["vote", "tail_lost"].map(|name| dir.join(name)) {
         disk.remove_if_exists(&old).map_err(|error| OpenError::Io { what: "remove", path: old, error })?;
@@ -50,20 +51,22 @@ pub fn found_cluster(
     let config = Config { create: false, salt, owner: founder, ..Config::default() };
     let mut log = seedlog_log::open(disk.clone(), dir, config)?.writer;
 
-    log.write(log.reset_of_transactions().as_slice())?;
+    log.write(log.reset_transactions_entry().as_slice())?;
     log.sync()?;
     // The node may have got the start of its log from the leader, and not yet the relocations that this start relies
     // on.
-    log.write(log.trim_of_lacking().as_slice())?;
+    log.write(log.trim_missing_records_entry().as_slice())?;
     log.sync()?;
 
     let last = log.last();
     let id = EntryId { term: last.map_or(0, |last| last.term) + 1, index: last.map_or(0, |last| last.index + 1) };
-    VoteFile::new(disk.clone(), dir, founder).save(&Vote::new(id.term, founder.node_id)).map_err(FoundError::Vote)?;
+    VoteFile::new(disk.clone(), dir, founder)
+        .save(&Vote::new(id.term, founder.node_id))
+        .map_err(FoundClusterError::Vote)?;
 
     let me = Peer { name: name.to_owned(), rpc_addr: rpc_addr.to_owned(), level: FeatureLevel::SUPPORTED };
     let membership = encode_membership(&Membership::from(BTreeMap::from([(founder.node_id, me)])));
-    let mut entries = vec![Entry { id, kind: Kind::Membership, time_ms: 0, payload: membership.into() }];
+    let mut entries = vec![Entry { id, kind: EntryKind::Membership, time_ms: 0, payload: membership.into() }];
     entries.extend(ends_of_generations(log.state(), id));
     log.write(&entries)?;
     log.sync()?;
@@ -82,7 +85,7 @@ fn ends_of_generations(state: &State, last: EntryId) -> Vec<Entry> {
         let protocol_type = group.generation().protocol_type.clone();
         let change = GroupChange::BeginGeneration(Generation { number, protocol_type, ..Generation::default() });
         let payload = Command::Group { name: name.to_owned(), change }.encode().into();
-        Entry { id: EntryId { index, ..last }, kind: Kind::Command, time_ms: state.time_ms, payload }
+        Entry { id: EntryId { index, ..last }, kind: EntryKind::Command, time_ms: state.time_ms, payload }
     };
     with_members.zip(last.index + 1..).map(end).collect()
 }

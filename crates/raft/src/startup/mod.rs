@@ -6,19 +6,19 @@ pub(crate) mod stopped_node;
 
 use crate::error::StartError;
 use crate::membership::{MembershipState, lagging, transfer};
-use crate::node::{Node, RaftGroup, reason_of};
+use crate::node::{Node, RaftGroup, stop_reason_of};
 use crate::pauses::{self, PauseDetector};
 use crate::peer::{Network, Peers};
-use crate::process::Process;
+use crate::process::ProcessState;
 use crate::propose::proposer::Proposer;
-use crate::readiness::{self, Readiness};
+use crate::readiness::{self, ReadinessFlags};
 use crate::repair::context::StartContext;
-use crate::repair::startup::{LogOpener, Ready};
-use crate::repair::tail_lost::{TailLost, TailLostFile};
+use crate::repair::startup::{LogOpener, RecoveredStorage};
+use crate::repair::tail_lost::{TailLostFile, TailLostMarker};
 use crate::repair::{live, scrub, tail_recovery};
 use crate::settings::NodeConfig;
-use crate::stop::{Stop, StopReason};
-use crate::storage::applied::Progress;
+use crate::stop::{StopReason, StopSignal};
+use crate::storage::applied::ApplyProgress;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::log_store::LogStore;
 use crate::storage::recent_entries::RecentEntries;
@@ -26,15 +26,15 @@ use crate::storage::shared::{SharedLog, SharedState};
 use crate::storage::state_machine::{Raft, StateMachine};
 use crate::storage::sync_latency::SyncLatency;
 use crate::storage::vote::VoteFile;
-use crate::storage::writer::{self, Queue};
+use crate::storage::writer::{self, WriterQueue};
 use crate::storage::{purge, reserve_size};
-use crate::telemetry::EndedCalls;
-use crate::telemetry::journal::Journal;
+use crate::telemetry::EndedCallQueue;
+use crate::telemetry::trace_events::TraceEventBuffer;
 use crate::types::{self, Membership, Peer, TypeConfig, Vote};
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use rand::Rng as _;
-use seedlog_log::{Config, Identity, Opened, SegmentRepairer};
+use seedlog_log::{Config, Identity, OpenedLog, SegmentRepairer};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{blocking, buggify, select, spawn, watch};
@@ -44,7 +44,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// A smaller checkpoint takes hardly longer than the syncs that each new segment needs.
+/// Checkpoints of at least this size are written in the background. A smaller one takes hardly longer than the syncs
+/// that each new segment needs anyway.
 const DEFERRED_CHECKPOINT_BYTES_MIN: u64 = 256 << 10;
 
 impl Node {
@@ -84,13 +85,13 @@ impl Node {
         context.addresses.set(config.node_id, &config.rpc_addr);
 
         let opener = log_opener(disk.clone(), &raft_dir, &config, context);
-        let Ready { opened, vote, is_tail_lost, repaired } = opener.open().await?;
+        let RecoveredStorage { opened, vote, is_tail_lost, repaired } = opener.open().await?;
         report_recovery(&opened);
-        let mut past = Past { vote, last: opened.recovered.last, is_tail_lost };
+        let mut stored = StoredRaftState { vote, last: opened.recovered.last, is_tail_lost };
         let sync_latency = SyncLatency::measure(disk.clone(), &raft_dir, config.heartbeat).await;
 
-        let stop = Stop::default();
-        let (storage, state_machine) = Storage::start(&opener, opened, vote, &config, &stop);
+        let stop = StopSignal::default();
+        let (storage, state_machine) = StorageHandles::start(&opener, opened, vote, &config, &stop);
         let snapshot = state_machine.current_snapshot();
         let network =
             Network { peers: opener.peers.clone(), log: storage.log.shared().clone(), state: storage.state.clone() };
@@ -98,8 +99,8 @@ impl Node {
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
 
         let members = membership(&raft).await?;
-        copies::refuse(disk, &raft_dir, &members, &config).await?;
-        begin_elections(&raft, &members, &opener.peers, &config, &mut past, &opener.tail_lost).await?;
+        copies::check_not_a_copy(disk, &raft_dir, &members, &config).await?;
+        begin_elections(&raft, &members, &opener.peers, &config, &mut stored, &opener.tail_lost).await?;
 
         // A node that is the only voter waits for no heartbeat.
         let is_only_voter = membership(&raft).await?.voter_ids().eq([config.node_id]);
@@ -109,9 +110,9 @@ impl Node {
 
         drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
 
-        let (ended_calls, traced_calls) = EndedCalls::new(config.tracer.clone());
+        let (ended_calls, traced_calls) = EndedCallQueue::new(config.tracer.clone());
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
-        let group = new_raft_group(process, raft, storage, &opener, &past, repaired);
+        let group = new_raft_group(process, raft, storage, &opener, &stored, repaired);
         let node = Node { group: Arc::new(group), request_received_at: None };
 
         node.spawn_until_stopped(purge::run(node.clone(), snapshot));
@@ -130,15 +131,15 @@ fn log_opener(disk: Arc<dyn Disk>, dir: &Path, config: &NodeConfig, context: Sta
         config: log_config(config, owner),
         vote: VoteFile::new(disk.clone(), dir, owner),
         tail_lost: TailLostFile::new(disk.clone(), dir, owner),
-        peers: Peers::new(owner, config.dialer.clone(), context.addresses.clone(), config.patience()),
+        peers: Peers::new(owner, config.dialer.clone(), context.addresses.clone(), config.peer_timeout()),
         disk,
         dir: dir.to_owned(),
         context,
-        pause: config.heartbeat,
+        retry_delay: config.heartbeat,
     }
 }
 
-fn report_recovery(opened: &Opened) {
+fn report_recovery(opened: &OpenedLog) {
     if let Some(torn) = &opened.recovered.torn {
         tracing::warn!(%torn, "cut off the last write, which a crash interrupted");
     }
@@ -151,16 +152,16 @@ fn report_recovery(opened: &Opened) {
 fn new_process(
     config: NodeConfig,
     context: &StartContext,
-    storage: &Storage,
-    stop: Stop,
+    storage: &StorageHandles,
+    stop: StopSignal,
     sync_latency: SyncLatency,
-    ended_calls: EndedCalls,
-) -> Process {
-    Process {
+    ended_calls: EndedCallQueue,
+) -> ProcessState {
+    ProcessState {
         addresses: context.addresses.clone(),
         disk_space: storage.disk_space.clone(),
         measuring: Arc::default(),
-        reads: Arc::new(Semaphore::new(Budget::current().reads())),
+        reads: Arc::new(Semaphore::new(Budget::current().concurrent_reads_max())),
         pauses: PauseDetector::new(),
         peer_streams_end: watch::channel(false).0,
         stop,
@@ -172,11 +173,11 @@ fn new_process(
 }
 
 fn new_raft_group(
-    process: Process,
+    process: ProcessState,
     raft: Raft,
-    storage: Storage,
+    storage: StorageHandles,
     opener: &LogOpener,
-    past: &Past,
+    stored: &StoredRaftState,
     repaired: Option<usize>,
 ) -> RaftGroup {
     let config = &process.config;
@@ -191,10 +192,10 @@ fn new_raft_group(
         state: storage.state,
         freed: watch::channel(0).0,
         proposer: Proposer::new(config, opener.peers.clone()),
-        membership: MembershipState::new(past.is_empty() && !config.bootstrap),
-        readiness: Readiness::new(opener.context.was_member),
-        tail_lost: TailLost::new(opener.tail_lost.clone(), past.is_tail_lost),
-        repaired,
+        membership: MembershipState::new(stored.is_empty() && !config.bootstrap),
+        readiness: ReadinessFlags::new(opener.context.was_member),
+        tail_lost: TailLostMarker::new(opener.tail_lost.clone(), stored.is_tail_lost),
+        startup_repaired_entries: repaired,
         process,
     }
 }
@@ -216,14 +217,14 @@ fn spawn_tasks(node: &Node) {
     node.spawn_until_stopped(async move { stop.fail(probe.await) });
 }
 
-/// What the node's disk says about its past.
-struct Past {
+/// The Raft state found on the disk at start-up.
+struct StoredRaftState {
     vote: Option<Vote>,
     last: Option<EntryId>,
     is_tail_lost: bool,
 }
 
-impl Past {
+impl StoredRaftState {
     /// Whether the node has never belonged to a cluster.
     fn is_empty(&self) -> bool {
         self.last.is_none() && self.vote.is_none() && !self.is_tail_lost
@@ -251,33 +252,33 @@ fn log_config(config: &NodeConfig, owner: Identity) -> Config {
 }
 
 /// The log, its writer and its repair while the node runs.
-struct Storage {
+struct StorageHandles {
     log: LogStore,
     state: SharedState,
-    progress: Progress,
-    queue: Queue,
+    progress: ApplyProgress,
+    queue: WriterQueue,
     repairer: SegmentRepairer,
     disk_space: Arc<DiskSpace>,
 }
 
-impl Storage {
+impl StorageHandles {
     /// Starts the writer and the repair of the opened log.
     fn start(
         opener: &LogOpener,
-        opened: Opened,
+        opened: OpenedLog,
         vote: Option<Vote>,
         config: &NodeConfig,
-        stop: &Stop,
-    ) -> (Storage, StateMachine) {
+        stop: &StopSignal,
+    ) -> (StorageHandles, StateMachine) {
         let LogOpener { disk, dir, peers, context, .. } = opener;
-        let Opened { writer: log, reader, recovered } = opened;
+        let OpenedLog { writer: log, reader, recovered } = opened;
         let disk_space = Arc::new(DiskSpace::new(disk.clone(), dir.clone(), config.reserve_bytes));
         let recent = RecentEntries::new(recovered.last_purged, recovered.last, config.recent_bytes_max);
         let shared = SharedLog::new(recent, vote, recovered.committed.map(types::log_id));
-        let shared = Arc::new(shared.with_journal(Journal::new(config.tracer.is_on())));
+        let shared = Arc::new(shared.with_trace_events(TraceEventBuffer::new(config.tracer.is_on())));
         let start = reader.first_checkpoint();
 
-        let queue = writer::start(writer::Parts {
+        let queue = writer::start(writer::WriterContext {
             log,
             reader: reader.clone(),
             vote: opener.vote.clone(),
@@ -287,24 +288,24 @@ impl Storage {
         });
 
         let repairer = SegmentRepairer::new(disk.clone(), dir.clone(), opener.config.clone(), reader.clone());
-        let (repair_queue, worker) = live::repair_queue(live::Parts {
+        let (repair_queue, worker) = live::repair_queue(live::LiveRepairContext {
             repairer: repairer.clone(),
             queue: queue.clone(),
             shared: shared.clone(),
             peers: peers.clone(),
             addresses: context.addresses.clone(),
             node_id: config.node_id,
-            pause: config.heartbeat,
+            retry_delay: config.heartbeat,
             stop: stop.clone(),
         });
 
         let log = LogStore::new(shared, queue.clone(), reader, repair_queue);
-        let progress = Progress::new((&recovered.checkpoint).into());
+        let progress = ApplyProgress::new((&recovered.checkpoint).into());
         let state_machine = StateMachine::new(recovered.checkpoint, start, log.clone(), progress.clone());
         let state = state_machine.shared_state();
         stop.spawn_until_stopped(worker.run(state.clone()));
 
-        (Storage { log, state, progress, queue, repairer, disk_space }, state_machine)
+        (StorageHandles { log, state, progress, queue, repairer, disk_space }, state_machine)
     }
 }
 
@@ -322,21 +323,21 @@ async fn begin_elections(
     members: &Membership,
     peers: &Peers,
     config: &NodeConfig,
-    past: &mut Past,
+    stored: &mut StoredRaftState,
     tail_lost_file: &TailLostFile,
 ) -> Result<(), StartError> {
     let is_alone = members.voter_ids().eq([config.node_id]);
-    if !past.is_tail_lost && is_alone && has_lost_its_voters(raft, config.node_id, past).await? {
+    if !stored.is_tail_lost && is_alone && has_lost_its_voters(raft, config.node_id, stored).await? {
         let tail_lost_file = tail_lost_file.clone();
         blocking(move || tail_lost_file.set()).await?;
-        past.is_tail_lost = true;
+        stored.is_tail_lost = true;
     }
-    peers.set_may_stand(!past.is_tail_lost);
-    raft.runtime_config().elect(!past.is_tail_lost);
+    peers.set_may_campaign(!stored.is_tail_lost);
+    raft.runtime_config().elect(!stored.is_tail_lost);
 
-    if past.is_empty() && config.bootstrap {
+    if stored.is_empty() && config.bootstrap {
         begin_cluster(raft, config).await?;
-    } else if is_alone && !past.is_tail_lost {
+    } else if is_alone && !stored.is_tail_lost {
         // No other node could win or object, so this one need not wait for the election timeout.
         raft.trigger().elect(false).await.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
     }
@@ -345,14 +346,14 @@ async fn begin_elections(
 
 /// Whether a log that names this node as the only voter has lost the entries that made other nodes voters. The proof is
 /// a vote for another node, in a later term than that of the last entry.
-async fn has_lost_its_voters(raft: &Raft, node_id: u64, past: &Past) -> Result<bool, StartError> {
-    let Some(vote) = past.vote else { return Ok(false) };
+async fn has_lost_its_voters(raft: &Raft, node_id: u64, stored: &StoredRaftState) -> Result<bool, StartError> {
+    let Some(vote) = stored.vote else { return Ok(false) };
     let other = vote.leader_id;
-    let is_later_term = past.last.is_none_or(|last| other.term > last.term);
+    let is_later_term = stored.last.is_none_or(|last| other.term > last.term);
     if other.voted_for == node_id || !is_later_term {
         return Ok(false);
     }
-    if did_vote(raft, other.voted_for).await? {
+    if was_committed_voter(raft, other.voted_for).await? {
         return Ok(false);
     }
     tracing::error!(
@@ -372,7 +373,7 @@ async fn begin_cluster(raft: &Raft, config: &NodeConfig) -> Result<(), StartErro
 }
 
 fn warn_of_a_slow_disk(sync_latency: &SyncLatency) {
-    let Some(least) = sync_latency.heartbeat_least() else { return };
+    let Some(least) = sync_latency.recommended_heartbeat() else { return };
     let sync = sync_latency.sync.unwrap_or_default();
     let heartbeat = sync_latency.heartbeat;
     tracing::warn!(
@@ -390,7 +391,7 @@ async fn membership(raft: &Raft) -> Result<Membership, StartError> {
 
 /// Whether `node_id` was a voter in the committed membership, the one before the newest in the log. Then the node may
 /// have led while the cluster removed it.
-async fn did_vote(raft: &Raft, node_id: u64) -> Result<bool, StartError> {
+async fn was_committed_voter(raft: &Raft, node_id: u64) -> Result<bool, StartError> {
     let voted = move |state: &openraft::RaftState<TypeConfig>| {
         state.membership_state.committed().voter_ids().any(|voter| voter == node_id)
     };
@@ -398,7 +399,7 @@ async fn did_vote(raft: &Raft, node_id: u64) -> Result<bool, StartError> {
 }
 
 /// Stops the node when openraft ends, and openraft when the node stops. Meanwhile, counts the leader changes.
-async fn supervise(raft: Raft, stop: Stop, shared: Arc<SharedLog>) {
+async fn supervise(raft: Raft, stop: StopSignal, shared: Arc<SharedLog>) {
     // This channel closes when openraft ends. The full metrics would also close, but they change with every record.
     let mut until_ended = raft.server_metrics();
     let mut last_leader = None;
@@ -406,7 +407,7 @@ async fn supervise(raft: Raft, stop: Stop, shared: Arc<SharedLog>) {
         let leader = until_ended.borrow_watched().current_leader;
         if leader.is_some() && leader != last_leader {
             if last_leader.is_some() {
-                shared.measures.leader_changed();
+                shared.write_metrics.record_leader_change();
             }
             last_leader = leader;
         }
@@ -414,7 +415,7 @@ async fn supervise(raft: Raft, stop: Stop, shared: Arc<SharedLog>) {
         select! {
             _ = stop.stopped() => break,
             changed = until_ended.changed() => if changed.is_err() {
-                match raft.metrics().borrow_watched().running_state.clone().map_err(|fatal| reason_of(&fatal)) {
+                match raft.metrics().borrow_watched().running_state.clone().map_err(|fatal| stop_reason_of(&fatal)) {
                     Err(StopReason::Shutdown) => stop.shutdown(),
                     Err(StopReason::Failed(reason)) => stop.fail(reason),
                     Ok(()) => stop.fail("Raft ended without a reason"),

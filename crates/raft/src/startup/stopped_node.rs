@@ -1,4 +1,5 @@
-//! What the files of a stopped node say about its role in its cluster.
+//! Reads from the files of a stopped node which role it had in its cluster. When a cluster is recovered from this node
+//! alone, the role shows whether acknowledged records may be missing.
 
 use crate::repair::tail_lost::TailLostFile;
 use crate::storage::vote::VoteFile;
@@ -32,7 +33,7 @@ impl StoppedNode {
         let dir = DataDir::raft_dir_of(root);
         let vote = VoteFile::new(disk.clone(), &dir, me).read()?;
         let has_led = vote.is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me.node_id);
-        let is_tail_lost = TailLostFile::new(disk.clone(), &dir, me).is_there()?;
+        let is_tail_lost = TailLostFile::new(disk.clone(), &dir, me).exists()?;
         let membership = decode_membership(membership).unwrap_or_default();
         Ok(StoppedNode::of(&membership, me.node_id, has_led, is_tail_lost))
     }

@@ -9,9 +9,10 @@ use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The small fields of [`seedlog_state::State`], which explains them.
+/// A summary of the applied state that is cheap to copy and can be read without locking the state. See
+/// [`seedlog_state::State`] for the meaning of the fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Applied {
+pub struct AppliedSummary {
     pub last: Option<EntryId>,
     pub time_ms: u64,
     pub level: FeatureLevel,
@@ -24,10 +25,10 @@ pub struct Applied {
     pub producer_bytes: usize,
 }
 
-impl From<&Checkpoint> for Applied {
-    fn from(checkpoint: &Checkpoint) -> Applied {
+impl From<&Checkpoint> for AppliedSummary {
+    fn from(checkpoint: &Checkpoint) -> AppliedSummary {
         let state = &checkpoint.state;
-        Applied {
+        AppliedSummary {
             last: checkpoint.last,
             time_ms: state.time_ms,
             level: state.level,
@@ -42,7 +43,7 @@ impl From<&Checkpoint> for Applied {
     }
 }
 
-impl Applied {
+impl AppliedSummary {
     /// The index after the last entry that may have made old segments unnecessary.
     pub fn freeing_end(&self) -> u64 {
         self.deleted_end.max(self.relocated_end)
@@ -51,21 +52,25 @@ impl Applied {
 
 /// The state machine publishes its progress here, and all other tasks watch it.
 #[derive(Clone)]
-pub struct Progress {
-    sender: Arc<watch::Sender<Applied>>,
-    /// A channel for each partition with waiting readers. The end of a channel wakes them.
+pub struct ApplyProgress {
+    sender: Arc<watch::Sender<AppliedSummary>>,
+    /// A channel for each partition with waiting readers. Dropping the sender wakes them.
     waiting: Arc<Mutex<BTreeMap<PartitionId, watch::Sender<()>>>>,
     /// Changes seldom, so that each connection of a user can watch it.
     access: watch::Sender<Arc<Access>>,
 }
 
-impl Progress {
-    pub(crate) fn new(applied: Applied) -> Progress {
-        Progress { sender: Arc::new(watch::channel(applied).0), waiting: Arc::default(), access: Default::default() }
+impl ApplyProgress {
+    pub(crate) fn new(applied: AppliedSummary) -> ApplyProgress {
+        ApplyProgress {
+            sender: Arc::new(watch::channel(applied).0),
+            waiting: Arc::default(),
+            access: Default::default(),
+        }
     }
 
     /// Wakes the readers of the partitions that have `grown`. After a trim or a deletion, wakes all readers.
-    pub(crate) fn publish(&self, applied: Applied, grown: impl IntoIterator<Item = PartitionId>) {
+    pub(crate) fn publish(&self, applied: AppliedSummary, grown: impl IntoIterator<Item = PartitionId>) {
         let before = self.now();
         assert!(
             before.last <= applied.last,
@@ -84,7 +89,7 @@ impl Progress {
         }
     }
 
-    /// Call it before [`Progress::publish`], so that whoever waits for an entry also sees its users and ACLs.
+    /// Call it before [`ApplyProgress::publish`], so that whoever waits for an entry also sees its users and ACLs.
     pub(crate) fn publish_access(&self, access: &Arc<Access>) {
         let is_new = !Arc::ptr_eq(&self.access.borrow(), access);
         if is_new {
@@ -97,22 +102,24 @@ impl Progress {
         self.access.borrow().clone()
     }
 
+    /// Subscribes to changes of the users and ACL bindings.
     pub fn watch_access(&self) -> watch::Receiver<Arc<Access>> {
         self.access.subscribe()
     }
 
-    /// The channel closes when the partition may have changed after this call.
+    /// Returns a channel that closes as soon as the partition may have changed.
     pub fn watch_partition(&self, partition: PartitionId) -> watch::Receiver<()> {
         let mut waiting = self.waiting.lock();
         waiting.entry(partition).or_insert_with(|| watch::channel(()).0).subscribe()
     }
 
-    pub fn now(&self) -> Applied {
+    /// Returns the most recently published summary.
+    pub fn now(&self) -> AppliedSummary {
         *self.sender.borrow()
     }
 
     /// Returns the first value that satisfies `condition`. Checks the current value first.
-    pub async fn wait_for(&self, mut condition: impl FnMut(&Applied) -> bool) -> Applied {
+    pub async fn wait_for(&self, mut condition: impl FnMut(&AppliedSummary) -> bool) -> AppliedSummary {
         let mut applied = self.sender.subscribe();
         let found = applied.wait_for(|applied| condition(applied)).await.map(|applied| *applied);
         found.expect("self keeps the channel open")

@@ -4,10 +4,10 @@
 //! A vote replaces the previous vote. Blank entries and membership changes use up the reserve: each new leader appends
 //! one blank entry. So a follower also refuses them when only the last part of the reserve is left, and the leader
 //! treats it like an unreachable node until there is space. A leader itself appends one entry of some hundred bytes for
-//! each election that it wins, and the commands of administrators. [`Purpose`] says what each of them leaves free.
+//! each election that it wins, and the commands of administrators. [`WritePurpose`] says what each of them leaves free.
 //! [`ReservingDisk`](seedlog_runtime::disk::ReservingDisk) keeps other programs from taking the reserve.
 
-use super::reserve::{Purpose, reserve_with_room};
+use super::reserve::{WritePurpose, reserve_with_room};
 use seedlog_log::Reader;
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
@@ -18,14 +18,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// How long a measurement counts. The writer measures after each batch, but other programs can fill the disk, too.
-const AGE_MAX: Duration = Duration::from_millis(100);
+/// How long a reservation may rely on a measurement. The writer measures after each batch, but other programs can fill
+/// the disk, too.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_millis(100);
 
-/// How old a measurement may be that is only shown.
-const RECENT: Duration = Duration::from_secs(60);
+/// The maximum age of a measurement that [`DiskSpace::recent_free_bytes`] returns.
+const REPORTED_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The pause between two probes.
-const PROBE_EVERY: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How many threads measure the free space for reservations at once.
 const MEASURING_MAX: usize = 4;
@@ -33,6 +34,7 @@ const MEASURING_MAX: usize = 4;
 /// This empty file says that the grown reserve has once fitted on the disk.
 const RESERVE_GROWN_FILE: &str = "reserve_grown";
 
+/// Tracks the free space of the data directory and the reservations against it.
 pub struct DiskSpace {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -45,23 +47,23 @@ pub struct DiskSpace {
     /// The size of the log, up to `copy_bytes_max`.
     copy_bytes: AtomicU64,
     measured: Mutex<Option<Measurement>>,
-    excess: Mutex<Option<Excess>>,
+    overrun: Mutex<Option<ReserveOverrun>>,
     measuring: Arc<Semaphore>,
     /// When the running probe began.
-    probing: Mutex<Option<Instant>>,
+    probe_started_at: Mutex<Option<Instant>>,
     /// The space that is reserved for entries that may not be written yet.
     reserved_bytes: Arc<AtomicU64>,
 }
 
 /// Space that is reserved for entries. Drop this value when the entries are on the disk, or will never be written.
-pub struct Reservation {
+pub struct DiskReservation {
     bytes: u64,
-    all: Arc<AtomicU64>,
+    total_reserved: Arc<AtomicU64>,
 }
 
-impl Drop for Reservation {
+impl Drop for DiskReservation {
     fn drop(&mut self) {
-        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.total_reserved.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -72,7 +74,7 @@ struct Measurement {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Full {
+pub struct DiskFullError {
     /// The refused entries, and all that was reserved before them.
     pub wanted_bytes: u64,
     pub free_bytes: u64,
@@ -81,13 +83,13 @@ pub struct Full {
 
 /// The leader's last entries did not fit beside the reserve.
 #[derive(Clone, Copy)]
-struct Excess {
+struct ReserveOverrun {
     wanted_bytes: u64,
     has_refused: bool,
 }
 
-pub struct Shortage {
-    pub full: Full,
+pub struct SpaceShortage {
+    pub full: DiskFullError,
     /// Whether this node has refused the entries. Otherwise it has stored them in the reserve.
     pub has_refused: bool,
 }
@@ -104,8 +106,8 @@ impl DiskSpace {
             overhead_bytes: AtomicU64::new(0),
             copy_bytes: AtomicU64::new(0),
             measured: Mutex::new(None),
-            excess: Mutex::new(None),
-            probing: Mutex::new(None),
+            overrun: Mutex::new(None),
+            probe_started_at: Mutex::new(None),
             measuring: Arc::new(Semaphore::new(MEASURING_MAX)),
             reserved_bytes: Arc::default(),
         }
@@ -118,7 +120,7 @@ impl DiskSpace {
         self.overhead_bytes.store(overhead_bytes, Ordering::Relaxed);
     }
 
-    /// Takes the sizes that can change with each write. Reads no file.
+    /// Updates the sizes of the checkpoint and the log, on which the reserve depends. Reads no file.
     pub fn note_log(&self, log: &Reader) {
         self.checkpoint_bytes.store(log.checkpoint_bytes(), Ordering::Relaxed);
 
@@ -143,8 +145,8 @@ impl DiskSpace {
         reserve_with_room(self.relocation_room_bytes())
     }
 
-    /// Switches to the grown reserve if it fits, or has fitted before, and returns whether it did. So an upgrade does not
-    /// make a node read-only, and a restart does not give the reserve of a full disk to the clients. Blocking.
+    /// Switches to the grown reserve if it fits, or has fitted before, and returns whether it did. So an upgrade does
+    /// not make a node read-only, and a restart does not give the reserve of a full disk to the clients. Blocking.
     pub fn adopt_grown_reserve(&self) -> bool {
         let marker = self.dir.join(RESERVE_GROWN_FILE);
         if !self.disk.exists(&marker).unwrap_or(false) {
@@ -158,7 +160,8 @@ impl DiskSpace {
         true
     }
 
-    /// No entry may take this space: any entry can lead to a new segment and to a purge, and each writes a checkpoint.
+    /// The space set aside for two checkpoints. Any entry can cause a new segment and a purge, and each of them writes
+    /// one.
     pub fn for_checkpoints_bytes(&self) -> u64 {
         2 * self.checkpoint_bytes.load(Ordering::Relaxed)
     }
@@ -182,7 +185,7 @@ impl DiskSpace {
     /// or fails while no entry reaches the writer. Returns the error of a failed probe.
     pub async fn probe(self: Arc<DiskSpace>) -> std::io::Error {
         loop {
-            *self.probing.lock() = Some(clock::now());
+            *self.probe_started_at.lock() = Some(clock::now());
             let space = self.clone();
             let probe = move || {
                 space.measure();
@@ -191,58 +194,62 @@ impl DiskSpace {
             if let Err(error) = seedlog_runtime::blocking(probe).await {
                 return error;
             }
-            *self.probing.lock() = None;
-            clock::sleep(PROBE_EVERY).await;
+            *self.probe_started_at.lock() = None;
+            clock::sleep(PROBE_INTERVAL).await;
         }
     }
 
-    /// Whether the probe has waited for the disk for longer than `longest`.
-    pub fn is_stalled(&self, longest: Duration) -> bool {
-        self.probing.lock().is_some_and(|since| since.elapsed() > longest)
+    /// Whether the probe has waited for the disk for longer than `timeout`.
+    pub fn is_stalled(&self, timeout: Duration) -> bool {
+        self.probe_started_at.lock().is_some_and(|since| since.elapsed() > timeout)
     }
 
     /// The free space as it was within the last minute. `None` if it is unknown.
-    pub fn recent(&self) -> Option<u64> {
+    pub fn recent_free_bytes(&self) -> Option<u64> {
         let last = (*self.measured.lock())?;
-        (last.at.elapsed() < RECENT && last.free_bytes < u64::MAX).then_some(last.free_bytes)
+        (last.at.elapsed() < REPORTED_AGE_MAX && last.free_bytes < u64::MAX).then_some(last.free_bytes)
     }
 
     /// Reserves space for a leader's records. With `use_reserve`, they may take most of the reserve.
     ///
     /// # Errors
-    /// [`Full`] if the records do not fit.
-    pub async fn reserve_replicated(self: &Arc<DiskSpace>, bytes: u64, use_reserve: bool) -> Result<Reservation, Full> {
-        let mut reserved = self.reserve(Purpose::Records, bytes).await;
+    /// [`DiskFullError`] if the records do not fit.
+    pub async fn reserve_replicated(
+        self: &Arc<DiskSpace>,
+        bytes: u64,
+        use_reserve: bool,
+    ) -> Result<DiskReservation, DiskFullError> {
+        let mut reserved = self.reserve(WritePurpose::Records, bytes).await;
         let wanted_bytes = reserved.as_ref().err().map(|full| full.wanted_bytes);
         if reserved.is_err() && use_reserve {
-            reserved = self.reserve(Purpose::Freeing, bytes).await;
+            reserved = self.reserve(WritePurpose::Freeing, bytes).await;
         }
-        let excess = wanted_bytes.map(|wanted_bytes| Excess { wanted_bytes, has_refused: reserved.is_err() });
-        *self.excess.lock() = excess;
+        let overrun = wanted_bytes.map(|wanted_bytes| ReserveOverrun { wanted_bytes, has_refused: reserved.is_err() });
+        *self.overrun.lock() = overrun;
         reserved
     }
 
-    /// `Some` while the leader's last entries would still not fit.
-    pub fn shortage(&self) -> Option<Shortage> {
-        let Excess { wanted_bytes, has_refused } = (*self.excess.lock())?;
+    /// Returns this follower's shortage, if the leader's last entries would still not fit outside the reserve.
+    pub fn shortage(&self) -> Option<SpaceShortage> {
+        let ReserveOverrun { wanted_bytes, has_refused } = (*self.overrun.lock())?;
         let free_bytes = (*self.measured.lock())?.free_bytes;
-        let full = Full { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes() };
-        (free_bytes <= self.reserve_bytes().saturating_add(wanted_bytes)).then_some(Shortage { full, has_refused })
+        let full = DiskFullError { wanted_bytes, free_bytes, reserve_bytes: self.reserve_bytes() };
+        (free_bytes <= self.reserve_bytes().saturating_add(wanted_bytes)).then_some(SpaceShortage { full, has_refused })
     }
 
     /// Reserves space for a leader's entries without records. They may use the reserve except its last part.
     ///
     /// # Errors
-    /// [`Full`] if only the last part of the reserve is free.
-    pub async fn reserve_small(self: &Arc<DiskSpace>, bytes: u64) -> Result<Reservation, Full> {
-        let reserved = self.reserve(Purpose::Following, bytes).await;
+    /// [`DiskFullError`] if only the last part of the reserve is free.
+    pub async fn reserve_small(self: &Arc<DiskSpace>, bytes: u64) -> Result<DiskReservation, DiskFullError> {
+        let reserved = self.reserve(WritePurpose::Following, bytes).await;
 
         // The leader must learn that its commands use up this node's reserve, although it sends no records.
-        let uses_reserve = self.recent().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes());
-        let mut excess = self.excess.lock();
+        let uses_reserve = self.recent_free_bytes().is_some_and(|free_bytes| free_bytes <= self.reserve_bytes());
+        let mut overrun = self.overrun.lock();
         // The refused records would have come before these entries, so the leader does not have them any more.
-        let wanted_bytes = excess.map(|excess| excess.wanted_bytes).or(uses_reserve.then_some(bytes));
-        *excess = wanted_bytes.map(|wanted_bytes| Excess { wanted_bytes, has_refused: reserved.is_err() });
+        let wanted_bytes = overrun.map(|overrun| overrun.wanted_bytes).or(uses_reserve.then_some(bytes));
+        *overrun = wanted_bytes.map(|wanted_bytes| ReserveOverrun { wanted_bytes, has_refused: reserved.is_err() });
         reserved
     }
 
@@ -254,27 +261,32 @@ impl DiskSpace {
     /// Reserves space for entries.
     ///
     /// # Errors
-    /// [`Full`] if the entries do not fit beside all earlier reservations and what their purpose leaves free.
-    pub async fn reserve(self: &Arc<DiskSpace>, purpose: Purpose, bytes: u64) -> Result<Reservation, Full> {
+    /// [`DiskFullError`] if the entries do not fit beside all earlier reservations and what their purpose leaves free.
+    pub async fn reserve(
+        self: &Arc<DiskSpace>,
+        purpose: WritePurpose,
+        bytes: u64,
+    ) -> Result<DiskReservation, DiskFullError> {
         let kept_bytes = purpose.kept_bytes(self.reserve_bytes());
-        let all = self.reserved_bytes.clone();
-        let reserved = all.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let reservation = Reservation { bytes, all };
+        let total_reserved = self.reserved_bytes.clone();
+        let reserved = total_reserved.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let reservation = DiskReservation { bytes, total_reserved };
 
         let needed = kept_bytes.saturating_add(reserved);
         let measured = *self.measured.lock();
         // Other programs may have written since the last measurement. So only a small reservation may rely on it.
         let is_small = reserved <= self.reserve_bytes() / 8;
-        if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < AGE_MAX) {
+        if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < MEASUREMENT_AGE_MAX)
+        {
             return Ok(reservation);
         }
 
         let space = self.clone();
-        let free_bytes = seedlog_runtime::in_turn(self.measuring.clone(), move || space.measure()).await;
+        let free_bytes = seedlog_runtime::blocking_with_permit(self.measuring.clone(), move || space.measure()).await;
         if free_bytes > needed {
             return Ok(reservation);
         }
-        Err(Full { wanted_bytes: reserved, free_bytes, reserve_bytes: kept_bytes })
+        Err(DiskFullError { wanted_bytes: reserved, free_bytes, reserve_bytes: kept_bytes })
     }
 }
 
@@ -293,24 +305,24 @@ mod tests {
     #[tokio::test]
     async fn accepted_requests_take_space_before_they_are_written() {
         let space = space(1_500, 1_000);
-        let first = space.reserve(Purpose::Records, 300).await.unwrap_or_else(|full| panic!("{full:?}"));
-        let full = space.reserve(Purpose::Records, 300).await.err();
-        assert_eq!(full, Some(Full { wanted_bytes: 600, free_bytes: 1_500, reserve_bytes: 1_000 }));
+        let first = space.reserve(WritePurpose::Records, 300).await.unwrap_or_else(|full| panic!("{full:?}"));
+        let full = space.reserve(WritePurpose::Records, 300).await.err();
+        assert_eq!(full, Some(DiskFullError { wanted_bytes: 600, free_bytes: 1_500, reserve_bytes: 1_000 }));
         drop(first);
-        assert!(space.reserve(Purpose::Records, 300).await.is_ok());
+        assert!(space.reserve(WritePurpose::Records, 300).await.is_ok());
     }
 
     #[tokio::test]
     async fn a_large_request_is_accepted_only_if_the_disk_has_space_at_that_moment() {
         let space = space(100_000, 8_000);
-        assert!(space.reserve(Purpose::Records, 50_000).await.is_ok());
+        assert!(space.reserve(WritePurpose::Records, 50_000).await.is_ok());
         // Another program fills the disk first.
         let used = 91_000;
         let other = space.disk.open("/other".as_ref(), OpenMode::CreateNew).unwrap();
         other.write_all_at(&vec![0; used], 0).unwrap();
-        let full = space.reserve(Purpose::Records, 50_000).await.err();
-        assert_eq!(full, Some(Full { wanted_bytes: 50_000, free_bytes: 9_000, reserve_bytes: 8_000 }));
-        assert!(space.reserve(Purpose::Records, 500).await.is_ok());
+        let full = space.reserve(WritePurpose::Records, 50_000).await.err();
+        assert_eq!(full, Some(DiskFullError { wanted_bytes: 50_000, free_bytes: 9_000, reserve_bytes: 8_000 }));
+        assert!(space.reserve(WritePurpose::Records, 500).await.is_ok());
     }
 
     #[cfg(not(madsim))]
@@ -324,7 +336,7 @@ mod tests {
         runtime.spawn_blocking(move || released.recv());
         let space = space(100_000, 8_000);
         for _ in 0..100 {
-            assert!(space.reserve(Purpose::Records, 50_000).now_or_never().is_none());
+            assert!(space.reserve(WritePurpose::Records, 50_000).now_or_never().is_none());
         }
         // Each measurement has a reference.
         assert_eq!(Arc::strong_count(&space), 1 + MEASURING_MAX);
@@ -359,7 +371,7 @@ mod tests {
             [(8_101, true, true), (8_100, false, true), (601, false, true), (600, false, false)]
         {
             let space = space(free, 8_000);
-            let records_in = space.reserve(Purpose::Records, 100).await.is_ok();
+            let records_in = space.reserve(WritePurpose::Records, 100).await.is_ok();
             assert_eq!((records_in, space.reserve_small(100).await.is_ok()), (records, small), "{free}");
         }
     }

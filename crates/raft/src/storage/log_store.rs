@@ -4,11 +4,11 @@
 use crate::peer::budget::{self, entries_bytes_max};
 use crate::repair::queue::RepairQueue;
 use crate::storage::deferred_payloads::without_payload;
-use crate::storage::recent_entries::{RecentEntries, View};
-use crate::storage::reserved::Reserved;
+use crate::storage::entry_reservation::EntryReservation;
+use crate::storage::recent_entries::{RecentEntries, SplitRead};
 use crate::storage::shared::SharedLog;
-use crate::storage::writer::{Queue, Request};
-use crate::telemetry::journal::Action;
+use crate::storage::writer::{WriterQueue, WriterRequest};
+use crate::telemetry::trace_events::TraceEventKind;
 use crate::types::{self, LogId, Payload, RaftEntry, TypeConfig, Vote};
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::entry::RaftEntry as _;
@@ -27,18 +27,18 @@ use std::time::Duration;
 /// How many repairs one read waits for.
 const REPAIRS_MAX: u32 = 3;
 /// How long an append waits for the installation of the snapshot before it.
-const INSTALL_MAX: Duration = Duration::from_secs(10);
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub struct LogStore {
     shared: Arc<SharedLog>,
-    queue: Queue,
+    queue: WriterQueue,
     reader: Reader,
     repair_queue: RepairQueue,
 }
 
 impl LogStore {
-    pub fn new(shared: Arc<SharedLog>, queue: Queue, reader: Reader, repair_queue: RepairQueue) -> LogStore {
+    pub fn new(shared: Arc<SharedLog>, queue: WriterQueue, reader: Reader, repair_queue: RepairQueue) -> LogStore {
         LogStore { shared, queue, reader, repair_queue }
     }
 
@@ -64,7 +64,7 @@ impl LogStore {
 
     /// Returns when this node's disk has all entries up to `index`. Only then does a read from the disk return the
     /// committed entries, and not those that a pending truncation removes.
-    pub async fn durable(&self, index: u64) {
+    pub async fn wait_until_durable(&self, index: u64) {
         let mut end = self.shared.durable_end.subscribe();
         // The channel cannot close, because `shared` has the sender.
         let _ = end.wait_for(|end| *end > index).await;
@@ -72,7 +72,7 @@ impl LogStore {
 
     /// Closes the newest segment if it contains the entry `index`. A failure stops the node.
     pub async fn close_segment(&self, index: u64) {
-        drop(self.queue.ask(|done| Request::Close { index, done }).await);
+        drop(self.queue.ask(|done| WriterRequest::Close { index, done }).await);
     }
 
     /// The newest checkpoint on the disk that is before all trim points and covers only applied, durable entries. A
@@ -99,7 +99,7 @@ impl LogStore {
     }
 
     /// Returns when the files of all entries up to `index` are removed.
-    pub async fn freed(&self, index: u64) {
+    pub async fn wait_until_freed(&self, index: u64) {
         let mut first = self.shared.first_on_disk.subscribe();
         // The channel cannot close, because `shared` has the sender.
         let _ = first.wait_for(|first| *first > index).await;
@@ -112,7 +112,7 @@ impl LogStore {
     /// Makes the log start after `checkpoint`. The change is durable when this function returns.
     pub async fn install(&self, checkpoint: Checkpoint) -> io::Result<()> {
         let last = checkpoint.last;
-        self.queue.ask(|done| Request::Install { checkpoint, done }).await?;
+        self.queue.ask(|done| WriterRequest::Install { checkpoint, done }).await?;
         let mut recent = self.shared.recent();
         if let Some(last) = last {
             recent.install(last);
@@ -130,9 +130,9 @@ impl LogStore {
     pub async fn log_entries(&self, mut range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut repairs = 0;
         loop {
-            let View { disk, mut memory, epoch } = self.shared.recent().view(range.clone(), bytes_max);
+            let SplitRead { disk, mut memory, epoch } = self.shared.recent().view(range.clone(), bytes_max);
             if disk.is_empty() {
-                budget::fit(&mut memory, bytes_max);
+                budget::truncate_to_fit(&mut memory, bytes_max);
                 return Ok(memory);
             }
 
@@ -162,7 +162,7 @@ impl LogStore {
                 Some(_) => {}
             }
             // Each part keeps to the limit, but not both together.
-            budget::fit(&mut entries, bytes_max);
+            budget::truncate_to_fit(&mut entries, bytes_max);
             return Ok(entries);
         }
     }
@@ -189,7 +189,7 @@ impl LogStore {
     /// If the entry cannot be repaired, or the read already waited for [`REPAIRS_MAX`] repairs.
     pub async fn wait_for_repair(&self, error: &ReadError, repairs: &mut u32) -> Result<(), String> {
         *repairs += 1;
-        match error.index_at() {
+        match error.damaged_index() {
             Some(index) if *repairs <= REPAIRS_MAX => self.repair_queue.repair(index).await,
             _ => Err(error.to_string()),
         }
@@ -215,10 +215,10 @@ impl LogStore {
     }
 }
 
-fn reserved(entry: RaftEntry) -> Reserved {
+fn into_reservation(entry: RaftEntry) -> EntryReservation {
     match entry.payload {
         Payload::Normal(proposal) => proposal.reserved,
-        Payload::Blank | Payload::Membership(_) => Reserved::default(),
+        Payload::Blank | Payload::Membership(_) => EntryReservation::default(),
     }
 }
 
@@ -242,7 +242,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.queue.ask(|done| Request::Vote { vote: *vote, done }).await?;
+        self.queue.ask(|done| WriterRequest::Vote { vote: *vote, done }).await?;
         *self.shared.vote.lock() = Some(*vote);
         Ok(())
     }
@@ -252,9 +252,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         assert!(before <= committed, "the committed entry went back from {before:?} to {committed:?}");
 
         let now = clock::now();
-        self.shared.journal.note(committed.as_ref().map(types::entry_id), [(Action::Commit, now, now)]);
+        self.shared.trace_events.note(committed.as_ref().map(types::entry_id), [(TraceEventKind::Commit, now, now)]);
         match committed {
-            Some(committed) => self.queue.send(Request::Committed { index: committed.index }),
+            Some(committed) => self.queue.send(WriterRequest::Committed { index: committed.index }),
             None => Ok(()),
         }
     }
@@ -268,8 +268,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (entries, reserved): (Vec<Entry>, Vec<Reserved>) =
-            entries.into_iter().map(|entry| (types::to_log(&entry), reserved(entry))).unzip();
+        let (entries, reserved): (Vec<Entry>, Vec<EntryReservation>) =
+            entries.into_iter().map(|entry| (types::to_log(&entry), into_reservation(entry))).unzip();
 
         let mut durable_end = self.shared.durable_end.subscribe();
         loop {
@@ -279,9 +279,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 match recent.append(&entries) {
                     Ok(()) => {
                         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
-                            self.shared.measures.appended(first.id.index, last.id.index);
+                            self.shared.write_metrics.record_append(first.id.index, last.id.index);
                         }
-                        return self.queue.send(Request::Append { entries, reserved, epoch: recent.epoch(), flushed });
+                        return self.queue.send(WriterRequest::Append {
+                            entries,
+                            reserved,
+                            epoch: recent.epoch(),
+                            flushed,
+                        });
                     }
                     Err(gap) => gap,
                 }
@@ -290,7 +295,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             // openraft installs a snapshot in one task and appends the entries after it in another.
             let next_index = gap.last.map_or(0, |last| last.index + 1);
             let is_ahead = gap.found.index > next_index;
-            let installed = clock::timeout(INSTALL_MAX, durable_end.wait_for(|end| gap.found.index <= *end));
+            let installed =
+                clock::timeout(SNAPSHOT_INSTALL_TIMEOUT, durable_end.wait_for(|end| gap.found.index <= *end));
             if !is_ahead || installed.await.is_err() {
                 return Err(io::Error::other(gap));
             }
@@ -303,7 +309,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let committed = self.committed().map(|committed| committed.index);
             assert!(committed < Some(from), "the log is cut at index {from}, and committed up to {committed:?}");
             self.shared.publish(&recent);
-            self.queue.send(Request::Truncate { from })?;
+            self.queue.send(WriterRequest::Truncate { from })?;
         }
         Ok(())
     }
@@ -316,7 +322,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Err(io::Error::other(format!("purge up to {upto}, after the log's end")));
         }
         recent.purge(upto);
-        self.queue.send(Request::Purge { upto: upto.index })
+        self.queue.send(WriterRequest::Purge { upto: upto.index })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Removes the segments that no partition needs. Each node does this by itself, from its applied state.
 
-use crate::monitor::disk_use::Disks;
+use crate::monitor::disk_use::QuorumDiskRoom;
 use crate::node::Node;
-use crate::storage::applied::Applied;
+use crate::storage::applied::AppliedSummary;
 use crate::storage::state_machine::CurrentSnapshot;
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
@@ -10,7 +10,8 @@ use openraft::storage::RaftLogStorage as _;
 use seedlog_runtime::{clock, select};
 use seedlog_state::entry::EntryId;
 
-/// A leader keeps this many unneeded segments for a member that is catching up, or as much as its reserve.
+/// For a member that is catching up, a leader keeps up to this many unneeded segments, or up to the size of its reserve
+/// if that is more.
 const POSTPONED_SEGMENTS_MAX: u64 = 4;
 /// A healthy follower has the entries of a purge within this many heartbeats.
 const FOLLOWER_HEARTBEATS_MAX: u32 = 4;
@@ -21,7 +22,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
     let store = node.log_store();
     let config = &node.config().log;
     // The newest segment may take all the space of a small disk. Only a closed segment can go.
-    let is_worth_closing = |applied: &Applied| {
+    let is_worth_closing = |applied: &AppliedSummary| {
         applied.kept_records == 0
             && store.reader().active_bytes() >= config.worth_freeing_bytes(store.reader().checkpoint_bytes())
     };
@@ -33,7 +34,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
     loop {
         // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
         // batches.
-        let has_work = |applied: &Applied| {
+        let has_work = |applied: &AppliedSummary| {
             let can_purge = |last: EntryId| {
                 last.index > checked_index
                     && (is_worth_closing(applied) || store.reader().last_boundary(last.index) > boundary)
@@ -47,7 +48,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
 
         let (applied, topics) = {
             let applied = node.applied();
-            (Applied::from(&*applied), applied.state.topics.clone())
+            (AppliedSummary::from(&*applied), applied.state.topics.clone())
         };
         let index = applied.last.map_or(0, |last| last.index);
 
@@ -56,7 +57,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
         let mut metrics = raft.metrics();
         let ended = async { while metrics.changed().await.is_ok() {} };
         select! {
-            () = store.durable(index) => {}
+            () = store.wait_until_durable(index) => {}
             () = ended => return,
         }
         if is_worth_closing(&applied) {
@@ -78,7 +79,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
             assert!(upto.index < durable_end, "a purge up to {upto}, but the durable entries end before {durable_end}");
 
             snapshot.advance(checkpoint);
-            if free(&node, upto).await.is_none() {
+            if purge_up_to(&node, upto).await.is_none() {
                 return;
             }
         }
@@ -88,8 +89,8 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
     }
 }
 
-/// Whether to keep the entries before `first_index` for now. If snapshots take longer than the retention keeps entries,
-/// a member would otherwise need one after the other.
+/// Whether to postpone purging the entries before `first_index`, because a lagging member needs them and the disk has
+/// room. Otherwise, with a short retention, each snapshot could be outdated before the member has installed it.
 fn waits_for_member(node: &Node, first_index: u64) -> bool {
     if node.awaited_member().is_none_or(|member| member.next_index >= first_index) {
         return false;
@@ -101,11 +102,11 @@ fn waits_for_member(node: &Node, first_index: u64) -> bool {
     let postponed_bytes_max = (POSTPONED_SEGMENTS_MAX * segment_bytes).max(config.reserve_bytes);
     let postponed_bytes = reader.bytes_before(first_index);
     let dead_bytes = reader.segment_sizes().sum::<u64>().saturating_sub(node.monitor().live_bytes());
-    postponed_bytes <= postponed_bytes_max && dead_bytes.max(postponed_bytes) < Disks::of(node).room_bytes / 2
+    postponed_bytes <= postponed_bytes_max && dead_bytes.max(postponed_bytes) < QuorumDiskRoom::of(node).room_bytes / 2
 }
 
 /// Purges the log up to `upto`. Returns `None` if the node stopped.
-async fn free(node: &Node, upto: EntryId) -> Option<()> {
+async fn purge_up_to(node: &Node, upto: EntryId) -> Option<()> {
     let raft = node.raft();
     let store = node.log_store();
     let mut metrics = raft.metrics();
@@ -131,6 +132,6 @@ async fn free(node: &Node, upto: EntryId) -> Option<()> {
             () = clock::sleep(node.config().heartbeat) => {}
         }
     }
-    store.freed(upto.index).await;
+    store.wait_until_freed(upto.index).await;
     Some(())
 }

@@ -13,7 +13,7 @@
 //! entries that a truncation has removed from the log and the writer has not yet removed from the disk.
 
 use seedlog_runtime::buggify;
-use seedlog_state::entry::{Entry, EntryId, Kind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -40,14 +40,14 @@ struct RecentEntry {
 /// The error for an append that does not continue the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("entry {found} does not follow entry {}", last.map_or("(none)".into(), |last| last.to_string()))]
-pub struct Gap {
+pub struct AppendGapError {
     pub last: Option<EntryId>,
     pub found: EntryId,
 }
 
 /// A read, split into the part on the disk and the part in memory after it.
 #[derive(Debug, PartialEq, Eq)]
-pub struct View {
+pub struct SplitRead {
     pub disk: Range<u64>,
     pub memory: Vec<Entry>,
     /// The entries from the disk are valid only while the epoch is this one.
@@ -103,12 +103,15 @@ impl RecentEntries {
     /// The bytes of the records of `term` that are not durable.
     pub fn unsynced_bytes(&self, term: u64) -> usize {
         let unsynced = self.entries.range(self.durable..).map(|held| &held.entry);
-        unsynced.filter(|entry| entry.kind == Kind::Records && entry.id.term == term).map(|it| it.payload.len()).sum()
+        unsynced
+            .filter(|entry| entry.kind == EntryKind::Records && entry.id.term == term)
+            .map(|it| it.payload.len())
+            .sum()
     }
 
     /// # Errors
-    /// [`Gap`] if an entry does not follow the one before it. Nothing has changed then.
-    pub fn append(&mut self, entries: &[Entry]) -> Result<(), Gap> {
+    /// [`AppendGapError`] if an entry does not follow the one before it. Nothing has changed then.
+    pub fn append(&mut self, entries: &[Entry]) -> Result<(), AppendGapError> {
         let mut last = self.last;
         for entry in entries {
             let follows = match last {
@@ -116,13 +119,13 @@ impl RecentEntries {
                 Some(last) => entry.id.index == last.index + 1 && entry.id.term >= last.term,
             };
             if !follows {
-                return Err(Gap { last, found: entry.id });
+                return Err(AppendGapError { last, found: entry.id });
             }
             last = Some(entry.id);
         }
 
         self.last = last;
-        self.memory_bytes += entries.iter().map(weight).sum::<usize>();
+        self.memory_bytes += entries.iter().map(memory_size).sum::<usize>();
         self.entries.extend(entries.iter().map(|entry| RecentEntry { epoch: self.epoch, entry: entry.clone() }));
         self.assert_order();
         Ok(())
@@ -139,7 +142,7 @@ impl RecentEntries {
         let keep = from.saturating_sub(self.memory_start()) as usize;
         self.memory_cuts += u64::from(keep < self.entries.len());
         for taken in self.entries.drain(keep..) {
-            self.memory_bytes -= weight(&taken.entry);
+            self.memory_bytes -= memory_size(&taken.entry);
         }
         self.durable = self.durable.min(keep);
         self.last = last.max(self.purged);
@@ -175,7 +178,7 @@ impl RecentEntries {
     }
 
     /// Notes that the entries up to `upto`, appended in `epoch`, are durable.
-    pub fn synced(&mut self, upto: u64, epoch: u64) {
+    pub fn mark_synced(&mut self, upto: u64, epoch: u64) {
         assert!(epoch <= self.epoch, "a sync of epoch {epoch}, but the log is in epoch {}", self.epoch);
 
         while self.entries.get(self.durable).is_some_and(|next| next.entry.id.index <= upto && next.epoch <= epoch) {
@@ -207,12 +210,12 @@ impl RecentEntries {
 
     fn forget_front(&mut self) {
         let forgotten = self.entries.pop_front().expect("what is durable is held");
-        self.memory_bytes -= weight(&forgotten.entry);
+        self.memory_bytes -= memory_size(&forgotten.entry);
         self.durable -= 1;
     }
 
     /// Says where the entries of `range` are. Leaves out indexes that the log does not have.
-    pub fn view(&self, range: Range<u64>, bytes_max: usize) -> View {
+    pub fn view(&self, range: Range<u64>, bytes_max: usize) -> SplitRead {
         let from = range.start.max(self.first_index()).min(self.next_index());
         let to = range.end.min(self.next_index()).max(from);
         let disk = from..to.min(self.memory_start()).max(from);
@@ -229,12 +232,12 @@ impl RecentEntries {
                 entries.push(entry.clone());
             }
         }
-        View { disk, memory: entries, epoch: self.epoch }
+        SplitRead { disk, memory: entries, epoch: self.epoch }
     }
 }
 
 /// About how much memory an entry takes.
-fn weight(entry: &Entry) -> usize {
+fn memory_size(entry: &Entry) -> usize {
     entry.payload.len() + size_of::<RecentEntry>()
 }
 
@@ -250,7 +253,7 @@ mod tests {
     fn entries(term: u64, indexes: Range<u64>) -> Vec<Entry> {
         let entry = |index| Entry {
             id: id(term, index),
-            kind: Kind::Records,
+            kind: EntryKind::Records,
             time_ms: 0,
             payload: Bytes::from_static(b"12").into(),
         };
@@ -274,7 +277,7 @@ mod tests {
         recent.append(&entries(1, 10..13)).unwrap();
         assert_eq!(seen(&recent), (0..10, vec![id(1, 10), id(1, 11), id(1, 12)]));
         assert_eq!(recent.durable_end(), 10);
-        recent.synced(11, 0);
+        recent.mark_synced(11, 0);
         assert_eq!(seen(&recent), (0..12, vec![id(1, 12)]));
         assert_eq!(recent.durable_end(), 12);
     }
@@ -285,7 +288,7 @@ mod tests {
         recent.append(&entries(1, 10..13)).unwrap();
         recent.append(&entries(2, 13..17)).unwrap();
         assert_eq!((recent.unsynced_bytes(1), recent.unsynced_bytes(2)), (6, 8));
-        recent.synced(13, 0);
+        recent.mark_synced(13, 0);
         assert_eq!((recent.unsynced_bytes(1), recent.unsynced_bytes(2)), (0, 6));
         recent.truncate_after(Some(id(2, 14)));
         assert_eq!(recent.unsynced_bytes(2), 2);
@@ -303,9 +306,9 @@ mod tests {
 
     #[test]
     fn durable_entries_stay_in_memory_up_to_a_limit() {
-        let mut recent = RecentEntries::new(None, None, 2 * weight(&entries(1, 0..1)[0]));
+        let mut recent = RecentEntries::new(None, None, 2 * memory_size(&entries(1, 0..1)[0]));
         recent.append(&entries(1, 0..5)).unwrap();
-        recent.synced(3, 0);
+        recent.mark_synced(3, 0);
         assert_eq!(seen(&recent), (0..3, vec![id(1, 3), id(1, 4)]));
         assert_eq!(recent.durable_end(), 4);
     }
@@ -327,10 +330,10 @@ mod tests {
         let old = recent.epoch();
         recent.truncate_after(Some(id(1, 11)));
         recent.append(&entries(2, 12..15)).unwrap();
-        recent.synced(13, old);
+        recent.mark_synced(13, old);
         assert_eq!(seen(&recent), (0..12, vec![id(2, 12), id(2, 13), id(2, 14)]));
         assert_eq!(recent.durable_end(), 12);
-        recent.synced(14, recent.epoch());
+        recent.mark_synced(14, recent.epoch());
         assert_eq!(seen(&recent), (0..15, vec![]));
     }
 
@@ -373,10 +376,10 @@ mod tests {
     #[test]
     fn a_gap_is_refused_and_changes_nothing() {
         let mut recent = ten();
-        assert_eq!(recent.append(&entries(1, 11..12)), Err(Gap { last: Some(id(1, 9)), found: id(1, 11) }));
+        assert_eq!(recent.append(&entries(1, 11..12)), Err(AppendGapError { last: Some(id(1, 9)), found: id(1, 11) }));
         let mut unordered = entries(2, 10..11);
         unordered.extend(entries(1, 11..12));
-        assert_eq!(recent.append(&unordered), Err(Gap { last: Some(id(2, 10)), found: id(1, 11) }));
+        assert_eq!(recent.append(&unordered), Err(AppendGapError { last: Some(id(2, 10)), found: id(1, 11) }));
         assert_eq!(seen(&recent), (0..10, vec![]));
     }
 

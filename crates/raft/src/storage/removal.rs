@@ -2,42 +2,42 @@
 //! votes and appends must not wait for that.
 
 use super::shared::SharedLog;
-use crate::stop::Stop;
+use crate::stop::StopSignal;
 use seedlog_log::PurgedFiles;
 use seedlog_runtime::{JoinHandle, blocking, spawn};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// The task that removes files, one purge after the other.
-pub struct Removal {
-    queue: mpsc::UnboundedSender<Purged>,
+pub struct FileRemover {
+    queue: mpsc::UnboundedSender<RemovalRequest>,
     task: JoinHandle<()>,
 }
 
-struct Purged {
+struct RemovalRequest {
     files: PurgedFiles,
     /// The index of the log's first entry after this purge.
     first_index: u64,
 }
 
-impl Removal {
-    pub fn start(shared: Arc<SharedLog>, stop: Stop) -> Removal {
-        let (queue, mut purged) = mpsc::unbounded_channel::<Purged>();
+impl FileRemover {
+    pub fn start(shared: Arc<SharedLog>, stop: StopSignal) -> FileRemover {
+        let (queue, mut purged) = mpsc::unbounded_channel::<RemovalRequest>();
         let task = spawn(async move {
-            while let Some(Purged { files, first_index }) = purged.recv().await {
+            while let Some(RemovalRequest { files, first_index }) = purged.recv().await {
                 let watching = shared.clone();
-                match blocking(move || files.remove_watched(|| watching.begin_call())).await {
-                    Ok(()) => shared.freed(first_index),
+                match blocking(move || files.remove_watched(|| watching.begin_background_io())).await {
+                    Ok(()) => shared.set_first_on_disk(first_index),
                     Err(error) => stop.fail(error.to_string()),
                 }
             }
         });
-        Removal { queue, task }
+        FileRemover { queue, task }
     }
 
     pub fn add(&self, files: PurgedFiles, first_index: u64) {
         // The task ends only after this sender, or with the process.
-        let _ = self.queue.send(Purged { files, first_index });
+        let _ = self.queue.send(RemovalRequest { files, first_index });
     }
 
     /// Waits until all files are removed.

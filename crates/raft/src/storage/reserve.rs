@@ -1,17 +1,20 @@
-//! How much of the disk's reserve each kind of entry must leave free. The leader and its followers use this one table,
-//! so a follower has space for each command that the leader takes after a look at the follower's disk.
+//! Defines how much of the disk reserve each kind of entry must leave free.
+//!
+//! The reserve is the space that records may not use, so that a node with a full disk can still delete records and
+//! vote. The leader and its followers apply the same rules, so the leader can tell from a follower's free space whether
+//! it will accept a command.
 
-/// For the space that commands must leave free, a larger reserve counts as this size.
-const COUNTED_MAX: u64 = 64 << 20;
+/// The space that commands must leave free is proportional to the reserve, up to a reserve of this size.
+const SCALED_RESERVE_BYTES_MAX: u64 = 64 << 20;
 
 /// Why a node writes an entry. Each purpose may use more of the reserve than the one before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub enum WritePurpose {
     /// Records, and all else that a producer or a reader causes.
     Records,
     /// A relocation, or the records that a follower needs before it gets a trim.
     Freeing,
-    /// An administrator can repeat this command without end, so it leaves space for trims.
+    /// A change of a topic, a user or an ACL. It can be repeated indefinitely, so it must leave space for trims.
     TopicChange,
     /// A trim leaves space for the deletion of a topic.
     Trim,
@@ -19,16 +22,16 @@ pub enum Purpose {
     Following,
 }
 
-impl Purpose {
+impl WritePurpose {
     /// The bytes of a reserve of `reserve_bytes` that must stay free.
     pub fn kept_bytes(self, reserve_bytes: u64) -> u64 {
-        let sixteenth = reserve_bytes.min(COUNTED_MAX) / 16;
+        let sixteenth = reserve_bytes.min(SCALED_RESERVE_BYTES_MAX) / 16;
         match self {
-            Purpose::Records => reserve_bytes,
-            Purpose::Freeing => 4 * sixteenth,
-            Purpose::TopicChange => 3 * sixteenth,
-            Purpose::Trim => 2 * sixteenth,
-            Purpose::Following => sixteenth,
+            WritePurpose::Records => reserve_bytes,
+            WritePurpose::Freeing => 4 * sixteenth,
+            WritePurpose::TopicChange => 3 * sixteenth,
+            WritePurpose::Trim => 2 * sixteenth,
+            WritePurpose::Following => sixteenth,
         }
     }
 
@@ -38,20 +41,21 @@ impl Purpose {
     }
 }
 
-/// The part of a reserve on which relocation cannot count: what it must leave free, and half as much again for
+/// The part of the reserve that is not available to relocation: the space that it must leave free, plus 50% for
 /// ordinary compaction passes. Without that share, producers would take all space that is freed.
 pub fn bytes_beside_relocation(reserve_bytes: u64) -> u64 {
-    Purpose::Freeing.kept_bytes(reserve_bytes) / 2 * 3
+    WritePurpose::Freeing.kept_bytes(reserve_bytes) / 2 * 3
 }
 
-/// The reserve in which relocation can count on `room_bytes`. They are five eighths of a small one.
+/// Returns the size of a reserve that leaves `room_bytes` to relocation. Up to [`SCALED_RESERVE_BYTES_MAX`], relocation
+/// gets 5/8 of the reserve.
 pub fn reserve_with_room(room_bytes: u64) -> u64 {
     room_bytes + bytes_beside_relocation(room_bytes / 5 * 8)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Purpose::*;
+    use super::WritePurpose::*;
 
     #[test]
     fn each_purpose_leaves_space_for_the_later_ones() {

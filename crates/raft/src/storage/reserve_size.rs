@@ -1,18 +1,18 @@
 //! Sizes the disk reserve so that relocation can always free a full disk.
 //!
-//! Dead bytes may lie behind any number of live segments, and each of these must be copied before it can go. That takes
-//! room for two segments, because the segments of a follower end at other entries than the leader's. The copies are
-//! also a little larger than the originals.
+//! Segments are purged oldest first, so reaching deleted records may require copying any number of live segments, one
+//! at a time. That takes room for two segments, because a follower's segment boundaries differ from the leader's. The
+//! copies are also slightly larger than the originals.
 
 use crate::node::Node;
-use seedlog_log::EXTENT_BYTES;
+use seedlog_log::EXTENT_OVERHEAD_BYTES;
 use seedlog_runtime::{blocking, clock};
 use seedlog_state::cleaner::RELOCATION_TARGET_BYTES_MIN;
 
 /// About what an extent adds to each checkpoint.
 const EXTENT_CHECKPOINT_BYTES: u64 = 32;
-/// The overhead is at most one part in this many of the live bytes.
-const LIVE_PER_OVERHEAD_MIN: u64 = 8;
+/// The estimated overhead is capped at the live bytes divided by this number.
+const OVERHEAD_CAP_DIVISOR: u64 = 8;
 
 /// Keeps the reserve up to date. The caller drops this future when the node stops.
 pub(crate) async fn run(node: Node) {
@@ -48,11 +48,12 @@ fn overhead_bytes(node: &Node, segment_bytes: u64) -> u64 {
     let partitions = topics.partitions().filter(|partition| partition.kept_records() > 0).count() as u64;
     let segments = live_bytes.div_ceil(segment_bytes);
 
-    let unused_extents = node.config().limits.extents.saturating_sub(topics.extents()) as u64;
+    let unused_extents = node.config().limits.extents.saturating_sub(topics.extent_count()) as u64;
     let new_extents = segments.saturating_mul(partitions).saturating_add(live_bytes / RELOCATION_TARGET_BYTES_MIN);
     let new_extents = new_extents.min(unused_extents);
     let mean_checkpoint_bytes = node.log_reader().checkpoint_bytes() + new_extents * EXTENT_CHECKPOINT_BYTES / 2;
 
-    let overhead_bytes = segments.saturating_mul(mean_checkpoint_bytes).saturating_add(new_extents * EXTENT_BYTES);
-    overhead_bytes.min(live_bytes / LIVE_PER_OVERHEAD_MIN)
+    let overhead_bytes =
+        segments.saturating_mul(mean_checkpoint_bytes).saturating_add(new_extents * EXTENT_OVERHEAD_BYTES);
+    overhead_bytes.min(live_bytes / OVERHEAD_CAP_DIVISOR)
 }

@@ -1,9 +1,9 @@
-//! What the log store, the writer and the readers of a node share: the positions of the log, and the state at the last
-//! applied entry.
+//! The state that the log store, the writer and the readers of a node share: the positions of the log, the applied
+//! state, and the disk operations in progress, which are tracked to detect a stalled disk.
 
 use super::recent_entries::RecentEntries;
-use crate::telemetry::journal::Journal;
-use crate::telemetry::measures::Measures;
+use crate::telemetry::trace_events::TraceEventBuffer;
+use crate::telemetry::write_metrics::WritePathMetrics;
 use crate::types::{LogId, Vote};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::ReadCounter;
@@ -12,7 +12,8 @@ use seedlog_state::checkpoint::Checkpoint;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-/// The state at the last applied entry. [`Applied`](super::applied::Applied) has the part that is read often.
+/// The state at the last applied entry. [`AppliedSummary`](super::record_apply::AppliedSummary) has the part that is
+/// read often.
 pub type SharedState = Arc<Mutex<Checkpoint>>;
 
 /// What the log store and the writer share.
@@ -26,63 +27,64 @@ pub struct SharedLog {
     /// The index of the first entry that still has a file.
     pub(super) first_on_disk: watch::Sender<u64>,
     /// The writer's current disk operation.
-    disk_operation: Mutex<Option<Wait>>,
+    writer_io: Mutex<Option<StallDetector>>,
     /// The reads and removals of files that other threads run now.
-    calls: Mutex<Vec<Wait>>,
-    pub journal: Journal,
-    pub measures: Measures,
+    background_io: Mutex<Vec<StallDetector>>,
+    pub trace_events: TraceEventBuffer,
+    pub write_metrics: WritePathMetrics,
 }
 
-/// A step that uses the disk. It may make thousands of reads, so only the time since the last one shows a stall.
-struct Wait {
+/// Detects that one disk operation has stalled. An operation may consist of thousands of reads, so the timeout restarts
+/// whenever the number of reads has changed.
+struct StallDetector {
     reads: ReadCounter,
-    /// The count at the last look, and since when it has had this value.
-    seen: u64,
+    /// The number of reads at the last check. `since` is when this value was first seen.
+    last_read_count: u64,
     since: Instant,
 }
 
-impl Wait {
-    fn new(reads: &ReadCounter) -> Wait {
-        Wait { reads: reads.clone(), seen: 0, since: clock::now() }
+impl StallDetector {
+    fn new(reads: &ReadCounter) -> StallDetector {
+        StallDetector { reads: reads.clone(), last_read_count: 0, since: clock::now() }
     }
 
-    fn is_stalled(&mut self, longest: Duration) -> bool {
-        if self.reads.get() != self.seen {
-            self.seen = self.reads.get();
+    fn is_stalled(&mut self, timeout: Duration) -> bool {
+        if self.reads.get() != self.last_read_count {
+            self.last_read_count = self.reads.get();
             self.since = clock::now();
         }
-        self.since.elapsed() > longest
+        self.since.elapsed() > timeout
     }
 }
 
 /// A disk operation of the writer. Drop this value when the operation has ended.
-pub struct DiskOperation {
+pub struct WriterIoGuard {
     shared: Arc<SharedLog>,
     pub reads: ReadCounter,
 }
 
-impl Drop for DiskOperation {
+impl Drop for WriterIoGuard {
     fn drop(&mut self) {
-        *self.shared.disk_operation.lock() = None;
+        *self.shared.writer_io.lock() = None;
     }
 }
 
-/// A read or the removal of a file, which has not ended.
-pub struct DiskCall {
+/// Marks a disk operation outside the writer, such as a read or a file removal, as in progress until it is dropped.
+pub struct BackgroundIoGuard {
     shared: Arc<SharedLog>,
     reads: ReadCounter,
 }
 
-impl DiskCall {
+impl BackgroundIoGuard {
     /// Runs the call on this thread.
     pub fn run<T>(self, call: impl FnOnce() -> T) -> T {
-        self.reads.counting(call)
+        self.reads.count_reads_during(call)
     }
 }
 
-impl Drop for DiskCall {
+impl Drop for BackgroundIoGuard {
     fn drop(&mut self) {
-        self.shared.calls().retain(|call| !call.reads.is_same(&self.reads));
+        self.shared.background_io().retain(|call| !call.reads.is_same(&self.reads));
     }
 }
 
@@ -94,66 +96,67 @@ impl SharedLog {
             recent: Mutex::new(recent),
             vote: Mutex::new(vote),
             committed: Mutex::new(committed),
-            disk_operation: Mutex::new(None),
-            calls: Mutex::default(),
-            journal: Journal::default(),
-            measures: Measures::default(),
+            writer_io: Mutex::new(None),
+            background_io: Mutex::default(),
+            trace_events: TraceEventBuffer::default(),
+            write_metrics: WritePathMetrics::default(),
         }
     }
 
-    /// The same log, whose steps are noted in `journal`.
-    pub fn with_journal(self, journal: Journal) -> SharedLog {
-        SharedLog { journal, ..self }
+    /// Sets the buffer in which trace events are recorded.
+    pub fn with_trace_events(self, trace_events: TraceEventBuffer) -> SharedLog {
+        SharedLog { trace_events, ..self }
     }
 
     pub fn recent(&self) -> MutexGuard<'_, RecentEntries> {
         self.recent.lock()
     }
 
-    pub fn begin_disk_operation(self: &Arc<SharedLog>) -> DiskOperation {
+    pub fn begin_writer_io(self: &Arc<SharedLog>) -> WriterIoGuard {
         let reads = ReadCounter::default();
-        *self.disk_operation.lock() = Some(Wait::new(&reads));
-        DiskOperation { shared: self.clone(), reads }
+        *self.writer_io.lock() = Some(StallDetector::new(&reads));
+        WriterIoGuard { shared: self.clone(), reads }
     }
 
-    /// Whether the writer waits for the disk, and has done so for longer than `longest`.
-    pub fn is_disk_stalled(&self, longest: Duration) -> bool {
-        self.disk_operation.lock().as_mut().is_some_and(|wait| wait.is_stalled(longest))
+    /// Whether the writer waits for the disk, and has done so for longer than `timeout`.
+    pub fn is_writer_io_stalled(&self, timeout: Duration) -> bool {
+        self.writer_io.lock().as_mut().is_some_and(|wait| wait.is_stalled(timeout))
     }
 
-    /// Runs a read of the disk on a blocking thread. [`SharedLog::is_call_stalled`] notices if it does not end.
+    /// Runs a read of the disk on a blocking thread. [`SharedLog::is_background_io_stalled`] notices if it does not
+    /// end.
     pub async fn read<T: Send + 'static>(self: &Arc<SharedLog>, read: impl FnOnce() -> T + Send + 'static) -> T {
-        let call = self.begin_call();
+        let call = self.begin_background_io();
         blocking(move || call.run(read)).await
     }
 
     /// Notes that another task than the writer waits for the disk, until the result is dropped.
-    pub fn begin_call(self: &Arc<SharedLog>) -> DiskCall {
+    pub fn begin_background_io(self: &Arc<SharedLog>) -> BackgroundIoGuard {
         let reads = ReadCounter::default();
-        self.calls().push(Wait::new(&reads));
-        DiskCall { shared: self.clone(), reads }
+        self.background_io().push(StallDetector::new(&reads));
+        BackgroundIoGuard { shared: self.clone(), reads }
     }
 
-    pub fn is_call_stalled(&self, longest: Duration) -> bool {
-        self.calls().iter_mut().any(|wait| wait.is_stalled(longest))
+    pub fn is_background_io_stalled(&self, timeout: Duration) -> bool {
+        self.background_io().iter_mut().any(|wait| wait.is_stalled(timeout))
     }
 
-    fn calls(&self) -> MutexGuard<'_, Vec<Wait>> {
-        self.calls.lock()
+    fn background_io(&self) -> MutexGuard<'_, Vec<StallDetector>> {
+        self.background_io.lock()
     }
 
     /// Notes that the entries up to `upto`, appended in `epoch`, are durable.
-    pub fn synced(&self, upto: u64, epoch: u64) {
+    pub fn mark_synced(&self, upto: u64, epoch: u64) {
         let mut recent = self.recent();
-        recent.synced(upto, epoch);
+        recent.mark_synced(upto, epoch);
         self.publish(&recent);
     }
 
-    pub fn freed(&self, first_on_disk: u64) {
+    pub fn set_first_on_disk(&self, first_on_disk: u64) {
         self.first_on_disk.send(first_on_disk);
     }
 
-    /// The index up to which readers take the entries to be durable.
+    /// The index after the last durable entry, as published to readers.
     pub fn durable_end(&self) -> u64 {
         *self.durable_end.borrow()
     }
@@ -162,6 +165,7 @@ impl SharedLog {
         *self.committed.lock()
     }
 
+    /// Publishes the durable end of `recent`, and wakes the tasks that wait for it.
     pub fn publish(&self, recent: &RecentEntries) {
         let end = recent.durable_end();
         assert!(end <= recent.next_index(), "the log is durable up to index {end}, past its end");
@@ -176,13 +180,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_search_is_no_stall_while_its_reads_finish() {
-        let longest = Duration::from_secs(9);
+        let timeout = Duration::from_secs(9);
         let reads = ReadCounter::default();
-        let mut wait = Wait { since: clock::now() - 2 * longest, ..Wait::new(&reads) };
-        assert!(wait.is_stalled(longest));
+        let mut wait = StallDetector { since: clock::now() - 2 * timeout, ..StallDetector::new(&reads) };
+        assert!(wait.is_stalled(timeout));
 
         let file = RealDisk.open(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml").as_ref(), OpenMode::Read).unwrap();
-        reads.counting(|| file.read_at(&mut [0], 0)).unwrap();
-        assert!(!wait.is_stalled(longest));
+        reads.count_reads_during(|| file.read_at(&mut [0], 0)).unwrap();
+        assert!(!wait.is_stalled(timeout));
     }
 }

@@ -1,4 +1,5 @@
-//! Checks the files that only a start reads. The crate `log` checks their checksums, but it does not know votes.
+//! Checks the small files that are read only at start-up, so that damage is found before it prevents a restart. The
+//! crate `log` verifies their checksums; this file adds the check of the vote, whose format only this crate knows.
 
 use super::vote::VoteFile;
 use seedlog_log::{DataDir, OpenError};

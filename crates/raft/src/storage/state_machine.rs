@@ -3,11 +3,11 @@
 //! A snapshot contains no records. It is the state at a segment boundary, which the segment's `.state` file already
 //! contains. So building a snapshot writes nothing. A trim chooses the boundary.
 
-use crate::storage::applied::{Applied, Progress};
+use crate::storage::applied::{AppliedSummary, ApplyProgress};
 use crate::storage::deferred_payloads::PayloadReader;
 use crate::storage::log_store::LogStore;
 use crate::storage::shared::SharedState;
-use crate::telemetry::journal::Action;
+use crate::telemetry::trace_events::TraceEventKind;
 use crate::types::{self, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
@@ -32,7 +32,7 @@ pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 pub struct StateMachine {
     state: SharedState,
-    progress: Progress,
+    progress: ApplyProgress,
     store: LogStore,
     /// The partitions that got readable records since the progress was published.
     grown: Vec<PartitionId>,
@@ -63,11 +63,11 @@ impl CurrentSnapshot {
 impl StateMachine {
     /// Starts from `applied`, the state at the last applied entry. `start` is the state before the first entry of the
     /// log.
-    pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: Progress) -> StateMachine {
+    pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: ApplyProgress) -> StateMachine {
         let start = start.last.is_some().then_some(start);
         probe(|| AppliedUpTo(applied.last));
         progress.publish_access(&applied.state.access);
-        progress.publish(Applied::from(&applied), []);
+        progress.publish(AppliedSummary::from(&applied), []);
         let state = Arc::new(Mutex::new(applied));
         StateMachine {
             state,
@@ -97,18 +97,18 @@ impl StateMachine {
 
         let step = applied.state.decide(entry)?;
         probe(|| AppliedUpTo(Some(entry.id)));
-        self.grown.extend(applied.state.extended_by(&step));
-        let outcome = applied.apply_step(entry, step);
+        self.grown.extend(applied.state.partitions_extended_by(&step));
+        let outcome = applied.apply_decision(entry, step);
         assert_eq!(applied.last, Some(entry.id), "the state must end at the entry that was just applied");
         self.progress.publish_access(&applied.state.access);
         Ok(outcome)
     }
 
-    /// Publishes the progress first, so that a caller with a response can read its records. `began`: when the state
-    /// machine got the entries.
+    /// Publishes the progress and then sends the outcomes, so that a caller with a response can read its records.
+    /// `began` is when the state machine received the entries.
     fn respond(&mut self, responses: &mut Vec<(ApplyResponder<TypeConfig>, Outcome)>, began: Instant) {
-        let applied = Applied::from(&*self.state());
-        self.store.shared().journal.note(applied.last, [(Action::Apply, began, clock::now())]);
+        let applied = AppliedSummary::from(&*self.state());
+        self.store.shared().trace_events.note(applied.last, [(TraceEventKind::Apply, began, clock::now())]);
         self.progress.publish(applied, self.grown.drain(..));
         for (responder, response) in responses.drain(..) {
             responder.send(response);
@@ -157,7 +157,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
         self.respond(&mut responses, began);
         if let Some(last) = last {
-            self.store.shared().measures.applied(last, began, proposed_here);
+            self.store.shared().write_metrics.record_apply(last, began, proposed_here);
         }
         Ok(())
     }
@@ -180,7 +180,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         probe(|| AppliedUpTo(snapshot.last));
         *self.state() = snapshot.clone();
         self.progress.publish_access(&snapshot.state.access);
-        self.progress.publish(Applied::from(&snapshot), snapshot.state.topics.partitions().map(|it| it.id));
+        self.progress.publish(AppliedSummary::from(&snapshot), snapshot.state.topics.partitions().map(|it| it.id));
         Ok(())
     }
 

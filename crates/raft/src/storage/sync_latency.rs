@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How many syncs are measured. The result is their median.
-const SYNCS: usize = 5;
+const SAMPLE_COUNT: usize = 5;
 /// Each sync writes one block.
-const BYTES: usize = 4096;
+const BLOCK_BYTES: usize = 4096;
 /// The file is in the log's directory. After a crash, the next start removes it, like every file with this ending.
-const NAME: &str = "sync-time.tmp";
+const SCRATCH_FILE_NAME: &str = "sync-time.tmp";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SyncLatency {
@@ -26,7 +26,7 @@ pub struct SyncLatency {
 impl SyncLatency {
     /// Measures the disk that contains `dir`.
     pub async fn measure(disk: Arc<dyn Disk>, dir: &Path, heartbeat: Duration) -> SyncLatency {
-        let sync = match median_sync(disk, dir.join(NAME)).await {
+        let sync = match median_sync(disk, dir.join(SCRATCH_FILE_NAME)).await {
             Ok(sync) => Some(sync),
             Err(error) => {
                 tracing::warn!(%error, "cannot measure how long a sync takes");
@@ -38,7 +38,7 @@ impl SyncLatency {
 
     /// The smallest heartbeat that suits this disk: the time of two syncs, which leaves room for the way to the
     /// follower and back. `None` if the current heartbeat is long enough.
-    pub fn heartbeat_least(&self) -> Option<Duration> {
+    pub fn recommended_heartbeat(&self) -> Option<Duration> {
         let least = self.sync? * 2;
         // Rounded up to 10 ms.
         let least_ms = u64::try_from(least.as_millis()).unwrap_or(u64::MAX).div_ceil(10) * 10;
@@ -57,15 +57,15 @@ async fn median_sync(disk: Arc<dyn Disk>, path: PathBuf) -> io::Result<Duration>
     blocking(move || disk.remove(&path)).await?;
     let mut times = times?;
     times.sort();
-    Ok(times[SYNCS / 2])
+    Ok(times[SAMPLE_COUNT / 2])
 }
 
-async fn sync_times(file: &Arc<dyn File>) -> io::Result<[Duration; SYNCS]> {
-    let mut times = [Duration::ZERO; SYNCS];
+async fn sync_times(file: &Arc<dyn File>) -> io::Result<[Duration; SAMPLE_COUNT]> {
+    let mut times = [Duration::ZERO; SAMPLE_COUNT];
     for (round, time) in times.iter_mut().enumerate() {
         let written = file.clone();
         let synced = file.clone();
-        blocking(move || written.write_all_at(&[round as u8; BYTES], 0)).await?;
+        blocking(move || written.write_all_at(&[round as u8; BLOCK_BYTES], 0)).await?;
         let began = clock::now();
         blocking(move || synced.sync_data()).await?;
         *time = began.elapsed();
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn a_heartbeat_shorter_than_two_syncs_is_reported_with_a_sufficient_one() {
-        let least = |heartbeat, sync: Option<Duration>| SyncLatency { heartbeat, sync }.heartbeat_least();
+        let least = |heartbeat, sync: Option<Duration>| SyncLatency { heartbeat, sync }.recommended_heartbeat();
         assert_eq!(least(150 * MS, Some(75 * MS)), None);
         assert_eq!(least(150 * MS, Some(76 * MS)), Some(160 * MS));
         assert_eq!(least(150 * MS, Some(Duration::from_secs(3))), Some(Duration::from_secs(6)));
@@ -105,7 +105,12 @@ mod tests {
         let disk = Arc::new(SimDisk::new(1));
         let dir = Path::new("/raft/0");
         disk.create_dir_all(dir).unwrap();
-        disk.inject(Fault { kind: FaultKind::SyncError, path_suffix: Some(NAME.into()), skip: 2, times: 1 });
+        disk.inject(Fault {
+            kind: FaultKind::SyncError,
+            path_suffix: Some(SCRATCH_FILE_NAME.into()),
+            skip: 2,
+            times: 1,
+        });
         let sync_latency = SyncLatency::measure(disk.clone(), dir, 150 * MS).await;
         assert_eq!((sync_latency.sync, disk.list(dir).unwrap().len()), (None, 0));
     }

@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"SLVOTE01";
 
+/// Reads and atomically replaces the file `vote`. Its body has this layout:
+///
 /// ```text
 /// | term u64 | node id u64 | 1 if granted by a quorum, else 0: u8 | cluster id u128 and node id u64 of its owner |
 /// ```
@@ -24,6 +26,8 @@ impl VoteFile {
         VoteFile { disk, path: dir.join("vote"), owner }
     }
 
+    /// Returns the saved vote, or `None` if the file does not exist.
+    ///
     /// # Errors
     /// If the file cannot be read, is damaged, or belongs to another node.
     pub fn read(&self) -> Result<Option<Vote>, OpenError> {
@@ -49,8 +53,8 @@ impl VoteFile {
         Err(OpenError::DamagedFile { path: self.path.clone(), what })
     }
 
-    /// Prepares an existing vote for entries from peers whose leaders this node never followed: raises it to their
-    /// term, as a vote for this node itself.
+    /// Raises an existing vote to `term`, as a vote for this node itself. A repair calls this before it stores entries
+    /// of a later term, because [`VoteFile::check`] would otherwise reject the vote as outdated.
     ///
     /// # Errors
     /// If the vote cannot be read or saved.

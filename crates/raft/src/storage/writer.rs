@@ -4,13 +4,13 @@
 //! The writer writes all queued appends as one batch and syncs once. Meanwhile the next batch gathers in the queue. A
 //! failed write or sync is final: the writer tries nothing again, and all later requests fail with the same reason.
 
-use crate::stop::Stop;
+use crate::stop::StopSignal;
 use crate::storage::disk_space::DiskSpace;
-use crate::storage::removal::Removal;
-use crate::storage::reserved::Reserved;
+use crate::storage::entry_reservation::EntryReservation;
+use crate::storage::removal::FileRemover;
 use crate::storage::shared::SharedLog;
 use crate::storage::vote::VoteFile;
-use crate::telemetry::journal::Action;
+use crate::telemetry::trace_events::TraceEventKind;
 use crate::types::{TypeConfig, Vote};
 use openraft::storage::IOFlushed;
 use seedlog_log::{PurgedFiles, Reader, WriteError};
@@ -26,42 +26,42 @@ use tokio::sync::{mpsc, oneshot};
 
 mod queue;
 
-pub use queue::{Done, Queue, Request};
+pub use queue::{ReplySender, WriterQueue, WriterRequest};
 
 /// About how many bytes of payload one batch contains at most.
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// After this time without a batch, the writer seals the last one.
-const IDLE: Duration = Duration::from_millis(100);
+const SEAL_AFTER_IDLE: Duration = Duration::from_millis(100);
 
 /// What the writer needs.
-pub struct Parts {
+pub struct WriterContext {
     pub log: seedlog_log::Writer,
     pub reader: Reader,
     pub vote: VoteFile,
     pub shared: Arc<SharedLog>,
     pub disk_space: Arc<DiskSpace>,
-    pub stop: Stop,
+    pub stop: StopSignal,
 }
 
-/// Starts the writer's task. The task ends on [`Request::Shutdown`], or when the last sender is dropped.
-pub fn start(parts: Parts) -> Queue {
+/// Starts the writer's task. The task ends on [`WriterRequest::Shutdown`], or when the last sender is dropped.
+pub fn start(context: WriterContext) -> WriterQueue {
     let (sender, requests) = mpsc::unbounded_channel();
-    let Parts { log, reader, vote, shared, disk_space, stop } = parts;
-    let queue = Queue { requests: sender, shared: shared.clone() };
+    let WriterContext { log, reader, vote, shared, disk_space, stop } = context;
+    let queue = WriterQueue { requests: sender, shared: shared.clone() };
     let writer = Writer {
         log: Some(log),
         thread: BlockingThread::start(),
         reader,
-        removal: Removal::start(shared.clone(), stop.clone()),
+        removal: FileRemover::start(shared.clone(), stop.clone()),
         vote,
         shared,
         disk_space,
         stop: stop.clone(),
-        failed: None,
+        failure: None,
         requests,
         queue: queue.requests.downgrade(),
         pending: VecDeque::new(),
-        idle: Idle { since: clock::now(), armed: false, due: false },
+        seal_timer: SealTimer { since: clock::now(), is_scheduled: false, is_due: false },
     };
     drop(spawn(async move {
         let _stop_on_panic = StopOnPanic { stop };
@@ -72,7 +72,7 @@ pub fn start(parts: Parts) -> Queue {
 
 /// Stops the node if the writer panics.
 struct StopOnPanic {
-    stop: Stop,
+    stop: StopSignal,
 }
 
 impl Drop for StopOnPanic {
@@ -83,12 +83,14 @@ impl Drop for StopOnPanic {
     }
 }
 
-struct Idle {
+/// Schedules the seal that follows the last batch when the log becomes idle.
+struct SealTimer {
     /// The time of the last batch.
     since: clock::Instant,
     /// A tick is scheduled. There is never more than one.
-    armed: bool,
-    due: bool,
+    is_scheduled: bool,
+    /// A tick has arrived and has not been handled yet.
+    is_due: bool,
 }
 
 /// The entries that one sync makes durable.
@@ -98,12 +100,12 @@ struct WriteBatch {
     /// The epoch in which the last entry was appended.
     epoch: u64,
     /// The appends whose last entry is in this batch.
-    completions: Vec<Completion>,
+    completions: Vec<AppendCompletion>,
 }
 
-struct Completion {
+struct AppendCompletion {
     flushed: IOFlushed<TypeConfig>,
-    reserved: Vec<Reserved>,
+    reserved: Vec<EntryReservation>,
 }
 
 struct Writer {
@@ -112,16 +114,16 @@ struct Writer {
     /// Writes do not share threads with reads, because many slow reads would delay them.
     thread: BlockingThread,
     reader: Reader,
-    removal: Removal,
+    removal: FileRemover,
     vote: VoteFile,
     shared: Arc<SharedLog>,
     disk_space: Arc<DiskSpace>,
-    stop: Stop,
-    failed: Option<String>,
-    requests: mpsc::UnboundedReceiver<Request>,
-    queue: mpsc::WeakUnboundedSender<Request>,
-    pending: VecDeque<Request>,
-    idle: Idle,
+    stop: StopSignal,
+    failure: Option<String>,
+    requests: mpsc::UnboundedReceiver<WriterRequest>,
+    queue: mpsc::WeakUnboundedSender<WriterRequest>,
+    pending: VecDeque<WriterRequest>,
+    seal_timer: SealTimer,
 }
 
 impl Writer {
@@ -129,7 +131,7 @@ impl Writer {
         self.schedule_tick();
         while let Some(request) = self.next().await {
             self.disk_space.note_log(&self.reader);
-            if self.failed.is_some() {
+            if self.failure.is_some() {
                 if let Some(done) = self.refuse(request) {
                     drop(done);
                     return;
@@ -137,60 +139,60 @@ impl Writer {
                 continue;
             }
             match request {
-                Request::Append { .. } => {
+                WriterRequest::Append { .. } => {
                     self.put_back(request);
                     let batch = self.take_batch();
                     self.write_batch(batch).await;
                 }
-                Request::Committed { index } => self.log().set_committed(index),
-                Request::Truncate { from } => drop(self.write(move |log| log.truncate_from(from)).await),
-                Request::Purge { upto } => {
+                WriterRequest::Committed { index } => self.log().set_committed(index),
+                WriterRequest::Truncate { from } => drop(self.write(move |log| log.truncate_from(from)).await),
+                WriterRequest::Purge { upto } => {
                     let purged = self.write(move |log| log.purge(upto)).await;
                     self.remove(purged);
                 }
-                Request::Vote { vote, done } => {
+                WriterRequest::Vote { vote, done } => {
                     self.save_vote(vote).await;
                     self.respond(done);
                 }
-                Request::Install { checkpoint, done } => {
+                WriterRequest::Install { checkpoint, done } => {
                     let purged = self.write(move |log| log.install(&checkpoint)).await;
                     self.remove(purged);
                     self.respond(done);
                 }
-                Request::Close { index, done } => {
+                WriterRequest::Close { index, done } => {
                     self.write(move |log| log.close(index)).await;
                     self.respond(done);
                 }
-                Request::Adopt { repaired, done } => {
+                WriterRequest::Adopt { repaired, done } => {
                     let adopted = self.write(move |log| log.adopt(&repaired)).await;
                     // The receiver may be gone.
                     let _ = done.send(self.outcome().map(|()| adopted.unwrap_or_default()));
                 }
-                Request::Tick => self.tick().await,
-                Request::Shutdown { done } => {
+                WriterRequest::Tick => self.tick().await,
+                WriterRequest::Shutdown { done } => {
                     self.close_log().await;
                     self.removal.finish().await;
                     drop(done);
                     return;
                 }
             }
-            self.start_deferred();
+            self.start_deferred_checkpoint();
         }
     }
 
     async fn save_vote(&mut self, vote: Vote) {
         let file = self.vote.clone();
-        let operation = self.shared.begin_disk_operation();
+        let operation = self.shared.begin_writer_io();
         let saved = self.thread.run(move || file.save(&vote)).await;
         drop(operation);
         self.stop_on_error(saved);
     }
 
     async fn close_log(&mut self) {
-        if self.log().unsealed() {
+        if self.log().needs_seal() {
             self.write(seedlog_log::Writer::seal).await;
         }
-        if self.failed.is_none()
+        if self.failure.is_none()
             && let Some(Err(error)) = self.write(|log| Ok(log.note_stop())).await
         {
             tracing::warn!(%error, "cannot record where the log ends; the next start will run crash recovery");
@@ -199,9 +201,9 @@ impl Writer {
     }
 
     /// Lets another thread write the checkpoint of a new segment.
-    fn start_deferred(&mut self) {
+    fn start_deferred_checkpoint(&mut self) {
         let Some(deferred) = self.log().take_deferred() else { return };
-        let call = self.shared.begin_call();
+        let call = self.shared.begin_background_io();
         let stop = self.stop.clone();
         drop(spawn(async move {
             if buggify!("deferred_checkpoints") {
@@ -214,39 +216,39 @@ impl Writer {
     }
 
     /// Returns the next request, after moving all queued requests to `pending`.
-    async fn next(&mut self) -> Option<Request> {
-        if self.pending.is_empty() && !self.idle.due {
+    async fn next(&mut self) -> Option<WriterRequest> {
+        if self.pending.is_empty() && !self.seal_timer.is_due {
             let request = self.requests.recv().await?;
-            self.gather(request);
+            self.add_pending(request);
         }
 
         while let Ok(request) = self.requests.try_recv() {
-            self.gather(request);
+            self.add_pending(request);
         }
         if let Some(request) = self.take() {
             return Some(request);
         }
-        self.idle.due = false;
-        Some(Request::Tick)
+        self.seal_timer.is_due = false;
+        Some(WriterRequest::Tick)
     }
 
-    fn take(&mut self) -> Option<Request> {
+    fn take(&mut self) -> Option<WriterRequest> {
         let request = self.pending.pop_front()?;
-        self.shared.measures.queued.fetch_sub(1, Ordering::Relaxed);
+        self.shared.write_metrics.queued.fetch_sub(1, Ordering::Relaxed);
         Some(request)
     }
 
-    fn put_back(&mut self, request: Request) {
-        self.shared.measures.queued.fetch_add(1, Ordering::Relaxed);
+    fn put_back(&mut self, request: WriterRequest) {
+        self.shared.write_metrics.queued.fetch_add(1, Ordering::Relaxed);
         self.pending.push_front(request);
     }
 
-    /// A tick has no place in the order, because it must not split a batch.
-    fn gather(&mut self, request: Request) {
+    /// Adds a request to `pending`. A tick only sets a flag, because it would split a batch if it were queued.
+    fn add_pending(&mut self, request: WriterRequest) {
         match request {
-            Request::Tick => {
-                self.idle.armed = false;
-                self.idle.due = true;
+            WriterRequest::Tick => {
+                self.seal_timer.is_scheduled = false;
+                self.seal_timer.is_due = true;
             }
             request => self.pending.push_back(request),
         }
@@ -258,10 +260,10 @@ impl Writer {
         let mut bytes = 0;
         while let Some(request) = self.take() {
             match request {
-                Request::Append { mut entries, reserved, epoch, flushed } => {
+                WriterRequest::Append { mut entries, reserved, epoch, flushed } => {
                     assert!(batch.epoch <= epoch, "an append of epoch {epoch} is queued after epoch {}", batch.epoch);
 
-                    let count = fitting(&entries, &mut bytes);
+                    let count = count_fitting(&entries, &mut bytes);
                     let rest = entries.split_off(count);
                     if count > 0 {
                         batch.epoch = epoch;
@@ -269,16 +271,16 @@ impl Writer {
                     batch.entries.append(&mut entries);
 
                     if !rest.is_empty() {
-                        self.put_back(Request::Append { entries: rest, reserved, epoch, flushed });
+                        self.put_back(WriterRequest::Append { entries: rest, reserved, epoch, flushed });
                         break;
                     }
-                    batch.completions.push(Completion { flushed, reserved });
+                    batch.completions.push(AppendCompletion { flushed, reserved });
                     if buggify!("small_batch") {
                         break;
                     }
                 }
                 // No truncation lies between this request and the batch, so the index refers to the same log.
-                Request::Committed { index } => self.log().set_committed(index),
+                WriterRequest::Committed { index } => self.log().set_committed(index),
                 other => {
                     self.put_back(other);
                     break;
@@ -292,70 +294,72 @@ impl Writer {
     async fn write_batch(&mut self, batch: WriteBatch) {
         let WriteBatch { entries, epoch, completions } = batch;
         let last = entries.last().map(|entry| entry.id);
-        self.shared.measures.batch_entries.count(entries.len());
+        self.shared.write_metrics.batch_entries.count(entries.len());
 
         let writing = self.shared.clone();
         let syncing = self.shared.clone();
         let disk_space = self.disk_space.clone();
         let log = self.log.take().expect("no step is under way");
         let began = clock::now();
-        let write = move |log: &mut seedlog_log::Writer| writing.measures.writes.time(|| log.write(&entries));
+        let write = move |log: &mut seedlog_log::Writer| writing.write_metrics.writes.time(|| log.write(&entries));
         let sync = move |log: &mut seedlog_log::Writer| {
             let written = clock::now();
             log.sync()?;
             let synced = clock::now();
-            syncing.measures.synced(synced - written);
-            syncing.journal.note(last, [(Action::Write, began, written), (Action::Sync, written, synced)]);
+            syncing.write_metrics.record_sync(synced - written);
+            syncing
+                .trace_events
+                .note(last, [(TraceEventKind::Write, began, written), (TraceEventKind::Sync, written, synced)]);
             disk_space.measure();
             Ok(())
         };
 
-        let operation = self.shared.begin_disk_operation();
-        let (log, result) = self.thread.run_in_turn(log, write, sync).await;
+        let operation = self.shared.begin_writer_io();
+        let (log, result) = self.thread.run_two_steps(log, write, sync).await;
         drop(operation);
         self.log = Some(log);
         self.stop_on_error(result);
 
-        if self.failed.is_none()
+        if self.failure.is_none()
             && let Some(last) = last
         {
-            self.shared.synced(last.index, epoch);
+            self.shared.mark_synced(last.index, epoch);
         }
 
-        for Completion { flushed, reserved } in completions {
+        for AppendCompletion { flushed, reserved } in completions {
             drop(reserved);
             flushed.io_completed(self.outcome());
         }
-        self.idle.since = clock::now();
+        self.seal_timer.since = clock::now();
         self.schedule_tick();
     }
 
     async fn tick(&mut self) {
-        if self.idle.since.elapsed() < IDLE && !buggify!("early_seal") {
+        if self.seal_timer.since.elapsed() < SEAL_AFTER_IDLE && !buggify!("early_seal") {
             self.schedule_tick();
-        } else if self.log().unsealed() {
+        } else if self.log().needs_seal() {
             self.write(seedlog_log::Writer::seal).await;
         }
     }
 
     /// Schedules a tick if there is a batch to seal.
     fn schedule_tick(&mut self) {
-        if self.idle.armed || self.failed.is_some() || !self.log().unsealed() {
+        if self.seal_timer.is_scheduled || self.failure.is_some() || !self.log().needs_seal() {
             return;
         }
-        self.idle.armed = true;
+        self.seal_timer.is_scheduled = true;
         let queue = self.queue.clone();
-        let at = self.idle.since + IDLE;
+        let at = self.seal_timer.since + SEAL_AFTER_IDLE;
         drop(spawn(async move {
             clock::sleep_until(at).await;
             if let Some(queue) = queue.upgrade() {
                 // The writer may have ended.
-                let _ = queue.send(Request::Tick);
+                let _ = queue.send(WriterRequest::Tick);
             }
         }));
     }
 
-    /// `purged` is `None` if the writer has failed.
+    /// Queues the purged files for removal. `purged` is `None` if the writer has failed.
     fn remove(&self, purged: Option<PurgedFiles>) {
         if let Some(purged) = purged {
             self.removal.add(purged, self.reader.first_index());
@@ -372,11 +376,11 @@ impl Writer {
         F: FnOnce(&mut seedlog_log::Writer) -> Result<R, WriteError> + Send + 'static,
         R: Send + 'static,
     {
-        let operation = self.shared.begin_disk_operation();
+        let operation = self.shared.begin_writer_io();
         let reads = operation.reads.clone();
         let mut log = self.log.take().expect("no step is under way");
         let written = self.thread.run(move || {
-            let result = reads.counting(|| step(&mut log));
+            let result = reads.count_reads_during(|| step(&mut log));
             (log, result)
         });
         let (log, result) = written.await;
@@ -393,37 +397,42 @@ impl Writer {
 
         let reason = error.to_string();
         self.stop.fail(&reason);
-        self.failed.get_or_insert(reason);
+        self.failure.get_or_insert(reason);
         None
     }
 
     fn outcome(&self) -> io::Result<()> {
-        self.failed.as_ref().map_or(Ok(()), |reason| Err(io::Error::other(reason.clone())))
+        self.failure.as_ref().map_or(Ok(()), |reason| Err(io::Error::other(reason.clone())))
     }
 
-    fn respond(&self, done: Done) {
+    fn respond(&self, done: ReplySender) {
         // The receiver may be gone.
         let _ = done.send(self.outcome());
     }
 
     /// Responds to a request after a failure. Returns the sender of a shutdown request, which ends the writer.
-    fn refuse(&self, request: Request) -> Option<oneshot::Sender<()>> {
+    fn refuse(&self, request: WriterRequest) -> Option<oneshot::Sender<()>> {
         match request {
-            Request::Append { flushed, .. } => flushed.io_completed(self.outcome()),
-            Request::Vote { done, .. } | Request::Install { done, .. } | Request::Close { done, .. } => {
+            WriterRequest::Append { flushed, .. } => flushed.io_completed(self.outcome()),
+            WriterRequest::Vote { done, .. }
+            | WriterRequest::Install { done, .. }
+            | WriterRequest::Close { done, .. } => {
                 self.respond(done);
             }
             // The receiver may be gone.
-            Request::Adopt { done, .. } => drop(done.send(self.outcome().map(|()| false))),
-            Request::Shutdown { done } => return Some(done),
-            Request::Committed { .. } | Request::Truncate { .. } | Request::Purge { .. } | Request::Tick => {}
+            WriterRequest::Adopt { done, .. } => drop(done.send(self.outcome().map(|()| false))),
+            WriterRequest::Shutdown { done } => return Some(done),
+            WriterRequest::Committed { .. }
+            | WriterRequest::Truncate { .. }
+            | WriterRequest::Purge { .. }
+            | WriterRequest::Tick => {}
         }
         None
     }
 }
 
 /// How many of `entries` still fit into a batch of `bytes`. An empty batch accepts at least one.
-fn fitting(entries: &[Entry], bytes: &mut usize) -> usize {
+fn count_fitting(entries: &[Entry], bytes: &mut usize) -> usize {
     for (at, entry) in entries.iter().enumerate() {
         if *bytes > 0 && (*bytes + entry.payload.len() > BATCH_BYTES_MAX || entry.begins_segment()) {
             return at;

@@ -1,11 +1,10 @@
-//! Makes the spans of calls that are over. A majority is enough for a response, so peers and the leader's own disk may
-//! still write the entry.
+//! The task that exports the spans of ended calls. A call ends when a majority has its entry, so some peers, or the
+//! leader's own disk, may still be writing it.
 //!
-//! The spans of a call wait until all of them have the entry, or for [`PEER_WAIT_MAX`]. A peer that has been silent for
-//! longer is not waited for. Then each peer without a response, and a disk that has not finished, gets a span that says
-//! so.
+//! The task waits up to [`PEER_WAIT_MAX`] for them, except for peers that are known to be unresponsive. Each node that
+//! has not finished by then gets a span with an error.
 
-use super::ended_calls::{EndedCall, Message};
+use super::ended_calls::{EndedCall, ExportMessage};
 use super::spans::spans_of;
 use crate::node::Node;
 use crate::types;
@@ -18,7 +17,7 @@ use tokio::sync::mpsc;
 const PEER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Exports the spans of the calls in turn, until the node has stopped.
-pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
+pub async fn run(node: Node, mut calls: mpsc::Receiver<ExportMessage>) {
     loop {
         let next = select! {
             next = calls.recv() => next,
@@ -26,12 +25,12 @@ pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
         };
         match next {
             None => return,
-            Some(Message::Flush { .. }) => {}
-            Some(Message::Call(mut call)) => {
+            Some(ExportMessage::Flush { .. }) => {}
+            Some(ExportMessage::Call(mut call)) => {
                 let silent = wait_for_peers(&node, &call).await;
-                for step in node.journal().steps_of(call.entry, call.kept.call.began()) {
-                    if call.steps.iter().all(|known| known.action != step.action) {
-                        call.steps.push(step);
+                for event in node.trace_events().events_of(call.entry, call.kept.call.began()) {
+                    if call.events.iter().all(|known| known.action != event.action) {
+                        call.events.push(event);
                     }
                 }
                 node.monitor().tracer().export(spans_of(&node, &call, &silent));
@@ -40,11 +39,11 @@ pub async fn run(node: Node, mut calls: mpsc::Receiver<Message>) {
     }
 }
 
-/// Returns the peers that do not have the call's entry. Waits for this node's own disk, too.
+/// Waits for the peers and this node's disk to store the call's entry. Returns the peers that still lack it.
 async fn wait_for_peers(node: &Node, call: &EndedCall) -> Vec<u64> {
     let me = node.config().node_id;
     let deadline = call.kept.ended + PEER_WAIT_MAX;
-    let is_silent = |peer: &u64| node.peers().contact().is_silent(*peer, node.config().patience());
+    let is_silent = |peer: &u64| node.peers().contact().is_silent(*peer, node.config().peer_timeout());
     let mut metrics = node.raft().metrics();
     loop {
         let lacking: Vec<u64> = {

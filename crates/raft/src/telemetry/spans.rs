@@ -12,55 +12,55 @@
 //! ```
 
 use super::ended_calls::EndedCall;
-use super::journal::{Action, Step};
-use crate::error::ProduceError;
+use super::trace_events::{TraceEvent, TraceEventKind};
+use crate::error::ProposeError;
 use crate::node::Node;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::clock::{self, Instant, WallClock};
 use seedlog_state::entry::EntryId;
-use seedlog_trace::{Call, Context, Kind, Span, Value};
+use seedlog_trace::{AttributeValue, Call, Context, Span, SpanKind};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A proposal that belongs to a traced call.
-pub struct Traced {
+pub struct TracedProposal {
     pub call: Arc<Call>,
     /// When openraft, or the stream to the leader, got the proposal.
     pub proposed: Instant,
     /// If another node leads.
-    pub forward: Option<Forward>,
+    pub forward: Option<ForwardSpan>,
 }
 
 /// The span `forward`, to which the spans of the leader belong.
-pub struct Forward {
+pub struct ForwardSpan {
     span_id: u64,
     leader: u64,
 }
 
-/// Begins the span of a call that `leader` gets. Returns also what this node tells the leader.
-pub fn to_leader(node: &Node, leader: u64, call: &Call) -> (Forward, v1::Trace) {
+/// Begins the span of a call that is forwarded to `leader`. Also returns the trace context to send with the call.
+pub fn begin_forward_span(node: &Node, leader: u64, call: &Call) -> (ForwardSpan, v1::Trace) {
     let span_id = node.monitor().tracer().span_id();
-    (Forward { span_id, leader }, to_wire(&Context { span_id, ..call.context.clone() }, call.age()))
+    (ForwardSpan { span_id, leader }, to_wire(&Context { span_id, ..call.context.clone() }, call.age()))
 }
 
-impl Traced {
+impl TracedProposal {
     /// Exports the spans if the tracer keeps the call. `entry` is the committed entry if this node led.
-    pub fn end(self, node: &Node, entry: Option<EntryId>, error: Option<&ProduceError>) {
-        let Traced { call, proposed, forward } = self;
+    pub fn end(self, node: &Node, entry: Option<EntryId>, error: Option<&ProposeError>) {
+        let TracedProposal { call, proposed, forward } = self;
         let Some(kept) = node.monitor().tracer().end(&call, clock::now()) else { return };
         if let Some(entry) = entry {
-            let steps = node.journal().steps_of(entry, kept.call.began());
-            return node.group.process.ended_calls.add(EndedCall { kept, proposed, entry, steps });
+            let events = node.trace_events().events_of(entry, kept.call.began());
+            return node.group.process.ended_calls.add(EndedCall { kept, proposed, entry, events });
         }
 
-        let below_call = Spans::new(node, &kept.call.context);
+        let below_call = ChildSpanBuilder::new(node, &kept.call.context);
         let propose = below_call.span("propose", kept.call.began(), proposed);
         let rest = match forward {
-            Some(Forward { span_id, leader }) => {
+            Some(ForwardSpan { span_id, leader }) => {
                 let attributes = vec![("peer", name_of(node, leader))];
                 let forward = below_call.span("forward", proposed, kept.ended);
-                Span { span_id, kind: Kind::Client, attributes, ..forward }
+                Span { span_id, kind: SpanKind::Client, attributes, ..forward }
             }
             None => below_call.span("commit", proposed, kept.ended),
         };
@@ -68,9 +68,9 @@ impl Traced {
     }
 }
 
-fn name_of(node: &Node, peer: u64) -> Value {
-    let seen = node.server_metrics().borrow_watched();
-    let known = seen.membership_config.membership().get_node(&peer);
+fn name_of(node: &Node, peer: u64) -> AttributeValue {
+    let metrics = node.server_metrics().borrow_watched();
+    let known = metrics.membership_config.membership().get_node(&peer);
     known.map_or_else(|| format!("{peer:016x}").as_str().into(), |known| known.name.as_str().into())
 }
 
@@ -96,18 +96,19 @@ pub fn from_wire(trace: Option<v1::Trace>) -> Option<(Context, Duration)> {
 }
 
 /// Makes the spans below one span.
-struct Spans<'a> {
+struct ChildSpanBuilder<'a> {
     node: &'a Node,
     parent: &'a Context,
     wall: WallClock,
 }
 
-impl<'a> Spans<'a> {
-    fn new(node: &'a Node, parent: &'a Context) -> Spans<'a> {
-        Spans { node, parent, wall: WallClock::now() }
+impl<'a> ChildSpanBuilder<'a> {
+    fn new(node: &'a Node, parent: &'a Context) -> ChildSpanBuilder<'a> {
+        ChildSpanBuilder { node, parent, wall: WallClock::now() }
     }
 
-    /// The proposal and the first steps of its entry overlap by some microseconds. No step ends before it begins.
+    /// Creates a child span. `ended` is clamped to `began`, because the first events of an entry can precede the
+    /// recorded time of its proposal by some microseconds.
     fn span(&self, name: &'static str, began: Instant, ended: Instant) -> Span {
         Span {
             trace_id: self.parent.trace_id,
@@ -115,7 +116,7 @@ impl<'a> Spans<'a> {
             parent_id: self.parent.span_id,
             state: self.parent.state.clone(),
             name,
-            kind: Kind::Internal,
+            kind: SpanKind::Internal,
             start_ns: self.wall.nanos_at(began),
             end_ns: self.wall.nanos_at(ended.max(began)),
             attributes: Vec::new(),
@@ -126,18 +127,18 @@ impl<'a> Spans<'a> {
 
 /// The spans of an entry that this node committed as leader. `silent` are the peers that have not responded.
 pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
-    let EndedCall { kept, proposed, entry, steps } = call;
+    let EndedCall { kept, proposed, entry, events } = call;
     let proposed = *proposed;
     let context = &kept.call.context;
-    let below_call = Spans::new(node, context);
-    let step = |action| steps.iter().find(|step| step.action == action);
-    let committed = step(Action::Commit).map_or(kept.ended, |step| step.ended);
+    let below_call = ChildSpanBuilder::new(node, context);
+    let event = |action| events.iter().find(|event| event.action == action);
+    let committed = event(TraceEventKind::Commit).map_or(kept.ended, |event| event.ended);
     let mut commit = below_call.span("commit", proposed, committed);
     commit.attributes = vec![("index", entry.index.into()), ("term", entry.term.into())];
     let parent = Context { span_id: commit.span_id, ..context.clone() };
-    let below_commit = Spans { parent: &parent, ..below_call };
+    let below_commit = ChildSpanBuilder { parent: &parent, ..below_call };
     let mut spans = vec![below_call.span("propose", kept.call.began(), proposed), commit];
-    spans.push(match step(Action::Write) {
+    spans.push(match event(TraceEventKind::Write) {
         Some(write) => below_commit.span("queue", proposed, write.began),
         None => {
             let error = Some("the disk of this node has not written the entry yet".to_owned());
@@ -147,16 +148,16 @@ pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
 
     let replicate = |peer: u64, began, ended| {
         let attributes = vec![("peer", name_of(node, peer))];
-        Span { kind: Kind::Client, attributes, ..below_commit.span("replicate", began, ended) }
+        Span { kind: SpanKind::Client, attributes, ..below_commit.span("replicate", began, ended) }
     };
 
-    for Step { action, began, ended, .. } in steps {
+    for TraceEvent { action, began, ended, .. } in events {
         spans.push(match action {
-            Action::Write => below_commit.span("write", *began, *ended),
-            Action::Sync => below_commit.span("sync", *began, *ended),
-            Action::Replicate { peer } => replicate(*peer, *began, *ended),
-            Action::Apply => below_call.span("apply", committed, *ended),
-            Action::Commit => continue,
+            TraceEventKind::Write => below_commit.span("write", *began, *ended),
+            TraceEventKind::Sync => below_commit.span("sync", *began, *ended),
+            TraceEventKind::Replicate { peer } => replicate(*peer, *began, *ended),
+            TraceEventKind::Apply => below_call.span("apply", committed, *ended),
+            TraceEventKind::Commit => continue,
         });
     }
     spans.extend(silent.iter().map(|peer| {

@@ -7,7 +7,7 @@ use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use seedlog_broker::{Broker, Partition};
 use seedlog_log::values;
-use seedlog_raft::{ChangeError, Node, NodeConfig, Peer, ProduceError, Role, Unready};
+use seedlog_raft::{ChangeError, Node, NodeConfig, NotReadyReason, Peer, ProposeError, Role};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
 use seedlog_runtime::rpc::{Listener, Services};
 use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_stalled_disk, set_versions};
@@ -72,7 +72,7 @@ impl Machine {
     }
 
     /// As [`Machine::produce`], but returns the error.
-    async fn try_produce(&self, text: &str) -> Result<u64, ProduceError> {
+    async fn try_produce(&self, text: &str) -> Result<u64, ProposeError> {
         let node = self.node().await;
         let record = Bytes::from(text.to_owned());
         let host = Handle::current().get_node(self.id).unwrap();
@@ -418,7 +418,7 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
         while !new.membership().is_committed_member() {
             clock::sleep(Duration::from_millis(10)).await;
         }
-        assert_eq!(new.monitor().why_not_ready(), Some(Unready::NotVotingYet));
+        assert_eq!(new.monitor().why_not_ready(), Some(NotReadyReason::NotVotingYet));
         first.membership().replace_member(3, 4, None).await.unwrap();
         new.monitor().ready().await.unwrap();
     });
@@ -438,7 +438,7 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
         let ending = async {
             let mut changes = node.membership().changes();
             loop {
-                if node.monitor().status().halfway_to.is_some() {
+                if node.monitor().status().joint_target_voters.is_some() {
                     begun += 1;
                     let ended = node.membership().change_voters(BTreeSet::new(), BTreeSet::new()).await;
                     assert_eq!(ended, Err(ChangeError::InProgress));
@@ -493,7 +493,7 @@ async fn a_leader_with_a_full_disk_transfers_the_leadership_to_a_voter_with_spac
     loop {
         match machines[full].try_produce("more").await {
             Ok(offset) => next = offset + 1,
-            Err(ProduceError::DiskFull { .. }) => break,
+            Err(ProposeError::DiskFull { .. }) => break,
             Err(other) => panic!("{other:?}"),
         }
     }
@@ -503,7 +503,7 @@ async fn a_leader_with_a_full_disk_transfers_the_leadership_to_a_voter_with_spac
                 assert_eq!(offset, next);
                 break;
             }
-            Err(ProduceError::DiskFull { .. }) => clock::sleep(Duration::from_millis(50)).await,
+            Err(ProposeError::DiskFull { .. }) => clock::sleep(Duration::from_millis(50)).await,
             Err(other) => panic!("{other:?}"),
         }
         assert!(filled.elapsed() < Duration::from_secs(5), "no other node took over");
@@ -519,7 +519,7 @@ async fn a_leader_with_a_full_disk_transfers_the_leadership_to_a_voter_with_spac
     let term = machines[now_leads].node().await.monitor().status().term;
     for _ in 0..100 {
         let refused = machines[other].try_produce("too much").await;
-        assert!(matches!(refused, Err(ProduceError::DiskFull { .. }) | Ok(_)), "{refused:?}");
+        assert!(matches!(refused, Err(ProposeError::DiskFull { .. }) | Ok(_)), "{refused:?}");
         clock::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!((leader(&machines).await, machines[now_leads].node().await.monitor().status().term), (now_leads, term));
@@ -548,7 +548,7 @@ async fn changes_of_topics_leave_full_followers_the_space_for_a_trim() {
         for _ in 0..100 {
             answer = node.submit_command(change()).await;
         }
-        assert!(matches!(answer, Err(ProduceError::DiskFull { .. })), "{answer:?}");
+        assert!(matches!(answer, Err(ProposeError::DiskFull { .. })), "{answer:?}");
         Partition::of_default_topic(&node).trim(1).await.unwrap()
     });
     assert_eq!(flooding.await.unwrap(), 1);
@@ -604,13 +604,13 @@ struct WithoutCall {
 }
 
 impl Versions for WithoutCall {
-    fn have(&self, call: Call<'_>) -> bool {
+    fn both_support_method(&self, call: Call<'_>) -> bool {
         let is_it = call.path.ends_with(self.path_end) && call.server.to_string() == self.address;
         self.asked.fetch_add(u32::from(is_it), Ordering::Relaxed);
         !is_it
     }
 
-    fn common(&self, _: Call<'_>, _: bool, message: AnyMessage) -> Result<AnyMessage, tonic::Status> {
+    fn keep_common_fields(&self, _: Call<'_>, _: bool, message: AnyMessage) -> Result<AnyMessage, tonic::Status> {
         Ok(message)
     }
 }

@@ -10,7 +10,7 @@ use seedlog_raft::{Node, NodeConfig, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::disk::sim::{Fault, FaultKind};
-use seedlog_runtime::sim::{Moment, Skew, crash_at_step, keyed_rng, set_skew};
+use seedlog_runtime::sim::{CrashTiming, Skew, crash_at_step, keyed_rng, set_skew};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -42,7 +42,7 @@ struct Acked {
 }
 
 async fn check(node: &Node, acked: &Mutex<Acked>) {
-    let (first, next) = Partition::of_default_topic(&node).range();
+    let (first, next) = Partition::of_default_topic(node).range();
     let (records, trim_asked, trimmed) = {
         let acked = acked.lock().unwrap();
         (acked.records.clone(), acked.trim_asked, acked.trimmed)
@@ -52,7 +52,7 @@ async fn check(node: &Node, acked: &Mutex<Acked>) {
     assert!(last.is_none_or(|last| *last < next), "acked up to {last:?}, and the log ends before {next}");
     for (offset, bytes) in records.range(first..) {
         assert_eq!(
-            values(&Partition::of_default_topic(&node).read(*offset, 1, 1).await.unwrap().batches, *offset)[0].bytes,
+            values(&Partition::of_default_topic(node).read(*offset, 1, 1).await.unwrap().batches, *offset)[0].bytes,
             *bytes,
             "at {offset}"
         );
@@ -99,7 +99,7 @@ async fn acked_records_survive_kills_and_power_losses_at_any_step() {
         for life in 0..8 {
             let machine = Handle::current().create_node().build();
             if rng.random_bool(0.5) {
-                let moment = if rng.random_bool(0.5) { Moment::Before } else { Moment::After };
+                let moment = if rng.random_bool(0.5) { CrashTiming::Before } else { CrashTiming::After };
                 crash_at_step(machine.id(), rng.random_range(1..300), moment, || ());
             }
             let running = machine.spawn(live(disk.clone(), acked.clone(), life));
@@ -136,13 +136,13 @@ async fn a_failed_sync_stops_the_node_and_the_next_start_has_all_that_was_acked(
     let failed = partition.produce(vec![record(20)]);
     let waiter = partition.wait_for(1000);
     let failed = failed.await.unwrap_err();
-    assert!(matches!(failed, seedlog_raft::ProduceError::Unknown { .. }), "{failed:?}");
+    assert!(matches!(failed, seedlog_raft::ProposeError::Unknown { .. }), "{failed:?}");
     waiter.await;
     let StopReason::Failed(reason) = node.stopped().await else { panic!("it has failed") };
     assert!(reason.contains("sync") && reason.contains(".store"), "{reason}");
     assert!(matches!(
         Partition::of_default_topic(&node).produce(vec![record(21)]).await,
-        Err(seedlog_raft::ProduceError::Stopped(StopReason::Failed(_)))
+        Err(seedlog_raft::ProposeError::Stopped(StopReason::Failed(_)))
     ));
     assert!(matches!(Partition::of_default_topic(&node).read(1000, 1, 1).await, Err(ReadError::Stopped(_))));
     assert_eq!(node.monitor().status().role, Role::Stopped);

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use seedlog_broker::{Broker, Partition};
-use seedlog_raft::{ChangeError, Node, NodeConfig, ProduceError, ReadError, Role, StopReason};
+use seedlog_raft::{ChangeError, Node, NodeConfig, ProposeError, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk, OpenMode, RealDisk};
 use std::path::Path;
@@ -249,17 +249,17 @@ async fn a_miss_is_confirmed_and_names_the_range() {
 async fn invalid_records_are_refused_before_they_are_proposed() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), NodeConfig { produce_bytes_max: 100, ..config() }).await;
-    assert_eq!(Partition::of_default_topic(&node).produce(vec![]).await, Err(ProduceError::Empty));
+    assert_eq!(Partition::of_default_topic(&node).produce(vec![]).await, Err(ProposeError::Empty));
     let large = vec![Bytes::from(vec![0; 100])];
     assert_eq!(
         Partition::of_default_topic(&node).produce(large).await,
-        Err(ProduceError::TooLarge { bytes: 170, max: 100 })
+        Err(ProposeError::TooLarge { bytes: 170, max: 100 })
     );
     assert_eq!(Partition::of_default_topic(&node).range(), (0, 0));
     node.shutdown().await;
     assert_eq!(
         Partition::of_default_topic(&node).produce(vec![record(0)]).await,
-        Err(ProduceError::Stopped(StopReason::Shutdown))
+        Err(ProposeError::Stopped(StopReason::Shutdown))
     );
     assert_eq!(node.stopped().await, StopReason::Shutdown);
     assert_eq!(node.monitor().status().role, Role::Stopped);
@@ -274,7 +274,7 @@ async fn a_disk_without_room_refuses_records_and_still_takes_a_trim() {
     let node = start(dir.path(), NodeConfig { reserve_bytes: u64::MAX, ..config() }).await;
     assert!(matches!(
         Partition::of_default_topic(&node).produce(vec![record(50)]).await,
-        Err(ProduceError::DiskFull { .. })
+        Err(ProposeError::DiskFull { .. })
     ));
     assert_holds(&node, 0..50).await;
     assert_eq!(Partition::of_default_topic(&node).trim(40).await.unwrap(), 40);

@@ -2,7 +2,7 @@
 #![cfg(not(madsim))]
 
 use seedlog_broker::{Broker, Partition};
-use seedlog_raft::{Node, NodeConfig, ProduceError, Unready};
+use seedlog_raft::{Node, NodeConfig, NotReadyReason, ProposeError};
 use seedlog_runtime::disk::{Disk, File, Lock, Map, OpenMode, RealDisk};
 use seedlog_runtime::{blocking, clock};
 use std::io;
@@ -199,21 +199,21 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
 
     let stalled = stall(&disk.syncs).await;
     let late = Partition::of_default_topic(&node).produce(large()).await;
-    assert!(matches!(late, Err(ProduceError::Unknown { .. })), "{late:?}");
+    assert!(matches!(late, Err(ProposeError::Unknown { .. })), "{late:?}");
     let busy = Partition::of_default_topic(&node).produce(large()).await;
-    let Err(ProduceError::Busy { reason }) = busy else { panic!("{busy:?}") };
+    let Err(ProposeError::Busy { reason }) = busy else { panic!("{busy:?}") };
     assert_eq!(reason, "the memory for pending requests (10000 bytes) has been exhausted for 200ms");
 
     node.monitor().unready().await;
     assert!(
-        matches!(node.monitor().why_not_ready(), Some(Unready::DiskStalled { .. })),
+        matches!(node.monitor().why_not_ready(), Some(NotReadyReason::DiskStalled { .. })),
         "{:?}",
         node.monitor().why_not_ready()
     );
     // A small record would fit.
     assert_eq!(
         Partition::of_default_topic(&node).produce(vec!["small".into()]).await,
-        Err(ProduceError::NotLeader { leader: None })
+        Err(ProposeError::NotLeader { leader: None })
     );
 
     drop(stalled);
@@ -239,7 +239,7 @@ async fn a_node_whose_reads_hang_is_not_ready_also_after_the_reader_has_left() {
     let stalled = stall(&disk.reads).await;
     clock::timeout(Duration::from_millis(100), Partition::of_default_topic(&node).read(0, 1, 1)).await.unwrap_err();
     let becomes = async |is_stalled| {
-        while matches!(node.monitor().why_not_ready(), Some(Unready::DiskStalled { .. })) != is_stalled {
+        while matches!(node.monitor().why_not_ready(), Some(NotReadyReason::DiskStalled { .. })) != is_stalled {
             clock::sleep(Duration::from_millis(50)).await;
         }
     };
@@ -258,5 +258,5 @@ async fn trims_that_are_not_committed_have_a_limit_of_memory_too() {
     let _stalled = stall(&disk.syncs).await;
     let calls = (0..8).map(|_| Box::pin(node.submit_command(trim.clone())));
     let (first, ..) = futures_util::future::select_all(calls).await;
-    assert!(matches!(first, Err(seedlog_raft::ProduceError::Busy { .. })), "{first:?}");
+    assert!(matches!(first, Err(seedlog_raft::ProposeError::Busy { .. })), "{first:?}");
 }

@@ -17,12 +17,12 @@ pub struct DiskError {
 impl DiskError {
     /// Whether the device has failed (EIO), as opposed to a lack of space or of file descriptors, for example.
     pub fn is_device_error(error: &io::Error) -> bool {
-        let named = error.get_ref().and_then(|inner| inner.downcast_ref::<DiskError>());
-        named.is_some_and(|named| named.cause.raw_os_error() == Some(libc::EIO))
+        let disk_error = error.get_ref().and_then(|inner| inner.downcast_ref::<DiskError>());
+        disk_error.is_some_and(|disk_error| disk_error.cause.raw_os_error() == Some(libc::EIO))
     }
 }
 
-pub(super) fn named(operation: &'static str, path: &Path, cause: io::Error) -> io::Error {
+pub(super) fn with_context(operation: &'static str, path: &Path, cause: io::Error) -> io::Error {
     let kind = match cause.kind() {
         io::ErrorKind::QuotaExceeded => io::ErrorKind::StorageFull,
         kind => kind,
@@ -30,8 +30,8 @@ pub(super) fn named(operation: &'static str, path: &Path, cause: io::Error) -> i
     io::Error::new(kind, DiskError { operation, path: path.to_owned(), cause })
 }
 
-/// A rename stays within one directory. With two, a power loss could show both names or none, in whatever order the
-/// directories are synced.
-pub(super) fn same_directory(from: &Path, to: &Path) -> io::Result<()> {
+/// Refuses a rename across directories. After such a rename, a power loss could leave both names or neither, whichever
+/// directory is synced first.
+pub(super) fn check_same_directory(from: &Path, to: &Path) -> io::Result<()> {
     if from.parent() == to.parent() { Ok(()) } else { Err(io::ErrorKind::CrossesDevices.into()) }
 }

@@ -1,4 +1,5 @@
-//! Counts the reads that a blocking step has finished. A long search then does not look like a disk that hangs.
+//! Counts the file reads that a blocking step has completed. The detection of a stalled disk uses this count to tell a
+//! long step that makes progress from one that hangs.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ pub struct ReadCounter(Arc<AtomicU64>);
 
 impl ReadCounter {
     /// Runs `step`, and counts the reads of files that it makes on this thread.
-    pub fn counting<T>(&self, step: impl FnOnce() -> T) -> T {
+    pub fn count_reads_during<T>(&self, step: impl FnOnce() -> T) -> T {
         let outer = CURRENT.replace(Some(self.clone()));
         let result = step();
         CURRENT.set(outer);
@@ -31,7 +32,7 @@ impl ReadCounter {
     }
 }
 
-pub(super) fn note_read() {
+pub(super) fn count_read() {
     CURRENT.with_borrow(|current| {
         if let Some(counter) = current {
             counter.0.fetch_add(1, Ordering::Relaxed);

@@ -1,7 +1,8 @@
-//! The files of the operating system. Only this file of the product calls `std::fs`.
+//! [`RealDisk`]: the implementation of [`Disk`] on the operating system's files, and the process's limits on files.
+//! Each error of the disk names its operation and path.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is what the ban points to")]
 
-use super::error::{named, same_directory};
+use super::error::{check_same_directory, with_context};
 use super::{Disk, File, Lock, Map, OpenMode};
 use memmap2::{MmapOptions, MmapRaw};
 use std::ffi::CString;
@@ -92,16 +93,18 @@ impl Disk for RealDisk {
             OpenMode::ReadWrite => options.read(true).write(true),
             OpenMode::CreateNew => options.read(true).write(true).create_new(true).mode(file_mode(path)),
         };
-        let file = options.open(path).map_err(|error| named("open", path, error))?;
+        let file = options.open(path).map_err(|error| with_context("open", path, error))?;
         Ok(Arc::new(RealFile { file, path: path.to_owned() }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        same_directory(from, to).and_then(|()| fs::rename(from, to)).map_err(|error| named("rename", from, error))
+        check_same_directory(from, to)
+            .and_then(|()| fs::rename(from, to))
+            .map_err(|error| with_context("rename", from, error))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path).map_err(|error| named("remove", path, error))
+        fs::remove_file(path).map_err(|error| with_context("remove", path, error))
     }
 
     /// On a file system such as XFS or Btrfs, the copy shares its blocks with the original until one of them changes.
@@ -112,7 +115,7 @@ impl Disk for RealDisk {
             io::copy(&mut original, &mut copy)?;
             copy.sync_data()
         };
-        copy().map_err(|error| named("copy", from, error))
+        copy().map_err(|error| with_context("copy", from, error))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -125,7 +128,7 @@ impl Disk for RealDisk {
             names.sort();
             Ok(names)
         };
-        names().map_err(|error| named("list", dir, error))
+        names().map_err(|error| with_context("list", dir, error))
     }
 
     #[cfg(target_os = "linux")]
@@ -138,7 +141,7 @@ impl Disk for RealDisk {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        fs::exists(path).map_err(|error| named("look for", path, error))
+        fs::exists(path).map_err(|error| with_context("look for", path, error))
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
@@ -148,16 +151,16 @@ impl Disk for RealDisk {
             // parent were synced earlier.
             let Some(parent) = parent else { return Ok(()) };
             return match self.sync_dir(parent) {
-                Err(error) if is_not_ours(&error) => Ok(()),
+                Err(error) if is_denied_or_read_only(&error) => Ok(()),
                 other => other,
             };
         }
 
-        let parent = parent.ok_or_else(|| named("create directory", dir, io::ErrorKind::InvalidInput.into()))?;
+        let parent = parent.ok_or_else(|| with_context("create directory", dir, io::ErrorKind::InvalidInput.into()))?;
         self.create_dir_all(parent)?;
         match fs::DirBuilder::new().mode(directory_mode(dir)).create(dir) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => {}
-            other => other.map_err(|error| named("create directory", dir, error))?,
+            other => other.map_err(|error| with_context("create directory", dir, error))?,
         }
         self.sync_dir(parent)
     }
@@ -170,7 +173,7 @@ impl Disk for RealDisk {
             }
             handle.sync_all()
         };
-        sync().map_err(|error| named("sync directory", dir, error))
+        sync().map_err(|error| with_context("sync directory", dir, error))
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
@@ -182,14 +185,14 @@ impl Disk for RealDisk {
         };
         match lock() {
             Ok(lock) => Ok(Box::new(lock)),
-            Err(error) => Err(named("lock", path, error)),
+            Err(error) => Err(with_context("lock", path, error)),
         }
     }
 
     fn lock_dir(&self, dir: &Path) -> io::Result<Box<dyn Lock>> {
-        let opened = fs::File::open(dir).map_err(|error| named("lock", dir, error))?;
+        let opened = fs::File::open(dir).map_err(|error| with_context("lock", dir, error))?;
         match opened.try_lock() {
-            Err(fs::TryLockError::WouldBlock) => Err(named("lock", dir, io::ErrorKind::WouldBlock.into())),
+            Err(fs::TryLockError::WouldBlock) => Err(with_context("lock", dir, io::ErrorKind::WouldBlock.into())),
             // NFS cannot lock directories.
             Err(fs::TryLockError::Error(_)) | Ok(()) => Ok(Box::new(RealLock { _file: opened })),
         }
@@ -206,7 +209,7 @@ impl Disk for RealDisk {
         };
         match map() {
             Ok(region) => Ok(Arc::new(RealMap { region, path: path.to_owned(), len })),
-            Err(error) => Err(named("map", path, error)),
+            Err(error) => Err(with_context("map", path, error)),
         }
     }
 
@@ -228,7 +231,7 @@ impl Disk for RealDisk {
                 Ok(usable_bytes(free_bytes, stat.f_files as u64, stat.f_favail as u64))
             }
         };
-        free().map_err(|error| named("free space of", dir, error))
+        free().map_err(|error| with_context("free space of", dir, error))
     }
 }
 
@@ -239,7 +242,7 @@ fn usable_bytes(free_bytes: u64, inodes: u64, free_inodes: u64) -> u64 {
 
 /// Whether the directory belongs to another user or a read-only file system. This process has written nothing there
 /// that needs a sync.
-fn is_not_ours(error: &io::Error) -> bool {
+fn is_denied_or_read_only(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
 }
 
@@ -250,9 +253,9 @@ struct RealFile {
 
 impl File for RealFile {
     fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {
-        let read = uninterrupted(|| self.file.read_at(buf, position));
-        super::reads::note_read();
-        read.map_err(|error| named("read", &self.path, error))
+        let read = retry_if_interrupted(|| self.file.read_at(buf, position));
+        super::reads::count_read();
+        read.map_err(|error| with_context("read", &self.path, error))
     }
 
     #[cfg(target_os = "linux")]
@@ -260,22 +263,23 @@ impl File for RealFile {
         use std::os::fd::AsRawFd as _;
         buffer.reserve(length);
         let spare = &mut buffer.spare_capacity_mut()[..length];
-        let read = uninterrupted(|| {
+        let read = retry_if_interrupted(|| {
             let position = position.try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
             // SAFETY: the call writes at most `length` bytes, for which `spare` has room.
             let read = unsafe { libc::pread64(self.file.as_raw_fd(), spare.as_mut_ptr().cast(), length, position) };
             usize::try_from(read).map_err(|_| io::Error::last_os_error())
         });
-        super::reads::note_read();
+        super::reads::count_read();
 
-        let read = read.map_err(|error| named("read", &self.path, error))?;
+        let read = read.map_err(|error| with_context("read", &self.path, error))?;
         // SAFETY: the call has initialised this many of the spare bytes.
         unsafe { buffer.set_len(buffer.len() + read) };
         Ok(read)
     }
 
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
-        uninterrupted(|| self.file.write_at(buf, position)).map_err(|error| named("write", &self.path, error))
+        retry_if_interrupted(|| self.file.write_at(buf, position))
+            .map_err(|error| with_context("write", &self.path, error))
     }
 
     #[cfg(target_os = "linux")]
@@ -288,15 +292,15 @@ impl File for RealFile {
             let written = unsafe { libc::pwritev(self.file.as_raw_fd(), parts.as_ptr().cast(), count, position) };
             usize::try_from(written).map_err(|_| io::Error::last_os_error())
         };
-        uninterrupted(write).map_err(|error| named("write", &self.path, error))
+        retry_if_interrupted(write).map_err(|error| with_context("write", &self.path, error))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data().map_err(|error| named("sync", &self.path, error))
+        self.file.sync_data().map_err(|error| with_context("sync", &self.path, error))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len).map_err(|error| named("set length of", &self.path, error))
+        self.file.set_len(len).map_err(|error| with_context("set length of", &self.path, error))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -318,12 +322,12 @@ impl File for RealFile {
         // SAFETY: the call takes an open file and numbers, and touches no memory of this process.
         match unsafe { libc::posix_fallocate(self.file.as_raw_fd(), end as libc::off_t, (len - end) as libc::off_t) } {
             0 => Ok(()),
-            code => Err(named("reserve space for", &self.path, io::Error::from_raw_os_error(code))),
+            code => Err(with_context("reserve space for", &self.path, io::Error::from_raw_os_error(code))),
         }
     }
 
     fn len(&self) -> io::Result<u64> {
-        let metadata = self.file.metadata().map_err(|error| named("length of", &self.path, error))?;
+        let metadata = self.file.metadata().map_err(|error| with_context("length of", &self.path, error))?;
         Ok(metadata.len())
     }
 
@@ -334,7 +338,7 @@ impl File for RealFile {
         }
         let id = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
         let is_same = || Ok(id(self.file.metadata()?) == id(fs::metadata(path)?));
-        match is_same().map_err(|error| named("look for", path, error)) {
+        match is_same().map_err(|error| with_context("look for", path, error)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             is_same => is_same,
         }
@@ -342,7 +346,7 @@ impl File for RealFile {
 }
 
 /// Repeats a read or write that a signal interrupted before it moved any byte. A sync is never repeated.
-fn uninterrupted(mut call: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
+fn retry_if_interrupted(mut call: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
     loop {
         match call() {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -367,7 +371,7 @@ struct RealMap {
 impl RealMap {
     /// The range as relaxed atomics: a read during a write sees old or new bytes, without undefined behaviour. The
     /// ranges are index entries of a few dozen bytes.
-    fn cells(&self, position: usize, len: usize) -> &[AtomicU8] {
+    fn atomic_bytes(&self, position: usize, len: usize) -> &[AtomicU8] {
         let inside = position.checked_add(len).is_some_and(|end| end <= self.len);
         assert!(inside, "{len} bytes at {position} of a map of {} bytes: {}", self.len, self.path.display());
         // SAFETY: the range is inside the mapping, which lives as long as `self`; the process reaches
@@ -382,26 +386,26 @@ impl Map for RealMap {
     }
 
     fn read(&self, position: usize, buf: &mut [u8]) {
-        let cells = self.cells(position, buf.len());
-        for (byte, cell) in buf.iter_mut().zip(cells) {
+        let atomic_bytes = self.atomic_bytes(position, buf.len());
+        for (byte, cell) in buf.iter_mut().zip(atomic_bytes) {
             *byte = cell.load(Ordering::Relaxed);
         }
     }
 
     fn read_u32(&self, position: usize) -> u32 {
-        let cells = self.cells(position, 4);
-        let byte = |at: usize| cells[at].load(Ordering::Relaxed);
+        let atomic_bytes = self.atomic_bytes(position, 4);
+        let byte = |at: usize| atomic_bytes[at].load(Ordering::Relaxed);
         u32::from_le_bytes([byte(0), byte(1), byte(2), byte(3)])
     }
 
     fn write(&self, position: usize, bytes: &[u8]) {
-        for (byte, cell) in bytes.iter().zip(self.cells(position, bytes.len())) {
+        for (byte, cell) in bytes.iter().zip(self.atomic_bytes(position, bytes.len())) {
             cell.store(*byte, Ordering::Relaxed);
         }
     }
 
     fn flush(&self) -> io::Result<()> {
-        self.region.flush().map_err(|error| named("sync map of", &self.path, error))
+        self.region.flush().map_err(|error| with_context("sync map of", &self.path, error))
     }
 }
 

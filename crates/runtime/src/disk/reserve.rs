@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The node overwrites this file, so the name must differ from those of other programs.
-const FILE: &str = "seedlog.reserve";
-/// The file grows and shrinks by this much. The space passes through the file system, so a program that continues
-/// writing takes what an operation leaves of a step, and sometimes a whole step.
+const RESERVE_FILE: &str = "seedlog.reserve";
+/// The file grows and shrinks in steps of this size. The steps are small because released space returns to the file
+/// system, where another program can take it, sometimes before this node does.
 const STEP_BYTES: u64 = 256 << 10;
 
 /// A disk whose free space includes the file `seedlog.reserve`. [`Disk::free_bytes`] creates the file and fills it up
@@ -24,44 +24,52 @@ pub struct ReservingDisk {
     path: PathBuf,
     bytes: u64,
     /// Whether the file has all its bytes. The holder of the lock may change the file.
-    is_whole: Arc<Mutex<bool>>,
-    /// The file stays open, so that only the errors of a write count for a probe, and not a lack of descriptors.
-    probed: Arc<Mutex<Option<Arc<dyn File>>>>,
+    is_filled: Arc<Mutex<bool>>,
+    /// The reserve file, kept open so that a probe cannot fail for lack of file descriptors.
+    probe_file: Arc<Mutex<Option<Arc<dyn File>>>>,
 }
 
 /// How many bytes a [`ReservingDisk`] holds in `dir` now.
 pub fn reserved_bytes(disk: &dyn Disk, dir: &Path) -> u64 {
-    disk.open(&dir.join(FILE), OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
+    disk.open(&dir.join(RESERVE_FILE), OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
 }
 
 impl ReservingDisk {
     /// Holds `bytes` in the directory `dir`, which need not exist yet.
     pub fn new(disk: Arc<dyn Disk>, dir: &Path, bytes: u64) -> ReservingDisk {
-        ReservingDisk { disk, path: dir.join(FILE), bytes, is_whole: Arc::default(), probed: Arc::default() }
+        ReservingDisk {
+            disk,
+            path: dir.join(RESERVE_FILE),
+            bytes,
+            is_filled: Arc::default(),
+            probe_file: Arc::default(),
+        }
     }
 
-    /// Runs an operation that may be repeated after it has found the disk full. A sync may not.
-    fn with_space<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
-        let is_full = |done: &io::Result<T>| done.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
-        let mut done = operation();
-        if is_full(&done) {
-            let mut is_whole = self.is_whole.lock();
-            *is_whole = false;
-            while is_full(&done)
+    /// Runs `operation`. While it finds the disk full, shrinks the reserve and retries. Must not be used for a sync,
+    /// which cannot be retried safely.
+    fn retry_using_reserve<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
+        let is_full =
+            |result: &io::Result<T>| result.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
+        let mut result = operation();
+        if is_full(&result) {
+            let mut is_filled = self.is_filled.lock();
+            *is_filled = false;
+            while is_full(&result)
                 && let Ok(Some(file)) = self.shrink()
             {
-                done = operation();
+                result = operation();
                 // Some file systems use freed blocks again only after a sync. On the others, the sync would only give
                 // another program the time to take them.
-                if is_full(&done) && file.sync_data().is_ok() {
-                    done = operation();
+                if is_full(&result) && file.sync_data().is_ok() {
+                    result = operation();
                 }
             }
         }
-        done
+        result
     }
 
-    /// Returns the file if it had space to give.
+    /// Releases one step of the reserve. Returns the file, or `None` if it was empty already.
     fn shrink(&self) -> io::Result<Option<Arc<dyn File>>> {
         let file = self.disk.open(&self.path, OpenMode::ReadWrite)?;
         let len = file.len()?;
@@ -84,9 +92,9 @@ impl ReservingDisk {
 
 impl Disk for ReservingDisk {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        let mut is_whole = self.is_whole.lock();
-        let filled = if *is_whole { Ok(()) } else { self.fill() };
-        *is_whole = filled.is_ok();
+        let mut is_filled = self.is_filled.lock();
+        let filled = if *is_filled { Ok(()) } else { self.fill() };
+        *is_filled = filled.is_ok();
 
         let free = self.disk.free_bytes(dir)?;
         let held = || reserved_bytes(&*self.disk, self.path.parent().unwrap_or(dir));
@@ -103,13 +111,13 @@ impl Disk for ReservingDisk {
     }
 
     fn probe(&self) -> io::Result<()> {
-        let mut probed = self.probed.lock();
-        if let Some(file) = &*probed
+        let mut probe_file = self.probe_file.lock();
+        if let Some(file) = &*probe_file
             && !file.is_at(&self.path)?
         {
             // Another program has removed the file.
-            *probed = None;
-            *self.is_whole.lock() = false;
+            *probe_file = None;
+            *self.is_filled.lock() = false;
             if let Err(error) = self.fill()
                 && error.kind() == ErrorKind::NotFound
             {
@@ -117,29 +125,29 @@ impl Disk for ReservingDisk {
             }
         }
 
-        if probed.is_none() {
-            *probed = self.disk.open(&self.path, OpenMode::ReadWrite).ok();
+        if probe_file.is_none() {
+            *probe_file = self.disk.open(&self.path, OpenMode::ReadWrite).ok();
         }
-        let Some(file) = &*probed else { return Ok(()) };
+        let Some(file) = &*probe_file else { return Ok(()) };
 
         let written = file.write_all_at(&[0], 0).and_then(|()| file.sync_data());
         match written {
             Err(error) if error.kind() == ErrorKind::StorageFull => Ok(()),
-            done => done,
+            result => result,
         }
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let file = self.with_space(|| self.disk.open(path, mode))?;
+        let file = self.retry_using_reserve(|| self.disk.open(path, mode))?;
         Ok(Arc::new(ReservingFile { file, disk: self.clone() }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.with_space(|| self.disk.rename(from, to))
+        self.retry_using_reserve(|| self.disk.rename(from, to))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.with_space(|| self.disk.remove(path))
+        self.retry_using_reserve(|| self.disk.remove(path))
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
@@ -182,19 +190,19 @@ impl File for ReservingFile {
     }
 
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
-        self.disk.with_space(|| self.file.write_at(buf, position))
+        self.disk.retry_using_reserve(|| self.file.write_at(buf, position))
     }
 
     fn write_parts_at(&self, parts: &[io::IoSlice<'_>], position: u64) -> io::Result<usize> {
-        self.disk.with_space(|| self.file.write_parts_at(parts, position))
+        self.disk.retry_using_reserve(|| self.file.write_parts_at(parts, position))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.with_space(|| self.file.set_len(len))
+        self.disk.retry_using_reserve(|| self.file.set_len(len))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        self.disk.with_space(|| self.file.allocate(len))
+        self.disk.retry_using_reserve(|| self.file.allocate(len))
     }
 
     fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {

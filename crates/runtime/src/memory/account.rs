@@ -1,7 +1,11 @@
-//! Counts the memory of each connection, and chooses the connections to close when there is too much.
+//! Tracks the memory that each connection holds, and closes (evicts) connections when the total exceeds the budget.
+//!
+//! Each connection has an [`Account`]. Code that holds memory for the connection keeps a [`Charge`] on this account. A
+//! charge never waits or fails. Instead, [`Accounts`] evicts the most costly connections, preferring unauthenticated
+//! and inactive ones. Connections from other nodes are exempt.
 
 use super::Budget;
-use super::excess::Excess;
+use super::excess::MemoryExcess;
 use crate::Mutex;
 use crate::clock::{self, Instant};
 use futures_util::task::AtomicWaker;
@@ -19,14 +23,14 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 /// that share, because every new connection and every health check is unauthenticated.
 const UNAUTHENTICATED_DIVISOR: usize = 8;
 /// A closed connection frees its memory within this time.
-const CLOSING_MAX: Duration = Duration::from_millis(500);
+const CLOSING_TIME_MAX: Duration = Duration::from_millis(500);
 
 #[cfg(not(madsim))]
 const MEASURE_EVERY: Duration = Duration::from_millis(10);
 
 /// The kind of caller at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Rank {
+pub enum CallerRank {
     /// No call on the connection has passed a permission check yet, even if the client has a valid certificate.
     Unauthenticated,
     /// Another node. Raft limits its messages, so its connection is neither counted nor closed.
@@ -42,7 +46,10 @@ pub fn accounts() -> &'static Accounts {
         if let Err(error) = std::thread::Builder::new().name("memory".into()).spawn(|| ALL.measure_forever()) {
             tracing::warn!("cannot start the thread that measures the memory: {error}");
         }
-        Accounts { excess: Excess::new(Budget::current()), ..Accounts::new(Budget::current().charged_bytes()) }
+        Accounts {
+            excess: MemoryExcess::new(Budget::current()),
+            ..Accounts::new(Budget::current().charged_bytes_max())
+        }
     });
     &ALL
 }
@@ -50,26 +57,26 @@ pub fn accounts() -> &'static Accounts {
 #[derive(Debug, Default)]
 pub struct Accounts {
     bytes_max: usize,
-    excess: Excess,
+    excess: MemoryExcess,
     bytes: AtomicUsize,
     /// The charges of closed accounts, whose tasks have not ended yet.
     closing_bytes: AtomicUsize,
     last_eviction: Mutex<Option<Instant>>,
-    opened: AtomicU64,
+    opened_count: AtomicU64,
     evicted: AtomicU64,
     /// A thread locks this map before it locks an account.
-    open: Mutex<BTreeMap<u64, Arc<Shared>>>,
+    open: Mutex<BTreeMap<u64, Arc<AccountInner>>>,
 }
 
 /// The account of one connection. Clones share it. The default account has no connection and counts nothing.
 #[derive(Clone, Default)]
-pub struct Account(Option<(&'static Accounts, Arc<Shared>)>);
+pub struct Account(Option<(&'static Accounts, Arc<AccountInner>)>);
 
 #[derive(Debug)]
-struct Shared {
+struct AccountInner {
     number: u64,
-    state: Mutex<State>,
-    connection: AtomicWaker,
+    state: Mutex<AccountState>,
+    connection_waker: AtomicWaker,
     /// Has a permit for each read that may run.
     reads: Semaphore,
     /// The bytes of responses that wait for the socket.
@@ -78,21 +85,21 @@ struct Shared {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct State {
+struct AccountState {
     bytes: usize,
-    rank: Rank,
+    rank: CallerRank,
     is_closed: bool,
     /// When the connection was opened, or last freed memory.
-    active: Instant,
+    last_active_at: Instant,
 }
 
-impl State {
+impl AccountState {
     fn closing_bytes(&self) -> usize {
         if self.is_closed { self.bytes } else { 0 }
     }
 
     fn counted_bytes(&self) -> usize {
-        if self.is_closed || self.rank == Rank::Node { 0 } else { self.bytes }
+        if self.is_closed || self.rank == CallerRank::Node { 0 } else { self.bytes }
     }
 }
 
@@ -107,17 +114,22 @@ impl Accounts {
 
     /// Opens the account of a new connection, which must call [`Account::close`] when it ends.
     pub fn open(&'static self) -> Account {
-        let state = Mutex::new(State { bytes: 0, rank: Rank::Unauthenticated, is_closed: false, active: clock::now() });
-        let shared = Arc::new(Shared {
-            number: self.opened.fetch_add(1, Relaxed),
+        let state = Mutex::new(AccountState {
+            bytes: 0,
+            rank: CallerRank::Unauthenticated,
+            is_closed: false,
+            last_active_at: clock::now(),
+        });
+        let inner = Arc::new(AccountInner {
+            number: self.opened_count.fetch_add(1, Relaxed),
             state,
-            connection: AtomicWaker::new(),
-            reads: Semaphore::new(Budget::current().reads()),
+            connection_waker: AtomicWaker::new(),
+            reads: Semaphore::new(Budget::current().concurrent_reads_max()),
             unsent_bytes: 0.into(),
             sent: Notify::new(),
         });
-        lock(&self.open).insert(shared.number, shared.clone());
-        Account(Some((self, shared)))
+        lock(&self.open).insert(inner.number, inner.clone());
+        Account(Some((self, inner)))
     }
 
     /// The sum of all charges.
@@ -126,7 +138,7 @@ impl Accounts {
     }
 
     /// How many connections were closed to free memory.
-    pub fn evicted(&self) -> u64 {
+    pub fn evicted_count(&self) -> u64 {
         self.evicted.load(Relaxed)
     }
 
@@ -136,54 +148,57 @@ impl Accounts {
         if open.len() <= max { 0 } else { self.evict(&mut open, max, |_| 1) }
     }
 
-    /// Calls can also grow without a new charge, for example when many of them wake up together. They then keep all
-    /// threads of the runtime busy, so this work has a thread of its own.
+    /// Measures the memory and enforces the limit periodically. Calls can grow without a new charge, for example when
+    /// many wake up together. They then keep all runtime threads busy, so this loop has its own thread.
     #[cfg(not(madsim))]
     #[allow(clippy::disallowed_methods, reason = "this thread runs no tasks")]
     fn measure_forever(&self) {
         loop {
-            super::socket::measure_some();
-            self.limit_bytes(self.bytes_max);
+            super::socket::measure_next_sockets();
+            self.enforce_byte_limit(self.bytes_max);
             let is_urgent = self.bytes() > self.bytes_max / 32 || self.excess.is_critical();
             std::thread::sleep(if is_urgent { MEASURE_EVERY } else { 10 * MEASURE_EVERY });
         }
     }
 
-    /// `charged` bytes have just been added.
-    fn limit_bytes(&self, charged: usize) {
-        let excess = self.excess.after_charge(charged);
+    /// Evicts connections if the charges exceed their limit, which is lowered while the measured memory of the process
+    /// is too high. `charged` is the number of bytes just added.
+    fn enforce_byte_limit(&self, charged: usize) {
+        let excess = self.excess.update_after_charge(charged);
         // A few idle connections may hold much memory that no charge shows. Only closing them frees it.
         let divisor = if self.excess.is_critical() { 32 } else { 4 };
-        let least = self.bytes_max / divisor;
-        let mut max = self.bytes_max.saturating_sub(2 * excess).max(least);
+        let limit_min = self.bytes_max / divisor;
+        let mut max = self.bytes_max.saturating_sub(2 * excess).max(limit_min);
 
-        // However small the charges are, some connection takes memory. If the memory is only high, the connections
-        // stay, because an operator needs one to delete what takes the memory.
+        // If critical memory keeps growing, some connection is causing it, however small the charges are. If it is high
+        // but stable, the connections stay, because an operator needs one to delete whatever takes the memory.
         if self.excess.take_critical_growth() {
             max = max.min(self.bytes() / 2);
         }
 
         if self.bytes() > max {
-            let evicted = self.evict(&mut lock(&self.open), max, State::counted_bytes);
+            let evicted = self.evict(&mut lock(&self.open), max, AccountState::counted_bytes);
             self.evicted.fetch_add(evicted, Relaxed);
             *lock(&self.last_eviction) = Some(clock::now());
         }
     }
 
-    /// Closes connections until their costs are a little below `max`, so that the next search is not due at once. The
-    /// most costly ones go first. A connection that has been inactive for 2 s counts twenty times.
-    fn evict(&self, open: &mut BTreeMap<u64, Arc<Shared>>, max: usize, cost: fn(&State) -> usize) -> u64 {
+    /// Closes connections until their total cost is a little below `max`, so that the next charge does not trigger
+    /// another eviction. Returns how many were closed. They are ordered by cost times inactivity, where the inactivity
+    /// is clamped to between 0.1 and 2 s.
+    fn evict(&self, open: &mut BTreeMap<u64, Arc<AccountInner>>, max: usize, cost: fn(&AccountState) -> usize) -> u64 {
         let now = clock::now();
-        let mut all: Vec<(u64, State)> = open.iter().map(|(number, shared)| (*number, *lock(&shared.state))).collect();
-        all.sort_by_cached_key(|(_, state)| {
-            let inactive_ms = (now - state.active.min(now)).as_millis().clamp(100, 2_000);
-            (Reverse(cost(state) as u128 * inactive_ms), state.active)
+        let mut accounts: Vec<(u64, AccountState)> =
+            open.iter().map(|(number, inner)| (*number, *lock(&inner.state))).collect();
+        accounts.sort_by_cached_key(|(_, state)| {
+            let inactive_ms = (now - state.last_active_at.min(now)).as_millis().clamp(100, 2_000);
+            (Reverse(cost(state) as u128 * inactive_ms), state.last_active_at)
         });
 
-        let with_rank = |rank| all.iter().filter(move |(_, state)| state.rank == rank);
-        let mut unauthenticated = with_rank(Rank::Unauthenticated);
-        let mut clients = with_rank(Rank::Client);
-        let mut total_cost: usize = all.iter().map(|(_, state)| cost(state)).sum();
+        let with_rank = |rank| accounts.iter().filter(move |(_, state)| state.rank == rank);
+        let mut unauthenticated = with_rank(CallerRank::Unauthenticated);
+        let mut clients = with_rank(CallerRank::Client);
+        let mut total_cost: usize = accounts.iter().map(|(_, state)| cost(state)).sum();
         let mut unauthenticated_cost: usize = unauthenticated.clone().map(|(_, state)| cost(state)).sum();
 
         let mut evicted = 0;
@@ -196,7 +211,7 @@ impl Accounts {
             let Some((number, state)) = next else { break };
 
             total_cost -= cost(state);
-            if state.rank == Rank::Unauthenticated {
+            if state.rank == CallerRank::Unauthenticated {
                 unauthenticated_cost -= cost(state);
             }
             if self.close(open, *number) {
@@ -207,15 +222,16 @@ impl Accounts {
     }
 
     /// Returns whether the account was open.
-    fn close(&self, open: &mut BTreeMap<u64, Arc<Shared>>, number: u64) -> bool {
-        let Some(shared) = open.remove(&number) else { return false };
-        self.change(&shared, |state| state.is_closed = true);
-        shared.connection.wake();
+    fn close(&self, open: &mut BTreeMap<u64, Arc<AccountInner>>, number: u64) -> bool {
+        let Some(inner) = open.remove(&number) else { return false };
+        self.update_account(&inner, |state| state.is_closed = true);
+        inner.connection_waker.wake();
         true
     }
 
-    fn change(&self, shared: &Shared, change: impl FnOnce(&mut State)) {
-        let mut state = lock(&shared.state);
+    /// Applies `change` to an account's state, and updates the totals. A wrapped difference subtracts.
+    fn update_account(&self, inner: &AccountInner, change: impl FnOnce(&mut AccountState)) {
+        let mut state = lock(&inner.state);
         let before = *state;
         change(&mut state);
         self.bytes.fetch_add(state.counted_bytes().wrapping_sub(before.counted_bytes()), Relaxed);
@@ -237,13 +253,14 @@ impl Account {
     /// take its earlier responses. If the client takes none for a second, the read begins, and the node closes the
     /// connection once the responses exceed the budget.
     pub async fn begin_read(&self) -> Option<SemaphorePermit<'_>> {
-        let (all, shared) = self.0.as_ref()?;
-        let permit = shared.reads.acquire().await.ok();
+        let (accounts, inner) = self.0.as_ref()?;
+        let permit = inner.reads.acquire().await.ok();
 
         loop {
-            let sent = shared.sent.notified();
-            let waits = all.bytes() > all.bytes_max / 4 && shared.unsent_bytes.load(Relaxed) > all.bytes_max / 16;
-            if !waits || clock::timeout(Duration::from_secs(1), sent).await.is_err() {
+            let sent = inner.sent.notified();
+            let must_wait =
+                accounts.bytes() > accounts.bytes_max / 4 && inner.unsent_bytes.load(Relaxed) > accounts.bytes_max / 16;
+            if !must_wait || clock::timeout(Duration::from_secs(1), sent).await.is_err() {
                 return permit;
             }
         }
@@ -251,60 +268,60 @@ impl Account {
 
     /// Adjusts the number of response bytes that wait for the socket.
     pub fn add_unsent(&self, bytes: isize) {
-        let Some((all, shared)) = &self.0 else { return };
-        let before = shared.unsent_bytes.fetch_add(bytes as usize, Relaxed);
-        if before > all.bytes_max / 16 {
-            shared.sent.notify_waiters();
+        let Some((accounts, inner)) = &self.0 else { return };
+        let before = inner.unsent_bytes.fetch_add(bytes as usize, Relaxed);
+        if before > accounts.bytes_max / 16 {
+            inner.sent.notify_waiters();
         }
     }
 
     /// Raises the rank of the connection to at least `rank`.
-    pub fn promote(&self, rank: Rank) {
-        if let Some((all, shared)) = &self.0 {
-            all.change(shared, |state| state.rank = state.rank.max(rank));
+    pub fn promote(&self, rank: CallerRank) {
+        if let Some((accounts, inner)) = &self.0 {
+            accounts.update_account(inner, |state| state.rank = state.rank.max(rank));
         }
     }
 
-    pub fn rank(&self) -> Rank {
-        self.0.as_ref().map_or(Rank::Node, |(_, shared)| lock(&shared.state).rank)
+    pub fn rank(&self) -> CallerRank {
+        self.0.as_ref().map_or(CallerRank::Node, |(_, inner)| lock(&inner.state).rank)
     }
 
     /// Tells the connection to close. Its charges no longer count.
     pub fn close(&self) {
-        if let Some((all, shared)) = &self.0 {
-            all.close(&mut lock(&all.open), shared.number);
+        if let Some((accounts, inner)) = &self.0 {
+            accounts.close(&mut lock(&accounts.open), inner.number);
         }
     }
 
     /// As [`Account::close`], to free memory.
     pub(super) fn evict(&self) {
-        if let Some((all, shared)) = &self.0 {
-            let was_open = all.close(&mut lock(&all.open), shared.number);
+        if let Some((accounts, inner)) = &self.0 {
+            let was_open = accounts.close(&mut lock(&accounts.open), inner.number);
             if was_open {
-                all.evicted.fetch_add(1, Relaxed);
+                accounts.evicted.fetch_add(1, Relaxed);
             }
         }
     }
 
     pub fn is_closed(&self) -> bool {
-        self.0.as_ref().is_some_and(|(_, shared)| lock(&shared.state).is_closed)
+        self.0.as_ref().is_some_and(|(_, inner)| lock(&inner.state).is_closed)
     }
 
     /// Ready when the connection must close. Only the task of the connection may call this.
     pub fn poll_closed(&self, context: &Context<'_>) -> Poll<()> {
-        if let Some((_, shared)) = &self.0 {
-            shared.connection.register(context.waker());
+        if let Some((_, inner)) = &self.0 {
+            inner.connection_waker.register(context.waker());
         }
         if self.is_closed() { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Lets other tasks run first while closed connections still hold much memory. Otherwise new calls could take
     /// memory faster than the old ones free it.
-    pub fn poll_turn(&self, context: &Context<'_>) -> Poll<()> {
-        if let Some((all, _)) = &self.0
-            && all.closing_bytes.load(Relaxed) > all.bytes_max / 4
-            && self.rank() != Rank::Node
-            && lock(&all.last_eviction).is_some_and(|last| last.elapsed() < CLOSING_MAX)
+    pub fn poll_memory_available(&self, context: &Context<'_>) -> Poll<()> {
+        if let Some((accounts, _)) = &self.0
+            && accounts.closing_bytes.load(Relaxed) > accounts.bytes_max / 4
+            && self.rank() != CallerRank::Node
+            && lock(&accounts.last_eviction).is_some_and(|last| last.elapsed() < CLOSING_TIME_MAX)
         {
             context.waker().wake_by_ref();
             return Poll::Pending;
@@ -314,16 +331,16 @@ impl Account {
 
     /// Returns when the connection may take more memory. Never returns if the connection must close: its end drops the
     /// future.
-    pub async fn turn(&self) {
-        std::future::poll_fn(|context| self.poll_turn(context)).await;
+    pub async fn wait_for_memory(&self) {
+        std::future::poll_fn(|context| self.poll_memory_available(context)).await;
         if self.is_closed() {
             std::future::pending().await
         }
     }
 
-    /// Runs the handler of a call. Once the connection must close, the handler takes no further step and the result is
-    /// `None`, because nothing would count its response. A step that closes the connection frees its memory at once:
-    /// the next step of the task may come after those of hundreds of other connections.
+    /// Runs the handler of a call, and returns `None` as soon as the account is closed, since nothing would count the
+    /// response. The account is also checked after each poll, so that the memory is freed at once: the next poll may
+    /// come only after those of hundreds of other connections.
     pub async fn while_open<T>(&self, mut handler: impl Future<Output = T> + Unpin) -> Option<T> {
         poll_fn(|context| {
             if self.is_closed() {
@@ -343,7 +360,7 @@ impl Account {
 
 impl std::fmt::Debug for Account {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.as_ref().map(|(_, shared)| shared).fmt(f)
+        self.0.as_ref().map(|(_, inner)| inner).fmt(f)
     }
 }
 
@@ -366,26 +383,27 @@ impl Charge {
     /// Changes the number of bytes. See [`Account::charge`].
     pub fn set(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.bytes, bytes);
-        let Some((all, shared)) = &self.account.0 else { return };
+        let Some((accounts, inner)) = &self.account.0 else { return };
         if bytes == before {
             return;
         }
 
-        all.change(shared, |state| {
+        accounts.update_account(inner, |state| {
             state.bytes = state.bytes + bytes - before;
             if bytes < before {
-                state.active = clock::now();
+                state.last_active_at = clock::now();
             }
         });
 
         if bytes > before {
-            // Closing further connections would not help, because their memory is freed only later.
-            if all.closing_bytes.load(Relaxed) > all.bytes_max / 2
-                && lock(&shared.state).counted_bytes() > all.bytes_max / 32
+            // Evicted connections still hold much memory, so evicting others would not help in time. Stop the large
+            // connection that is growing instead.
+            if accounts.closing_bytes.load(Relaxed) > accounts.bytes_max / 2
+                && lock(&inner.state).counted_bytes() > accounts.bytes_max / 32
             {
                 self.account.evict();
             }
-            all.limit_bytes(bytes - before);
+            accounts.enforce_byte_limit(bytes - before);
         }
     }
 }
@@ -398,11 +416,11 @@ impl Drop for Charge {
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
-    use super::Rank::{Client, Node, Unauthenticated};
+    use super::CallerRank::{Client, Node, Unauthenticated};
     use super::*;
 
-    fn connect(all: &'static Accounts, (rank, bytes): (Rank, usize)) -> Charge {
-        let account = all.open();
+    fn connect(accounts: &'static Accounts, (rank, bytes): (CallerRank, usize)) -> Charge {
+        let account = accounts.open();
         account.promote(rank);
         account.charge(bytes)
     }
@@ -417,24 +435,24 @@ mod tests {
             ([(Node, 5_000), (Client, 900), (Unauthenticated, 100)], [false, false, false]),
         ];
         for (connections, closed) in cases {
-            let all = &*Box::leak(Box::new(Accounts::new(1_000)));
-            let charges = connections.map(|connection| connect(all, connection));
+            let accounts = &*Box::leak(Box::new(Accounts::new(1_000)));
+            let charges = connections.map(|connection| connect(accounts, connection));
             assert_eq!(charges.each_ref().map(|charge| charge.account().is_closed()), closed, "{connections:?}");
             drop(charges);
-            assert_eq!(all.bytes(), 0);
+            assert_eq!(accounts.bytes(), 0);
         }
     }
 
     #[test]
     fn critical_memory_that_grows_closes_connections_with_tiny_charges() {
         let budget = Budget::new(256 << 20).unwrap();
-        let all = Accounts { excess: Excess::new(budget), ..Accounts::new(budget.charged_bytes()) };
-        let all = &*Box::leak(Box::new(all));
-        let charges = [400, 200, 100].map(|bytes| connect(all, (Client, bytes)));
+        let accounts = Accounts { excess: MemoryExcess::new(budget), ..Accounts::new(budget.charged_bytes_max()) };
+        let accounts = &*Box::leak(Box::new(accounts));
+        let charges = [400, 200, 100].map(|bytes| connect(accounts, (Client, bytes)));
         // The excess in MiB, which is critical above 48, and how many connections are closed then.
         for (excess, closed) in [(48, 0), (53, 1), (53, 1), (56, 1), (58, 2), (20, 2), (53, 3)] {
-            all.excess.set(excess << 20);
-            all.limit_bytes(0);
+            accounts.excess.set(excess << 20);
+            accounts.enforce_byte_limit(0);
             assert_eq!(charges.iter().filter(|charge| charge.account().is_closed()).count(), closed, "{excess}");
         }
     }
@@ -454,9 +472,9 @@ mod tests {
 
     #[test]
     fn a_new_connection_replaces_the_oldest_unauthenticated_one() {
-        let all = &*Box::leak(Box::new(Accounts::new(1_000)));
-        let charges = [Node, Client, Unauthenticated, Unauthenticated].map(|rank| connect(all, (rank, 1)));
-        assert_eq!((all.limit_connections(4), all.limit_connections(3)), (0, 1));
+        let accounts = &*Box::leak(Box::new(Accounts::new(1_000)));
+        let charges = [Node, Client, Unauthenticated, Unauthenticated].map(|rank| connect(accounts, (rank, 1)));
+        assert_eq!((accounts.limit_connections(4), accounts.limit_connections(3)), (0, 1));
         assert_eq!(charges.map(|charge| charge.account().is_closed()), [false, false, true, false]);
     }
 }

@@ -1,10 +1,11 @@
-//! How a node divides its memory.
+//! [`Budget`]: derives a node's limits, such as its cache sizes and its concurrency, from the one setting for its
+//! memory. This file also determines the default for that setting.
 
 use std::sync::OnceLock;
 
 const MIB: usize = 1 << 20;
 /// The bytes that the program, Raft and the work in progress on the threads take in the smallest node.
-const OWN_BYTES: usize = 128 * MIB;
+const BASE_BYTES: usize = 128 * MIB;
 
 static CURRENT: OnceLock<Budget> = OnceLock::new();
 
@@ -35,8 +36,8 @@ impl Budget {
         self.0
     }
 
-    /// The memory from which the limits of the log's state follow. Each segment stores the whole state, so more than
-    /// 32 GiB do not count.
+    /// The memory on which the limits of the state machine are based. It is capped at 32 GiB, because each segment
+    /// stores a checkpoint of the whole state.
     pub fn for_state(self) -> usize {
         (self.0 as u64).min(32 << 30) as usize
     }
@@ -49,13 +50,13 @@ impl Budget {
     }
 
     /// The limit for all charges together.
-    pub fn charged_bytes(self) -> usize {
-        (self.0 - OWN_BYTES) / 2
+    pub fn charged_bytes_max(self) -> usize {
+        (self.0 - BASE_BYTES) / 2
     }
 
     /// The limit for all reservations together. More would only make requests wait longer for Raft.
     pub fn reserved_bytes(self) -> usize {
-        ((self.0 - OWN_BYTES) / 4).min(256 * MIB)
+        ((self.0 - BASE_BYTES) / 4).min(256 * MIB)
     }
 
     /// The limit for entries that Raft has not committed or written yet.
@@ -70,7 +71,7 @@ impl Budget {
 
     /// How many client reads use the disk at once. Each may load the largest batch. More than 16 would delay the
     /// writes on a slow disk.
-    pub fn reads(self) -> usize {
+    pub fn concurrent_reads_max(self) -> usize {
         (self.0 / (64 * MIB)).min(16)
     }
 
@@ -87,12 +88,12 @@ impl Budget {
     /// How many nodes a cluster with this leader may have. For each of the others, the leader holds up to 16 MiB of
     /// entries to send, and the large writes that this node forwards. The smallest budget allows three voters, and one
     /// that replaces a voter.
-    pub fn nodes(self) -> usize {
+    pub fn nodes_max(self) -> usize {
         self.0 / (40 * MIB)
     }
 
     /// How many threads may run tasks. Each may decode or encode the largest message.
-    pub fn threads(self) -> usize {
+    pub fn threads_max(self) -> usize {
         (self.0 / (128 * MIB)).max(2)
     }
 

@@ -1,29 +1,30 @@
-//! [`Counted`]: a socket whose traffic counts for the account of its connection.
+//! [`ChargedSocket`]: a socket wrapper that charges the bytes buffered by the HTTP library to the connection's memory
+//! account.
 
-use super::{Account, Transport};
+use super::{Account, TransportMemory};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The socket of an HTTP connection. Each operation fails once the node has closed the account.
-pub struct Counted<S> {
+pub struct ChargedSocket<S> {
     socket: S,
     account: Account,
-    transport: Transport,
+    transport: TransportMemory,
 }
 
-impl<S: Unpin> Counted<S> {
-    pub fn new(socket: S, account: &Account) -> Counted<S> {
-        Counted { socket, account: account.clone(), transport: Transport::new(account) }
+impl<S: Unpin> ChargedSocket<S> {
+    pub fn new(socket: S, account: &Account) -> ChargedSocket<S> {
+        ChargedSocket { socket, account: account.clone(), transport: TransportMemory::new(account) }
     }
 
-    /// The calls of the connection must report to this.
-    pub fn transport(&self) -> &Transport {
+    /// The estimate of the buffered bytes, to which each call on this connection must report what it reads.
+    pub fn transport(&self) -> &TransportMemory {
         &self.transport
     }
 
-    fn open(&mut self, context: &Context<'_>) -> io::Result<Pin<&mut S>> {
+    fn socket_if_open(&mut self, context: &Context<'_>) -> io::Result<Pin<&mut S>> {
         match self.account.poll_closed(context) {
             Poll::Ready(()) => Err(io::Error::other("the node needs the memory or the descriptor of this connection")),
             Poll::Pending => Ok(Pin::new(&mut self.socket)),
@@ -31,22 +32,22 @@ impl<S: Unpin> Counted<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ChargedSocket<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.open(context)?;
-        ready!(self.account.poll_turn(context));
+        self.socket_if_open(context)?;
+        ready!(self.account.poll_memory_available(context));
 
         let before = into.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(context, into))?;
-        self.transport.received(&into.filled()[before..]);
+        self.transport.record_received(&into.filled()[before..]);
         // If these bytes have exceeded the budget, the library must not decode them.
-        Poll::Ready(self.open(context).map(drop))
+        Poll::Ready(self.socket_if_open(context).map(drop))
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ChargedSocket<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.open(context)?.poll_write(context, bytes)
+        self.socket_if_open(context)?.poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
@@ -54,7 +55,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
         context: &mut Context<'_>,
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.open(context)?.poll_write_vectored(context, bytes)
+        self.socket_if_open(context)?.poll_write_vectored(context, bytes)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -62,12 +63,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.open(context)?.poll_flush(context))?;
-        self.transport.flushed();
+        ready!(self.socket_if_open(context)?.poll_flush(context))?;
+        self.transport.record_flush();
         Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.open(context)?.poll_shutdown(context)
+        self.socket_if_open(context)?.poll_shutdown(context)
     }
 }

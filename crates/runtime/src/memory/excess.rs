@@ -1,39 +1,40 @@
-//! [`Excess`]: how far the measured memory of the process is above the safe share of its budget.
+//! [`MemoryExcess`]: how far the measured memory of the process is above the safe share of its budget.
 //!
-//! The process has more than its charges: their estimates are rough, closed connections free their memory later, and
-//! the allocator keeps freed small blocks, which are of no use for large buffers.
+//! A process uses more memory than its charges show: they are rough estimates, closed connections free their memory
+//! late, and the allocator keeps small freed blocks. `account.rs` therefore lowers the limit for charges while there is
+//! an excess. The safe share is 5/8 of the budget, and memory above 13/16 of it is *critical*.
 
 use super::Budget;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The default measures nothing.
+/// The latest measurement. The default value has no budget, and always reports an excess of 0.
 #[derive(Debug, Default)]
-pub(super) struct Excess {
+pub(super) struct MemoryExcess {
     budget: Option<Budget>,
     /// The bytes that were charged since the last measurement.
     charged: AtomicUsize,
-    /// The least memory since the allocator last returned its free pages.
-    least: Mutex<usize>,
+    /// The lowest measurement since the allocator last returned its free pages to the system.
+    low_water_bytes: Mutex<usize>,
     bytes: AtomicUsize,
-    /// The least excess since [`Excess::take_critical_growth`] last returned true.
-    before_growth: AtomicUsize,
+    /// The least excess since [`MemoryExcess::take_critical_growth`] last returned true.
+    growth_baseline: AtomicUsize,
 }
 
-impl Excess {
-    pub fn new(budget: Budget) -> Excess {
-        Excess { budget: Some(budget), ..Excess::default() }
+impl MemoryExcess {
+    pub fn new(budget: Budget) -> MemoryExcess {
+        MemoryExcess { budget: Some(budget), ..MemoryExcess::default() }
     }
 
     /// Notes a new charge, and returns the excess in bytes. Measures after each 1/128 of the budget.
-    pub fn after_charge(&self, charged: usize) -> usize {
+    pub fn update_after_charge(&self, charged: usize) -> usize {
         if let Some(budget) = self.budget.map(Budget::bytes)
             && self.charged.fetch_add(charged, Relaxed) + charged > budget / 128
-            && let Ok(mut least) = self.least.try_lock()
+            && let Ok(mut low_water_bytes) = self.low_water_bytes.try_lock()
         {
             self.charged.store(0, Relaxed);
-            let excess = measure(budget, &mut least, process::bytes, process::return_free_pages);
+            let excess = measure_excess(budget, &mut low_water_bytes, process::bytes, process::return_free_pages);
             self.bytes.store(excess, Relaxed);
         }
         self.bytes.load(Relaxed)
@@ -41,16 +42,16 @@ impl Excess {
 
     /// Whether the process is about to exceed its budget.
     pub fn is_critical(&self) -> bool {
-        self.budget.is_some_and(|budget| self.bytes.load(Relaxed) > critical_bytes(budget.bytes()))
+        self.budget.is_some_and(|budget| self.bytes.load(Relaxed) > critical_excess_bytes(budget.bytes()))
     }
 
     /// Returns true once for each 1/64 of the budget by which critical memory grows.
     pub fn take_critical_growth(&self) -> bool {
         let Some(budget) = self.budget.map(Budget::bytes) else { return false };
         let bytes = self.bytes.load(Relaxed);
-        let has_grown = |before: usize| bytes > before.max(critical_bytes(budget)) + budget / 64;
+        let has_grown = |before: usize| bytes > before.max(critical_excess_bytes(budget)) + budget / 64;
         let next = |before| (bytes < before || has_grown(before)).then_some(bytes);
-        self.before_growth.fetch_update(Relaxed, Relaxed, next).is_ok_and(has_grown)
+        self.growth_baseline.fetch_update(Relaxed, Relaxed, next).is_ok_and(has_grown)
     }
 
     #[cfg(all(test, not(madsim)))]
@@ -59,29 +60,34 @@ impl Excess {
     }
 }
 
-/// The excess at thirteen sixteenths of the budget.
-fn critical_bytes(budget: usize) -> usize {
+/// The excess above which the memory is critical: 13/16 of the budget, minus the safe share of 5/8.
+fn critical_excess_bytes(budget: usize) -> usize {
     budget / 16 * 3
 }
 
 /// The memory beyond five eighths of the budget. The rest is for the pages of the program, the buffers of sockets, and
 /// what the threads take before the next measurement.
-fn measure(budget: usize, least: &mut usize, bytes: impl Fn() -> usize, return_free_pages: impl Fn()) -> usize {
-    let mut now = bytes();
+fn measure_excess(
+    budget: usize,
+    low_water_bytes: &mut usize,
+    bytes: impl Fn() -> usize,
+    return_free_pages: impl Fn(),
+) -> usize {
+    let mut resident_bytes = bytes();
     let allowed = budget / 8 * 5;
 
-    // Returning pages takes milliseconds, so it is done only after some growth. But free pages must never look
-    // critical.
-    let grown = (budget / 3).max(*least + budget / 32);
-    let critical = allowed + critical_bytes(budget);
-    if now > grown.min(critical) {
+    // Returning pages takes milliseconds, so it is done only after some growth, or before the memory would be reported
+    // as critical.
+    let growth_threshold = (budget / 3).max(*low_water_bytes + budget / 32);
+    let critical = allowed + critical_excess_bytes(budget);
+    if resident_bytes > growth_threshold.min(critical) {
         return_free_pages();
-        now = bytes();
-        *least = now;
+        resident_bytes = bytes();
+        *low_water_bytes = resident_bytes;
     }
 
-    *least = now.min(*least);
-    now.saturating_sub(allowed)
+    *low_water_bytes = resident_bytes.min(*low_water_bytes);
+    resident_bytes.saturating_sub(allowed)
 }
 
 #[cfg(all(target_os = "linux", target_env = "gnu", not(madsim)))]
@@ -118,7 +124,7 @@ mod tests {
 
     #[test]
     fn free_pages_are_returned_after_a_growth_and_only_used_memory_is_an_excess() {
-        let mut least = 0;
+        let mut low_water_bytes = 0;
         // Used and free memory, of a budget of 256; the excess, and the free memory afterwards.
         for (used, free, wanted) in [
             (40, 40, (0, 40)),
@@ -130,7 +136,10 @@ mod tests {
             (90, 120, (0, 0)),
         ] {
             let free = Cell::new(free);
-            assert_eq!((measure(256, &mut least, || used + free.get(), || free.set(0)), free.get()), wanted);
+            assert_eq!(
+                (measure_excess(256, &mut low_water_bytes, || used + free.get(), || free.set(0)), free.get()),
+                wanted
+            );
         }
     }
 }

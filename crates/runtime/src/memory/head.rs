@@ -6,7 +6,7 @@ use tonic::codegen::http::{HeaderMap, HeaderValue};
 
 /// The state of a stream that waits for the socket, and its map of headers without their values.
 const HEAD_BYTES: usize = 2 << 10;
-/// HTTP/2 keeps the values that it has sent in a table. Those up to this length are constants, such as a content type.
+/// Header values up to this length are assumed to be constants, such as a content type, and may enter the HPACK table.
 const CONSTANT_BYTES_MAX: usize = 32;
 
 struct CountedValue {
@@ -22,12 +22,12 @@ impl AsRef<[u8]> for CountedValue {
 
 /// Charges `account` for `headers` until they are dropped. The longest value owns the charge, because the library does
 /// not tell when it has sent a head.
-pub fn count_head(headers: &mut HeaderMap, account: &Account) {
+pub fn charge_headers(headers: &mut HeaderMap, account: &Account) {
     let bytes: usize = headers.values().map(HeaderValue::len).sum();
     let Some(longest) = headers.values_mut().max_by_key(|value| value.len()) else { return };
     let counted = CountedValue { value: longest.clone(), _charge: account.charge(HEAD_BYTES + bytes) };
     *longest = HeaderValue::from_maybe_shared(Bytes::from_owner(counted)).expect("the value was valid before");
-    // A sensitive value stays out of the table.
+    // A sensitive value stays out of the HPACK table, which would keep the value and its charge alive.
     longest.set_sensitive(longest.len() > CONSTANT_BYTES_MAX);
 }
 
@@ -41,7 +41,7 @@ mod tests {
         let accounts = &*Box::leak(Box::new(Accounts::new(1 << 30)));
         let mut response = tonic::Status::not_found("x".repeat(50_000)).into_http::<()>();
         let before = response.headers().clone();
-        count_head(response.headers_mut(), &accounts.open());
+        charge_headers(response.headers_mut(), &accounts.open());
         assert_eq!(response.headers(), &before);
         assert!(accounts.bytes() > HEAD_BYTES + 50_000);
         drop(response);

@@ -25,16 +25,16 @@ pub mod socket;
 #[cfg(not(madsim))]
 mod transport;
 
-pub use account::{Account, Accounts, Charge, Rank, accounts};
+pub use account::{Account, Accounts, CallerRank, Charge, accounts};
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
-pub use counted::Counted;
+pub use counted::ChargedSocket;
 #[cfg(not(madsim))]
-pub use head::count_head;
+pub use head::charge_headers;
 #[cfg(not(madsim))]
-pub use request::Request;
+pub use request::RequestBody;
 pub use reservation::{NoMemory, RESERVED_FROM_BYTES, Reservation, Reservations, reservations};
 #[cfg(not(madsim))]
 pub use response::ResponseBody;
 #[cfg(not(madsim))]
-pub use transport::{Transport, call_bytes};
+pub use transport::{TransportMemory, call_bytes};

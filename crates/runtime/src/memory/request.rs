@@ -1,6 +1,9 @@
-//! [`Request`]: the body of a request. Passes a large gRPC message on only when it has a reservation.
+//! [`RequestBody`]: a wrapper for the body of an HTTP request that applies the memory budget.
+//!
+//! For gRPC, the wrapper follows the length prefixes of the messages, and holds back a large message from tonic's
+//! decoder until it has a [`Reservation`]. Meanwhile, HTTP/2 flow control stops the client from sending more.
 
-use super::{Account, Charge, NoMemory, RESERVED_FROM_BYTES, Rank, Reservation, Transport, reservations};
+use super::{Account, CallerRank, Charge, NoMemory, RESERVED_FROM_BYTES, Reservation, TransportMemory, reservations};
 use crate::rpc::MESSAGE_BYTES_MAX;
 use crate::spawn::Task;
 use bytes::Bytes;
@@ -13,29 +16,31 @@ use tonic::Status;
 /// In gRPC, a byte of flags and the length of the message come before each message.
 const HEAD_BYTES: usize = 5;
 
-/// Reports what its handler reads to the [`Transport`] of its connection.
-pub struct Request {
+/// Reports what its handler reads to the [`TransportMemory`] of its connection.
+pub struct RequestBody {
     body: tonic::body::Body,
-    transport: Transport,
+    transport: TransportMemory,
+    /// Whether the HTTP library may hold bytes of this body that the handler has not read.
     is_behind: bool,
     /// `None` for HTTP/JSON, whose handler makes the reservation.
-    grpc: Option<Messages>,
+    grpc: Option<MessageGate>,
 }
 
 /// The reservation of a call's first large message. The call keeps it until its response begins.
 pub type FirstReservation = OnceLock<Arc<Reservation>>;
 
-struct Messages {
-    framing: Framing,
+/// Decides when the bytes of gRPC messages may pass to the decoder.
+struct MessageGate {
+    framing: MessageFraming,
     /// Bytes that have arrived and are not passed on yet.
     rest: Bytes,
-    /// A task waits for the memory, because a handler that stops reading must not block the queue.
-    waiting: Option<Task<Result<Reservation, NoMemory>>>,
-    /// Ends when the handler asks for the next message.
+    /// Waits for the reservation. It is a separate task, so that a handler that stops polling does not block the queue.
+    reservation_task: Option<Task<Result<Reservation, NoMemory>>>,
+    /// The reservation of the current message, released when the handler asks for the next one.
     reservation: Option<Arc<Reservation>>,
-    first: Weak<FirstReservation>,
+    first_reservation: Weak<FirstReservation>,
     /// tonic keeps a buffer as large as the largest message.
-    buffer: Charge,
+    buffer_charge: Charge,
     refuse: fn(NoMemory) -> Status,
     /// The call has one message. tonic would ignore further ones, so they are an error.
     is_single: bool,
@@ -44,27 +49,28 @@ struct Messages {
     last_byte: Option<u8>,
 }
 
-impl Request {
-    pub fn new(body: tonic::body::Body, transport: Transport) -> Request {
-        transport.read(None, false, true);
-        Request { body, transport, is_behind: true, grpc: None }
+impl RequestBody {
+    pub fn new(body: tonic::body::Body, transport: TransportMemory) -> RequestBody {
+        transport.record_body_read(None, false, true);
+        RequestBody { body, transport, is_behind: true, grpc: None }
     }
 
-    /// The body has gRPC messages. One without memory ends it with the status of `refuse`.
-    pub(crate) fn of_messages(
+    /// Treats the body as a stream of gRPC messages. If one gets no reservation, the body ends with the status that
+    /// `refuse` returns.
+    pub(crate) fn with_grpc_messages(
         mut self,
         account: &Account,
-        first: &Arc<FirstReservation>,
+        first_reservation: &Arc<FirstReservation>,
         refuse: fn(NoMemory) -> Status,
         is_single: bool,
-    ) -> Request {
-        self.grpc = Some(Messages {
-            framing: Framing::default(),
+    ) -> RequestBody {
+        self.grpc = Some(MessageGate {
+            framing: MessageFraming::default(),
             rest: Bytes::new(),
-            waiting: None,
+            reservation_task: None,
             reservation: None,
-            first: Arc::downgrade(first),
-            buffer: account.charge(0),
+            first_reservation: Arc::downgrade(first_reservation),
+            buffer_charge: account.charge(0),
             refuse,
             is_single,
             last_byte: None,
@@ -73,19 +79,19 @@ impl Request {
     }
 }
 
-impl Drop for Request {
+impl Drop for RequestBody {
     fn drop(&mut self) {
-        self.transport.read(None, self.is_behind, false);
+        self.transport.record_body_read(None, self.is_behind, false);
     }
 }
 
-impl Body for Request {
+impl Body for RequestBody {
     type Data = Bytes;
     type Error = Status;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Request { body, transport, is_behind, grpc } = self.get_mut();
-        if grpc.as_ref().is_some_and(Messages::is_complete) {
+        let RequestBody { body, transport, is_behind, grpc } = self.get_mut();
+        if grpc.as_ref().is_some_and(MessageGate::is_complete) {
             return Poll::Ready(None);
         }
 
@@ -98,7 +104,7 @@ impl Body for Request {
 
             let frame = Pin::new(&mut *body).poll_frame(context);
             let data = if let Poll::Ready(Some(Ok(frame))) = &frame { frame.data_ref() } else { None };
-            transport.read(data.map(Bytes::len), *is_behind, data.is_some());
+            transport.record_body_read(data.map(Bytes::len), *is_behind, data.is_some());
             *is_behind = data.is_some();
 
             match (&mut *grpc, data) {
@@ -121,10 +127,10 @@ impl Body for Request {
     }
 }
 
-impl Messages {
+impl MessageGate {
     /// Whether the decoder has the whole message of a call that allows only one.
     fn is_complete(&self) -> bool {
-        self.is_single && self.framing.has_passed_one && self.last_byte.is_none()
+        self.is_single && self.framing.has_passed_first_message && self.last_byte.is_none()
     }
 
     /// The next bytes for the decoder. `None` if more must arrive first.
@@ -135,39 +141,39 @@ impl Messages {
                     "the call has a second message, and allows only one",
                 )));
             }
-        } else if !self.framing.is_in_large() {
+        } else if !self.framing.is_in_large_message() {
             self.reservation = None;
         } else if self.reservation.is_none() {
             let reservation = Arc::new(ready!(self.poll_reserve(context))?);
-            if let Some(first) = self.first.upgrade() {
-                first.get_or_init(|| reservation.clone());
+            if let Some(first_reservation) = self.first_reservation.upgrade() {
+                first_reservation.get_or_init(|| reservation.clone());
             }
             self.reservation = Some(reservation);
         }
 
         if self.rest.is_empty() {
-            // An empty part of a frame would keep the whole frame.
+            // Even an empty slice would keep the buffer of the whole frame alive.
             self.rest = Bytes::new();
             return Poll::Ready(Ok(None));
         }
 
         let length = self.framing.advance(&self.rest);
         let mut part = self.rest.split_to(length);
-        if self.is_single && self.framing.has_passed_one {
+        if self.is_single && self.framing.has_passed_first_message {
             self.last_byte = Some(part[length - 1]);
             part.truncate(length - 1);
         }
 
         let mut buffered = 2 * part.len();
         if let Some(reservation) = &self.reservation
-            && !self.framing.is_in_large()
+            && !self.framing.is_in_large_message()
         {
             if !self.is_single {
-                reservation.arrived();
+                reservation.mark_request_received();
             }
             buffered = self.framing.length();
         }
-        self.buffer.set(self.buffer.bytes().max(buffered));
+        self.buffer_charge.set(self.buffer_charge.bytes().max(buffered));
         Poll::Ready(Ok(Some(part)))
     }
 
@@ -175,78 +181,82 @@ impl Messages {
     fn end(&mut self) -> Option<Bytes> {
         let last = self.last_byte.take()?;
         if let Some(reservation) = &self.reservation {
-            reservation.arrived();
+            reservation.mark_request_received();
         }
         Some(Bytes::from(vec![last]))
     }
 
     fn poll_reserve(&mut self, context: &mut Context<'_>) -> Poll<Result<Reservation, Status>> {
-        let account = self.buffer.account();
+        let account = self.buffer_charge.account();
         let bytes = self.framing.length();
-        if account.rank() == Rank::Unauthenticated {
+        if account.rank() == CallerRank::Unauthenticated {
             let what = format!("the message has {bytes} bytes, and this call allows fewer than {RESERVED_FROM_BYTES}");
             return Poll::Ready(Err(Status::invalid_argument(what)));
         }
 
-        let waiting = match &mut self.waiting {
-            Some(waiting) => waiting,
+        let reservation_task = match &mut self.reservation_task {
+            Some(reservation_task) => reservation_task,
             None => match reservations().try_reserve(account, bytes) {
                 Some(reservation) => return Poll::Ready(Ok(reservation)),
-                None => self.waiting.insert(Task::spawn(reservations().reserve(account.clone(), bytes))),
+                None => self.reservation_task.insert(Task::spawn(reservations().reserve(account.clone(), bytes))),
             },
         };
 
-        let reserved = ready!(Pin::new(waiting).poll(context));
-        self.waiting = None;
+        let reserved = ready!(Pin::new(reservation_task).poll(context));
+        self.reservation_task = None;
         Poll::Ready(reserved.map_err(self.refuse))
     }
 }
 
 /// The position in a stream of gRPC messages.
 #[derive(Default)]
-struct Framing {
+struct MessageFraming {
     head: [u8; HEAD_BYTES],
     /// How many bytes of the next head have passed.
     head_bytes: usize,
     /// How many bytes of the current message have not passed.
-    missing: usize,
-    has_passed_one: bool,
+    remaining_bytes: usize,
+    has_passed_first_message: bool,
 }
 
-impl Framing {
+impl MessageFraming {
     /// The length of the current message.
     fn length(&self) -> usize {
         let [_, length @ ..] = self.head;
         u32::from_be_bytes(length) as usize
     }
 
-    /// The decoder itself refuses a message beyond the limit, as soon as it has the head.
-    fn is_in_large(&self) -> bool {
-        self.missing > 0 && (RESERVED_FROM_BYTES..=MESSAGE_BYTES_MAX).contains(&self.length())
+    /// Whether the position is inside a message that needs a reservation. An oversized message needs none, because the
+    /// decoder refuses it as soon as it sees the length.
+    fn is_in_large_message(&self) -> bool {
+        self.remaining_bytes > 0 && (RESERVED_FROM_BYTES..=MESSAGE_BYTES_MAX).contains(&self.length())
     }
 
-    /// Passes over `bytes`, but stops after the head and at the end of a large message, and at the end of the first
-    /// message. Returns the passed length.
+    /// Advances over `bytes`, and returns how many were consumed. Stops early where the payload of a large message
+    /// begins or ends, and at the end of the first message.
     fn advance(&mut self, bytes: &[u8]) -> usize {
-        let was_in_large = self.is_in_large();
-        let had_passed_one = self.has_passed_one;
+        let was_in_large = self.is_in_large_message();
+        let had_passed_first_message = self.has_passed_first_message;
 
         let mut at = 0;
-        while at < bytes.len() && self.is_in_large() == was_in_large && self.has_passed_one == had_passed_one {
-            if self.missing > 0 {
-                let passed = self.missing.min(bytes.len() - at);
+        while at < bytes.len()
+            && self.is_in_large_message() == was_in_large
+            && self.has_passed_first_message == had_passed_first_message
+        {
+            if self.remaining_bytes > 0 {
+                let passed = self.remaining_bytes.min(bytes.len() - at);
                 at += passed;
-                self.missing -= passed;
+                self.remaining_bytes -= passed;
             } else {
                 self.head[self.head_bytes] = bytes[at];
                 at += 1;
                 self.head_bytes = (self.head_bytes + 1) % HEAD_BYTES;
                 if self.head_bytes == 0 {
-                    self.missing = self.length();
+                    self.remaining_bytes = self.length();
                 }
             }
-            if self.missing == 0 && self.head_bytes == 0 {
-                self.has_passed_one = true;
+            if self.remaining_bytes == 0 && self.head_bytes == 0 {
+                self.has_passed_first_message = true;
             }
         }
         at
@@ -262,10 +272,10 @@ mod tests {
         let message = |length: u32, byte| [&[0][..], &length.to_be_bytes(), &vec![byte; length as usize]].concat();
         let all = [message(3, 1), message(20_000, 7), message(30_000, 7), message(0, 1), message(300, 1)].concat();
         for step in (1..12).chain([1 << 14, 1 << 16]) {
-            let mut framing = Framing::default();
+            let mut framing = MessageFraming::default();
             for mut rest in all.chunks(step) {
                 while !rest.is_empty() {
-                    let is_large = framing.is_in_large();
+                    let is_large = framing.is_in_large_message();
                     let part = rest.split_off(..framing.advance(rest)).unwrap();
                     assert!(part.iter().all(|byte| (*byte == 7) == is_large), "in steps of {step}");
                 }

@@ -1,4 +1,7 @@
 //! Reserves the memory of a large request before the node reads it.
+//!
+//! Requests wait in order for a share of a fixed pool. While any of them waits, the node closes connections that have
+//! held a reservation for too long, so that a slow client cannot block the others.
 
 use super::{Account, Budget};
 use crate::Mutex;
@@ -16,9 +19,9 @@ pub const RESERVED_FROM_BYTES: usize = 16 << 10;
 /// How long a request waits for its reservation.
 const WAIT_SECONDS: u32 = 5;
 /// While other requests wait, a request must arrive within this time. Otherwise the node closes its connection.
-const ARRIVAL_MAX: Duration = Duration::from_secs(3);
-/// The same for the time after the arrival. It is longer than any write takes.
-const USE_MAX: Duration = Duration::from_secs(25);
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a request may keep its reservation after it has arrived, while others wait. No write takes this long.
+const PROCESSING_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The node has not read the request, and the client can send it again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -41,18 +44,18 @@ pub struct Reservations {
     queue: Semaphore,
     granted: AtomicU64,
     refused: AtomicU64,
-    holders: Mutex<BTreeMap<u64, Holder>>,
+    holders: Mutex<BTreeMap<u64, ReservationHolder>>,
 }
 
 /// The connection that holds a reservation.
-struct Holder {
+struct ReservationHolder {
     account: Account,
     deadline: Instant,
 }
 
 /// Frees the memory when it is dropped.
 pub struct Reservation {
-    all: &'static Reservations,
+    pool: &'static Reservations,
     number: u64,
     _bytes: SemaphorePermit<'static>,
 }
@@ -60,7 +63,7 @@ pub struct Reservation {
 impl Reservations {
     fn new(budget: Budget) -> Reservations {
         let free = Semaphore::new(budget.reserved_bytes());
-        let queue = Semaphore::new(budget.charged_bytes() / 4);
+        let queue = Semaphore::new(budget.charged_bytes_max() / 4);
         Reservations { budget, free, queue, granted: 0.into(), refused: 0.into(), holders: Mutex::default() }
     }
 
@@ -70,7 +73,7 @@ impl Reservations {
     }
 
     /// How many requests got [`NoMemory`].
-    pub fn refused(&self) -> u64 {
+    pub fn refused_count(&self) -> u64 {
         self.refused.load(Relaxed)
     }
 
@@ -91,7 +94,7 @@ impl Reservations {
             for _ in 0..WAIT_SECONDS {
                 match clock::timeout(Duration::from_secs(1), &mut acquired).await {
                     Ok(permit) => return Ok(self.grant(&account, permit.expect("it is never closed"))),
-                    Err(_) => self.evict_late(),
+                    Err(_) => self.evict_overdue_holders(),
                 }
             }
         }
@@ -107,12 +110,12 @@ impl Reservations {
 
     fn grant(&'static self, account: &Account, bytes: SemaphorePermit<'static>) -> Reservation {
         let number = self.granted.fetch_add(1, Relaxed);
-        let holder = Holder { account: account.clone(), deadline: clock::now() + ARRIVAL_MAX };
+        let holder = ReservationHolder { account: account.clone(), deadline: clock::now() + ARRIVAL_TIMEOUT };
         self.holders().insert(number, holder);
-        Reservation { all: self, number, _bytes: bytes }
+        Reservation { pool: self, number, _bytes: bytes }
     }
 
-    fn evict_late(&self) {
+    fn evict_overdue_holders(&self) {
         let now = clock::now();
         for holder in self.holders().values() {
             if holder.deadline < now {
@@ -121,22 +124,22 @@ impl Reservations {
         }
     }
 
-    fn holders(&self) -> MutexGuard<'_, BTreeMap<u64, Holder>> {
+    fn holders(&self) -> MutexGuard<'_, BTreeMap<u64, ReservationHolder>> {
         self.holders.lock()
     }
 }
 
 impl Reservation {
     /// Notes that the whole request has arrived.
-    pub fn arrived(&self) {
-        if let Some(holder) = self.all.holders().get_mut(&self.number) {
-            holder.deadline = clock::now() + USE_MAX;
+    pub fn mark_request_received(&self) {
+        if let Some(holder) = self.pool.holders().get_mut(&self.number) {
+            holder.deadline = clock::now() + PROCESSING_TIMEOUT;
         }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.all.holders().remove(&self.number);
+        self.pool.holders().remove(&self.number);
     }
 }

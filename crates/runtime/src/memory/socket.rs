@@ -9,19 +9,19 @@ use std::sync::{Arc, MutexGuard, Weak};
 use tokio::net::TcpStream;
 
 /// Limits the system calls of one round of measurements.
-const MEASURED_MAX: usize = 128;
+const SOCKETS_PER_ROUND_MAX: usize = 128;
 
 /// The socket that was measured longest ago comes first.
-static ALL: Mutex<VecDeque<Weak<Mutex<Measured>>>> = Mutex::new(VecDeque::new());
+static SOCKETS: Mutex<VecDeque<Weak<Mutex<MeasuredSocket>>>> = Mutex::new(VecDeque::new());
 
 /// Charges an account for the buffers of its socket. Drop it with the socket.
 #[derive(Debug)]
 pub(crate) struct SocketBuffers {
-    _measured: Arc<Mutex<Measured>>,
+    _measured: Arc<Mutex<MeasuredSocket>>,
 }
 
 #[derive(Debug)]
-struct Measured {
+struct MeasuredSocket {
     socket: RawFd,
     last_bytes: usize,
     charge: Charge,
@@ -29,9 +29,9 @@ struct Measured {
 
 impl SocketBuffers {
     pub fn new(socket: &TcpStream, account: &Account) -> SocketBuffers {
-        let measured = Measured { socket: socket.as_raw_fd(), last_bytes: 0, charge: account.charge(0) };
+        let measured = MeasuredSocket { socket: socket.as_raw_fd(), last_bytes: 0, charge: account.charge(0) };
         let measured = Arc::new(Mutex::new(measured));
-        lock(&ALL).push_back(Arc::downgrade(&measured));
+        lock(&SOCKETS).push_back(Arc::downgrade(&measured));
         SocketBuffers { _measured: measured }
     }
 }
@@ -44,10 +44,10 @@ pub fn limit_unread_bytes(socket: &TcpStream) {
 }
 
 /// Updates the charges of the next sockets.
-pub(super) fn measure_some() {
-    let mut all = lock(&ALL);
+pub(super) fn measure_next_sockets() {
+    let mut all = lock(&SOCKETS);
     let mut due = Vec::new();
-    while due.len() < MEASURED_MAX
+    while due.len() < SOCKETS_PER_ROUND_MAX
         && let Some(socket) = all.pop_front()
     {
         due.extend(socket.upgrade());
@@ -56,9 +56,10 @@ pub(super) fn measure_some() {
     drop(all);
 
     for measured in due {
-        let Measured { socket, last_bytes, charge } = &mut *lock(&measured);
+        let MeasuredSocket { socket, last_bytes, charge } = &mut *lock(&measured);
         let bytes = buffer_bytes(*socket);
-        // Bytes that the node reads at once get another charge, so only those of two measurements count.
+        // Take the smaller of the last two measurements, because bytes that the node reads promptly are charged
+        // elsewhere.
         charge.set(bytes.min(*last_bytes));
         *last_bytes = bytes;
     }

@@ -1,4 +1,7 @@
-//! Estimates the memory inside the HTTP libraries, which do not report it.
+//! Estimates the memory that the HTTP libraries hold for a connection, since they do not report it.
+//!
+//! The estimate grows with the bytes and HTTP/2 frames that arrive on the socket, and shrinks as calls begin and read
+//! their bodies. The difference is what the library has queued, and is charged to the connection's account.
 
 use super::{Account, Charge};
 use crate::Mutex;
@@ -16,11 +19,11 @@ pub(super) const FRAME_BYTES: usize = 512;
 const KEPT_FRAME_BYTES: usize = 320;
 /// The stream and the task of a call that has not begun, without its headers.
 const WAITING_CALL_BYTES: usize = 6 << 10;
-/// One byte of a frame can become a header. The library limits the headers of a call.
+/// The memory of one decoded header. With HPACK, each byte of a frame can expand to a header, up to the limit below.
 const HEADER_BYTES: usize = 128;
 const HEADERS_BYTES_MAX: usize = 64 << 10;
 /// A frame with headers may never become a call, for example if it is invalid. It counts for this time at most.
-const WAITING_MAX: Duration = Duration::from_secs(5);
+const WAITING_CALL_AGE_MAX: Duration = Duration::from_secs(5);
 /// The types of frames.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -40,32 +43,33 @@ pub fn call_bytes<B>(request: &Request<B>) -> usize {
 
 /// Counts the bytes that the HTTP/2 library has queued for one connection. Clones share the count.
 #[derive(Clone, Default)]
-pub struct Transport(Arc<Mutex<Queued>>);
+pub struct TransportMemory(Arc<Mutex<QueuedInput>>);
 
 #[derive(Default)]
-struct Queued {
+struct QueuedInput {
     /// Bytes from the socket that no call has read. Some are not part of a request, so the number returns to 0 whenever
     /// all calls have read everything.
     unread_bytes: usize,
     /// The frames among these bytes, and the most that there have ever been.
     unread_frames: usize,
-    unread_frames_most: usize,
+    unread_frames_peak: usize,
     /// How many calls may have unread bytes.
     calls_behind: usize,
     /// The arrival and the memory of each call whose task has not run yet. The library decodes all heads that it gets.
     waiting_calls: VecDeque<(Instant, usize)>,
     waiting_bytes: usize,
-    frames: Frames,
+    frames: FrameScanner,
     charge: Charge,
 }
 
-impl Transport {
-    pub fn new(account: &Account) -> Transport {
-        Transport(Arc::new(Mutex::new(Queued { charge: account.charge(0), ..Queued::default() })))
+impl TransportMemory {
+    pub fn new(account: &Account) -> TransportMemory {
+        TransportMemory(Arc::new(Mutex::new(QueuedInput { charge: account.charge(0), ..QueuedInput::default() })))
     }
 
-    pub fn received(&self, bytes: &[u8]) {
-        self.change(|queued| {
+    /// Adds bytes that were read from the socket to the estimate.
+    pub fn record_received(&self, bytes: &[u8]) {
+        self.update_estimate(|queued| {
             queued.unread_bytes += bytes.len();
             queued.frames.scan(bytes, |kind, length| match kind {
                 DATA => {
@@ -82,17 +86,18 @@ impl Transport {
         });
     }
 
-    /// The task of a call runs, and counts its own memory from now on.
-    pub fn call_began(&self) {
-        self.change(|queued| {
+    /// Removes the oldest waiting call from the estimate. Its task has started, and charges its own memory from now on.
+    pub fn record_call_start(&self) {
+        self.update_estimate(|queued| {
             if let Some((_, bytes)) = queued.waiting_calls.pop_front() {
                 queued.waiting_bytes -= bytes;
             }
         });
     }
 
-    pub fn flushed(&self) {
-        self.change(|queued| {
+    /// Called after each flush of the socket. Resets the unread bytes if all calls have read everything.
+    pub fn record_flush(&self) {
+        self.update_estimate(|queued| {
             if queued.calls_behind == 0 {
                 queued.unread_bytes = 0;
                 queued.unread_frames = 0;
@@ -100,9 +105,9 @@ impl Transport {
         });
     }
 
-    /// A call has read a frame of this length, or none. A call is behind while it may have unread bytes.
-    pub(super) fn read(&self, frame: Option<usize>, was_behind: bool, is_behind: bool) {
-        self.change(|queued| {
+    /// Records that a call has read a frame of this length, if any. A call is *behind* while it may have unread bytes.
+    pub(super) fn record_body_read(&self, frame: Option<usize>, was_behind: bool, is_behind: bool) {
+        self.update_estimate(|queued| {
             queued.calls_behind = queued.calls_behind + usize::from(is_behind) - usize::from(was_behind);
             if let Some(bytes) = frame {
                 queued.unread_bytes = queued.unread_bytes.saturating_sub(FRAME_BYTES + bytes);
@@ -111,16 +116,18 @@ impl Transport {
         });
     }
 
-    fn change(&self, change: impl FnOnce(&mut Queued)) {
+    fn update_estimate(&self, change: impl FnOnce(&mut QueuedInput)) {
         let mut queued = self.0.lock();
         change(&mut queued);
 
-        while let Some((_, bytes)) = queued.waiting_calls.pop_front_if(|(since, _)| since.elapsed() > WAITING_MAX) {
+        while let Some((_, bytes)) =
+            queued.waiting_calls.pop_front_if(|(since, _)| since.elapsed() > WAITING_CALL_AGE_MAX)
+        {
             queued.waiting_bytes -= bytes;
         }
 
-        queued.unread_frames_most = queued.unread_frames_most.max(queued.unread_frames);
-        let received_bytes = queued.unread_bytes.max(queued.unread_frames_most * KEPT_FRAME_BYTES);
+        queued.unread_frames_peak = queued.unread_frames_peak.max(queued.unread_frames);
+        let received_bytes = queued.unread_bytes.max(queued.unread_frames_peak * KEPT_FRAME_BYTES);
         let bytes = received_bytes + queued.waiting_bytes;
         queued.charge.set(bytes / STEP_BYTES * STEP_BYTES);
     }
@@ -128,33 +135,33 @@ impl Transport {
 
 /// Finds the frames in the bytes of a client. Source: RFC 9113, sections 3.4 and 4.1.
 #[derive(Default)]
-struct Frames {
+struct FrameScanner {
     head: Vec<u8>,
     /// The bytes before the next head.
-    skipped: usize,
-    has_begun: bool,
+    bytes_to_skip: usize,
+    has_seen_preface: bool,
 }
 
-impl Frames {
+impl FrameScanner {
     /// Passes the type and the length of each frame that begins in these next bytes to `visit`.
     fn scan(&mut self, mut bytes: &[u8], mut visit: impl FnMut(u8, usize)) {
         const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
         loop {
-            let skipped = self.skipped.min(bytes.len());
-            bytes = &bytes[skipped..];
-            self.skipped -= skipped;
+            let bytes_to_skip = self.bytes_to_skip.min(bytes.len());
+            bytes = &bytes[bytes_to_skip..];
+            self.bytes_to_skip -= bytes_to_skip;
 
             let (head, rest) = bytes.split_at(bytes.len().min(9 - self.head.len()));
             self.head.extend_from_slice(head);
             let [a, b, c, kind, _, _, _, _, _] = self.head[..] else { return };
 
-            if self.has_begun {
+            if self.has_seen_preface {
                 let length = u32::from_be_bytes([0, a, b, c]) as usize;
                 visit(kind, length);
-                self.skipped = length;
+                self.bytes_to_skip = length;
             } else {
-                self.has_begun = true;
-                self.skipped = match PREFACE.strip_prefix(&self.head[..]) {
+                self.has_seen_preface = true;
+                self.bytes_to_skip = match PREFACE.strip_prefix(&self.head[..]) {
                     Some(rest_of_preface) => rest_of_preface.len(),
                     // HTTP/1 has no frames.
                     None => usize::MAX,
@@ -175,7 +182,7 @@ mod tests {
         let frame = |kind| [0, 0, 1, kind, 0, 0, 0, 0, 1, 0];
         let bytes = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(0), &frame(1), &frame(0)].concat();
         for step in 1..=bytes.len() {
-            let mut frames = Frames::default();
+            let mut frames = FrameScanner::default();
             let mut found = Vec::new();
             for part in bytes.chunks(step) {
                 frames.scan(part, |kind, length| found.push((kind, length)));
@@ -187,14 +194,14 @@ mod tests {
     #[tokio::test]
     async fn the_longest_queue_of_frames_counts_until_the_connection_ends() {
         let accounts = &*Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 30)));
-        let transport = Transport::new(&accounts.open());
-        transport.received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+        let transport = TransportMemory::new(&accounts.open());
+        transport.record_received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         for _ in 0..3 {
-            transport.received(&[0, 0, 1, DATA, 0, 0, 0, 0, 1, 0].repeat(1024));
+            transport.record_received(&[0, 0, 1, DATA, 0, 0, 0, 0, 1, 0].repeat(1024));
             for _ in 0..1024 {
-                transport.read(Some(1), false, false);
+                transport.record_body_read(Some(1), false, false);
             }
-            transport.flushed();
+            transport.record_flush();
             assert_eq!(accounts.bytes(), 1024 * KEPT_FRAME_BYTES);
         }
     }
@@ -202,12 +209,12 @@ mod tests {
     #[tokio::test]
     async fn a_call_counts_from_the_arrival_of_its_headers() {
         let account = Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 20))).open();
-        let transport = Transport::new(&account);
-        let heads = |count| transport.received(&[0, 0, 1, HEADERS, 4, 0, 0, 0, 1, 0x83].repeat(count));
-        transport.received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+        let transport = TransportMemory::new(&account);
+        let heads = |count| transport.record_received(&[0, 0, 1, HEADERS, 4, 0, 0, 0, 1, 0x83].repeat(count));
+        transport.record_received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         for _ in 0..1000 {
             heads(1);
-            transport.call_began();
+            transport.record_call_start();
         }
         assert!(!account.is_closed());
         heads(1000);

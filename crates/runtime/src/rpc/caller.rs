@@ -1,7 +1,7 @@
 //! The caller of a gRPC or HTTP request, and the identity that it has proved.
 
 use crate::clock::Instant;
-use crate::memory::{Account, Rank};
+use crate::memory::{Account, CallerRank};
 use futures_util::future::BoxFuture;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub struct Caller {
     /// Counts the memory of the caller's connection.
     pub account: Account,
     /// All requests of a connection share this lock, so that the connection can try only one password at a time.
-    pub login_turn: Arc<tokio::sync::Mutex<()>>,
+    pub login_lock: Arc<tokio::sync::Mutex<()>>,
     /// When the server received the head of the request, before a login or a lack of memory could delay it.
     pub received_at: Option<Instant>,
 }
@@ -37,7 +37,7 @@ pub struct Identity {
 
 /// Decides whether a caller may call the method at this path, `/SERVICE/METHOD`. The service itself may check more.
 /// Returns what the call proves about the caller.
-pub type Guard = Arc<dyn Fn(&str, &Caller) -> Result<Rank, tonic::Status> + Send + Sync>;
+pub type Guard = Arc<dyn Fn(&str, &Caller) -> Result<CallerRank, tonic::Status> + Send + Sync>;
 
 /// Checks the `authorization` header of a gRPC call, before the [`Guard`]. Returns the caller with its new identity.
 pub type Authenticator = Arc<dyn Fn(&[u8], Caller) -> BoxFuture<'static, Result<Caller, tonic::Status>> + Send + Sync>;

@@ -1,4 +1,4 @@
-//! Dials a gRPC server.
+//! [`Dialer`]: opens gRPC channels and plain byte streams to a server, with or without TLS.
 
 use super::login::{Login, PasswordWithoutTls};
 use super::stream::{self, ByteReader, ByteWriter};
@@ -10,10 +10,10 @@ use tonic::transport::{Channel, Endpoint};
 #[cfg(not(madsim))]
 use {hyper_util::rt::TokioIo, tower::service_fn};
 
-/// How long it may take to connect, and how long a connection may be silent before it is closed.
-const CONNECT_MAX: Duration = Duration::from_secs(2);
+/// How long it may take to connect, how often a silent server is pinged, and how long it has to respond.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(10);
-const KEEPALIVE_MAX: Duration = Duration::from_secs(5);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An address that does not have the form `host:port`.
 #[derive(Debug, thiserror::Error)]
@@ -61,8 +61,8 @@ impl Dialer {
         if self.has_tls() || cfg!(madsim) { Ok(()) } else { Err(PasswordWithoutTls) }
     }
 
-    /// For the addresses to which `name` (`host:port`) resolves: TLS expects a certificate for this host, and each call
-    /// names it.
+    /// Sets the servers' name (`host:port`), for dialing the addresses to which it resolves. TLS then expects a
+    /// certificate for this host, and calls use it as their authority.
     #[must_use]
     pub fn for_name(self, name: &str) -> Dialer {
         Dialer { name: Some(name.into()), ..self }
@@ -73,22 +73,22 @@ impl Dialer {
     /// # Errors
     /// If `address` is malformed. Whether a server listens there shows at the first call.
     pub fn channel(&self, address: &str) -> Result<Channel, BadAddress> {
-        let named = endpoint(self.name.as_deref().unwrap_or(address))?;
-        let endpoint = tuned(endpoint(address)?);
+        let origin = endpoint(self.name.as_deref().unwrap_or(address))?;
+        let endpoint = with_connection_settings(endpoint(address)?);
 
         #[cfg(not(madsim))]
-        let endpoint = endpoint.origin(named.uri().clone());
+        let endpoint = endpoint.origin(origin.uri().clone());
         #[cfg(not(madsim))]
         if let Some(tls) = self.tls.clone() {
-            let named = named.uri().clone();
+            let origin = origin.uri().clone();
             return Ok(endpoint.connect_with_connector_lazy(service_fn(move |uri| {
                 let tls = tls.clone();
-                let named = named.clone();
-                async move { crate::tls::connect(&tls, &uri, &named).await.map(TokioIo::new) }
+                let origin = origin.clone();
+                async move { crate::tls::connect(&tls, &uri, &origin).await.map(TokioIo::new) }
             })));
         }
 
-        drop(named);
+        drop(origin);
         #[cfg(not(madsim))]
         let channel = endpoint.connect_with_connector_lazy(service_fn(|uri| async move {
             crate::dial::dial(&uri).await.map(TokioIo::new)
@@ -107,17 +107,17 @@ impl Dialer {
         let connected = stream::connect(address);
         #[cfg(not(madsim))]
         let connected = self.open_stream(address);
-        crate::clock::timeout(CONNECT_MAX, connected).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        crate::clock::timeout(CONNECT_TIMEOUT, connected).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
     #[cfg(not(madsim))]
     async fn open_stream(&self, address: &str) -> io::Result<(ByteReader, ByteWriter)> {
         let to = endpoint(address).map_err(io::Error::other)?.uri().clone();
         let name = self.name.as_deref().unwrap_or(address);
-        let named = endpoint(name).map_err(io::Error::other)?.uri().clone();
+        let origin = endpoint(name).map_err(io::Error::other)?.uri().clone();
 
         match &self.tls {
-            Some(tls) => crate::tls::connect(tls, &to, &named).await.map(stream::split),
+            Some(tls) => crate::tls::connect(tls, &to, &origin).await.map(stream::split),
             None => crate::dial::dial(&to).await.map(stream::split),
         }
     }
@@ -135,12 +135,12 @@ pub fn channel(address: &str) -> Result<Channel, BadAddress> {
     Dialer::default().channel(address)
 }
 
-fn tuned(endpoint: Endpoint) -> Endpoint {
+fn with_connection_settings(endpoint: Endpoint) -> Endpoint {
     let endpoint = endpoint
-        .connect_timeout(CONNECT_MAX)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEPALIVE_EVERY)
-        .keep_alive_timeout(KEEPALIVE_MAX)
+        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true);
     #[cfg(not(madsim))]
     let endpoint = endpoint
@@ -150,6 +150,8 @@ fn tuned(endpoint: Endpoint) -> Endpoint {
     endpoint
 }
 
+/// Checks that `address` has the form `host:port`.
+///
 /// # Errors
 /// As [`channel`].
 pub fn check_address(address: &str) -> Result<(), BadAddress> {

@@ -1,5 +1,5 @@
 //! Serves and dials gRPC, in production and in the simulation: a [`Listener`] serves [`Services`], [`channel`] dials,
-//! and [`wire`] passes a message through its encoding. The same port serves the Kafka protocol: see [`Kafka`].
+//! and [`wire`] passes a message through its encoding. The same port serves the Kafka protocol: see [`KafkaHandler`].
 //!
 //! The simulation has its own serve loop. That of madsim-tonic waits for the first message of each connection before it
 //! accepts the next one, and continues a unary handler after its client has gone.
@@ -7,7 +7,7 @@
 mod caller;
 mod channel;
 #[cfg(not(madsim))]
-mod gathering;
+mod coalescing_socket;
 mod login;
 #[cfg(not(madsim))]
 mod multiplexer;
@@ -34,17 +34,17 @@ pub use caller::{Authenticator, Caller, Guard, Identity};
 pub use channel::{BadAddress, Dialer, channel, check_address};
 pub use login::{Login, PasswordWithoutTls};
 #[cfg(not(madsim))]
-pub use serve::Http;
+pub use serve::HttpHandler;
 pub use serve::{Listener, Services};
 pub use stream::{ByteReader, ByteWriter};
 pub use undecodable::is_undecodable;
 pub use wire::{MESSAGE_BYTES_MAX, node_message_bytes_max, node_wire, wire, wire_stream};
 
 /// Serves a connection of a Kafka client to its end. An error of the kind `InvalidData` is logged.
-pub type Kafka = Arc<dyn Fn(Caller, ByteReader, ByteWriter) -> BoxFuture<'static, io::Result<()>> + Send + Sync>;
+pub type KafkaHandler = Arc<dyn Fn(Caller, ByteReader, ByteWriter) -> BoxFuture<'static, io::Result<()>> + Send + Sync>;
 
 /// Returns the response to calls of services that are not served.
-pub type Refusal = Arc<dyn Fn() -> tonic::Status + Send + Sync>;
+pub type UnknownServiceStatus = Arc<dyn Fn() -> tonic::Status + Send + Sync>;
 
 /// Receives the path of each call whose request cannot be decoded, and which no handler sees. In the simulation,
 /// the handlers decode the requests.

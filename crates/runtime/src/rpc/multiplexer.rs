@@ -2,10 +2,10 @@
 //! length of at most 100 MiB, and HTTP with a letter.
 
 use super::caller::Caller;
-use super::gathering::Gathering;
+use super::coalescing_socket::CoalescingSocket;
 use super::socket::{Socket, peek, server_name, tcp};
-use super::{Kafka, stream};
-use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, Warnings, accept};
+use super::{KafkaHandler, stream};
+use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, WarningLimiter, accept};
 use crate::clock;
 use crate::memory::socket::limit_unread_bytes;
 use crate::tls::{Handshakes, ServerTls};
@@ -17,17 +17,17 @@ use tokio::task::JoinSet;
 const KAFKA_FIRST_BYTE_MAX: u8 = 6;
 
 pub struct Multiplexer {
-    source: Source,
+    source: ConnectionSource,
     /// The connections whose first byte has not arrived.
-    undecided: JoinSet<Option<(u8, Accepted)>>,
+    undecided: JoinSet<Option<(u8, AcceptedConnection)>>,
 }
 
-enum Source {
+enum ConnectionSource {
     Plain(TcpListener),
     Tls(Handshakes),
 }
 
-struct Accepted {
+struct AcceptedConnection {
     socket: Socket,
     connection: OpenConnection,
     caller: Caller,
@@ -36,21 +36,21 @@ struct Accepted {
 impl Multiplexer {
     pub fn new(listener: TcpListener, tls: Option<Arc<ServerTls>>) -> Multiplexer {
         let source = match tls {
-            None => Source::Plain(listener),
-            Some(tls) => Source::Tls(Handshakes::new(listener, tls)),
+            None => ConnectionSource::Plain(listener),
+            Some(tls) => ConnectionSource::Tls(Handshakes::new(listener, tls)),
         };
         Multiplexer { source, undecided: JoinSet::new() }
     }
 
     /// Returns the next HTTP connection. Passes Kafka connections to the result of `kafka`, or closes them.
-    pub async fn next(&mut self, kafka: impl Fn() -> Option<Kafka>) -> Gathering {
+    pub async fn next(&mut self, kafka: impl Fn() -> Option<KafkaHandler>) -> CoalescingSocket {
         loop {
             crate::select! {
                 Some(decided) = self.undecided.join_next() => match decided {
                     Ok(Some((..=KAFKA_FIRST_BYTE_MAX, accepted))) => if let Some(kafka) = kafka() {
-                        drop(crate::spawn(accepted.serve(kafka)));
+                        drop(crate::spawn(accepted.serve_kafka(kafka)));
                     },
-                    Ok(Some((_, http))) => return Gathering::new(http.socket, http.connection, http.caller),
+                    Ok(Some((_, http))) => return CoalescingSocket::new(http.socket, http.connection, http.caller),
                     Ok(None) | Err(_) => {}
                 },
                 accepted = self.source.next() => drop(self.undecided.spawn(accepted.with_first_byte())),
@@ -59,14 +59,14 @@ impl Multiplexer {
     }
 }
 
-impl Source {
-    async fn next(&mut self) -> Accepted {
+impl ConnectionSource {
+    async fn next(&mut self) -> AcceptedConnection {
         let (socket, connection, identity) = match self {
-            Source::Plain(listener) => {
+            ConnectionSource::Plain(listener) => {
                 let (socket, connection) = accept(listener).await;
                 (Socket::Left(socket), connection, None)
             }
-            Source::Tls(handshakes) => {
+            ConnectionSource::Tls(handshakes) => {
                 let accepted = handshakes.next().await;
                 (Socket::Right(Box::new(accepted.stream)), accepted.connection, accepted.identity.map(Arc::new))
             }
@@ -75,12 +75,12 @@ impl Source {
         let address = tcp(&socket).peer_addr().ok();
         let host = server_name(&socket).map(Arc::from);
         let caller = Caller { address, identity, host, account: connection.account().clone(), ..Caller::default() };
-        Accepted { socket, connection, caller }
+        AcceptedConnection { socket, connection, caller }
     }
 }
 
-impl Accepted {
-    async fn with_first_byte(mut self) -> Option<(u8, Accepted)> {
+impl AcceptedConnection {
+    async fn with_first_byte(mut self) -> Option<(u8, AcceptedConnection)> {
         let first = crate::select! {
             () = self.caller.account.closed() => return None,
             first = clock::timeout(FIRST_REQUEST_DEADLINE, peek(&mut self.socket)) => first,
@@ -89,14 +89,14 @@ impl Accepted {
             Ok(Some(byte)) => Some((byte, self)),
             Ok(None) => None,
             Err(_) => {
-                self.connection.was_silent();
+                self.connection.count_as_silent();
                 None
             }
         }
     }
 
-    async fn serve(self, kafka: Kafka) {
-        let Accepted { socket, connection, caller } = self;
+    async fn serve_kafka(self, kafka: KafkaHandler) {
+        let AcceptedConnection { socket, connection, caller } = self;
         limit_unread_bytes(tcp(&socket));
         // The protocol has no pings, and load balancers drop idle connections silently.
         #[cfg(target_os = "linux")]
@@ -117,7 +117,7 @@ impl Accepted {
             && error.kind() == io::ErrorKind::InvalidData
         {
             // Each fault has its own line, so that one persistent client does not hide the others.
-            static WARNINGS: Warnings = Warnings::new(10);
+            static WARNINGS: WarningLimiter = WarningLimiter::new(10);
             WARNINGS.warn(&error.to_string(), &format!("closed the Kafka connection from {from}: {error}"));
         }
     }

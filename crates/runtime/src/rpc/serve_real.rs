@@ -1,10 +1,16 @@
-//! Serves gRPC with tonic, in production.
+//! Serves gRPC with tonic, in production. `serve_simulated.rs` is its counterpart in the simulation.
+//!
+//! Each call is charged to its connection's memory account, authenticated if it carries a password, checked by the
+//! guard, and then routed to its service. Other HTTP requests and Kafka connections on the same port go to their own
+//! handlers.
 
 use super::caller::{Authenticator, Caller, Guard};
 use super::multiplexer::Multiplexer;
-use super::undecodable::DecodeErrors;
-use super::{DRAIN_MAX, FRAME_BYTES_MAX, Kafka, OnUndecodable, Refusal};
-use crate::memory::{self, Account, Budget, Charge, NoMemory, Rank, ResponseBody, Transport, call_bytes, count_head};
+use super::undecodable::DecodeErrorMapper;
+use super::{DRAIN_MAX, FRAME_BYTES_MAX, KafkaHandler, OnUndecodable, UnknownServiceStatus};
+use crate::memory::{
+    self, Account, Budget, CallerRank, Charge, NoMemory, ResponseBody, TransportMemory, call_bytes, charge_headers,
+};
 use crate::tls::ServerTls;
 use crate::{clock, watch};
 use futures_util::future::BoxFuture;
@@ -31,20 +37,20 @@ use tonic::transport::Server;
 
 /// A client that is silent for this long is pinged.
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(20);
-const KEEPALIVE_MAX: Duration = Duration::from_secs(10);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
 /// How many invalid streams a client may send before the server closes the connection. tonic's default has no limit.
 const INVALID_STREAMS_MAX: usize = 1024;
 
 /// Handles requests that are not gRPC.
-pub type Http = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
+pub type HttpHandler = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync>;
 
 /// A bound port. Connections queue up until it is served.
 pub struct Listener {
     listener: TcpListener,
     local_addr: SocketAddr,
     tls: Option<Arc<ServerTls>>,
-    http: Option<Http>,
+    http: Option<HttpHandler>,
 }
 
 /// The services that a listener serves.
@@ -52,10 +58,10 @@ pub struct Listener {
 pub struct Services {
     routes: Routes,
     names: BTreeSet<&'static str>,
-    refusal: Option<Refusal>,
+    refusal: Option<UnknownServiceStatus>,
     authenticator: Option<Authenticator>,
     guard: Option<Guard>,
-    kafka: Option<Kafka>,
+    kafka: Option<KafkaHandler>,
     no_memory: Option<fn(NoMemory) -> Status>,
     on_undecodable: Option<OnUndecodable>,
     has_one_request: Option<fn(&str) -> bool>,
@@ -74,13 +80,13 @@ impl Services {
 
     /// Calls of other services get the response of `refusal`. Without it they get UNIMPLEMENTED.
     #[must_use]
-    pub fn refuse_others(self, refusal: Refusal) -> Services {
+    pub fn refuse_others(self, refusal: UnknownServiceStatus) -> Services {
         Services { refusal: Some(refusal), ..self }
     }
 
     /// Without `kafka`, the listener closes the connections of Kafka clients.
     #[must_use]
-    pub fn with_kafka(self, kafka: Kafka) -> Services {
+    pub fn with_kafka(self, kafka: KafkaHandler) -> Services {
         Services { kafka: Some(kafka), ..self }
     }
 
@@ -98,7 +104,7 @@ impl Services {
 
     /// A request for which there is no memory gets the status of `refuse`. Without it, the status is UNAVAILABLE.
     #[must_use]
-    pub fn without_memory(self, refuse: fn(NoMemory) -> Status) -> Services {
+    pub fn on_no_memory(self, refuse: fn(NoMemory) -> Status) -> Services {
         Services { no_memory: Some(refuse), ..self }
     }
 
@@ -128,15 +134,15 @@ impl Services {
         S::Future: Send + 'static,
     {
         self.names.insert(S::NAME);
-        let service = DecodeErrors { service, on_undecodable: self.on_undecodable.clone() };
+        let service = DecodeErrorMapper { service, on_undecodable: self.on_undecodable.clone() };
         Services { routes: self.routes.add_service(service), ..self }
     }
 
     /// Asks the guard. Without a guard, every caller is a client.
-    fn admit(&self, path: &str, caller: &Caller) -> Result<Rank, Status> {
+    fn admit(&self, path: &str, caller: &Caller) -> Result<CallerRank, Status> {
         let rank = match &self.guard {
             Some(guard) => guard(path, caller)?,
-            None => Rank::Client,
+            None => CallerRank::Client,
         };
 
         let name = path.split('/').nth(1).unwrap_or_default();
@@ -151,30 +157,30 @@ impl Services {
 
 /// Passes each call to the current services, also on a connection that began earlier.
 #[derive(Clone)]
-struct Current {
+struct CallDispatcher {
     services: watch::Receiver<Services>,
-    http: Option<Http>,
+    http: Option<HttpHandler>,
 }
 
-type Responding = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 
-impl Service<Request<Body>> for Current {
+impl Service<Request<Body>> for CallDispatcher {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Responding;
+    type Future = ResponseFuture;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let (caller, transport) = request.extensions_mut().remove::<(Caller, Transport)>().unwrap_or_default();
+        let (caller, transport) = request.extensions_mut().remove::<(Caller, TransportMemory)>().unwrap_or_default();
         let caller = Caller { received_at: Some(crate::clock::now()), ..caller };
         let account = caller.account.clone();
-        transport.call_began();
+        transport.record_call_start();
         let call = account.charge(call_bytes(&request));
         if account.is_closed() {
-            return ready(Ok(closing())).boxed();
+            return ready(Ok(closing_response())).boxed();
         }
 
         let header = request.headers().get(AUTHORIZATION).filter(|_| is_grpc(&request));
@@ -183,53 +189,63 @@ impl Service<Request<Body>> for Current {
             return self.dispatch(request, caller, transport, call);
         };
         let login = authenticate(header.as_bytes(), caller);
-        let current = self.clone();
+        let dispatcher = self.clone();
         async move {
             match account.while_open(login).await {
-                Some(Ok(caller)) => current.dispatch(request, caller, transport, call).await,
-                Some(Err(status)) => Ok(refusal(status, &account)),
-                None => Ok(closing()),
+                Some(Ok(caller)) => dispatcher.dispatch(request, caller, transport, call).await,
+                Some(Err(status)) => Ok(error_response(status, &account)),
+                None => Ok(closing_response()),
             }
         }
         .boxed()
     }
 }
 
-impl Current {
+impl CallDispatcher {
     /// Asks the guard, and passes the request to its service. `call` is the memory of the call.
-    fn dispatch(&self, mut request: Request<Body>, caller: Caller, transport: Transport, call: Charge) -> Responding {
+    fn dispatch(
+        &self,
+        mut request: Request<Body>,
+        caller: Caller,
+        transport: TransportMemory,
+        call: Charge,
+    ) -> ResponseFuture {
         let account = caller.account.clone();
         let is_grpc = is_grpc(&request);
         let services = self.services.borrow();
         let http = if is_grpc { None } else { self.http.as_ref() };
-        let admitted =
-            if http.is_some() { Ok(Rank::Unauthenticated) } else { services.admit(request.uri().path(), &caller) };
+        let admitted = if http.is_some() {
+            Ok(CallerRank::Unauthenticated)
+        } else {
+            services.admit(request.uri().path(), &caller)
+        };
         let rank = match admitted {
-            Ok(Rank::Unauthenticated) if account.rank() == Rank::Node => Rank::Client,
+            // A connection from a node loses its exemption from the memory limits once it makes any other kind of call.
+            Ok(CallerRank::Unauthenticated) if account.rank() == CallerRank::Node => CallerRank::Client,
             Ok(rank) => rank,
-            Err(status) => return ready(Ok(refusal(status, &account))).boxed(),
+            Err(status) => return ready(Ok(error_response(status, &account))).boxed(),
         };
         account.promote(rank);
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
         request.extensions_mut().insert(caller);
 
         let reservation = Arc::default();
-        let counted = |body| memory::Request::new(body, transport.clone());
+        let counted = |body| memory::RequestBody::new(body, transport.clone());
         let handler = match http {
             Some(http) => http(request.map(counted).map(Body::new)).map(Ok).boxed(),
-            None if rank == Rank::Node => return services.routes.clone().call(request).boxed(),
+            None if rank == CallerRank::Node => return services.routes.clone().call(request).boxed(),
             None => {
                 let refuse = services.no_memory.unwrap_or(|error| Status::unavailable(error.to_string()));
                 let is_single = services.has_one_request.is_some_and(|has_one| has_one(request.uri().path()));
-                let messages = |body| counted(body).of_messages(&account, &reservation, refuse, is_single);
+                let messages = |body| counted(body).with_grpc_messages(&account, &reservation, refuse, is_single);
                 services.routes.clone().call(request.map(messages).map(Body::new)).boxed()
             }
         };
 
         async move {
-            let Some(Ok(mut response)) = account.while_open(handler).await else { return Ok(closing()) };
+            let Some(Ok(mut response)) = account.while_open(handler).await else { return Ok(closing_response()) };
             drop(reservation);
-            count_head(response.headers_mut(), &account);
+            charge_headers(response.headers_mut(), &account);
             Ok(response.map(|body| Body::new(ResponseBody::new(body, call, is_grpc))))
         }
         .boxed()
@@ -241,13 +257,13 @@ fn is_grpc(request: &Request<Body>) -> bool {
     content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }
 
-fn refusal(status: Status, account: &Account) -> Response<Body> {
+fn error_response(status: Status, account: &Account) -> Response<Body> {
     let mut response = status.into_http();
-    count_head(response.headers_mut(), account);
+    charge_headers(response.headers_mut(), account);
     response
 }
 
-fn closing() -> Response<Body> {
+fn closing_response() -> Response<Body> {
     Status::unavailable("the node is closing this connection").into_http()
 }
 
@@ -265,7 +281,7 @@ impl Listener {
 
     /// `http` handles the requests that are not gRPC.
     #[must_use]
-    pub fn with_http(self, http: Http) -> Listener {
+    pub fn with_http(self, http: HttpHandler) -> Listener {
         Listener { http: Some(http), ..self }
     }
 
@@ -311,9 +327,13 @@ impl Listener {
             .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
             .http2_max_local_error_reset_streams(Some(INVALID_STREAMS_MAX))
             .http2_keepalive_interval(Some(KEEPALIVE_EVERY))
-            .http2_keepalive_timeout(Some(KEEPALIVE_MAX))
+            .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .accept_http1(self.http.is_some())
-            .serve_with_incoming_shutdown(Current { services, http: self.http }, stream::unfold(incoming, next), stop);
+            .serve_with_incoming_shutdown(
+                CallDispatcher { services, http: self.http },
+                stream::unfold(incoming, next),
+                stop,
+            );
 
         let drain_timeout = async {
             stopping.notified().await;

@@ -1,4 +1,6 @@
-//! Serves gRPC in the simulation. These are the messages that the generated clients of madsim-tonic send and expect:
+//! Serves gRPC in the simulation, and applies the faults of `sim/calls.rs` to each call.
+//!
+//! Messages travel as boxed values instead of bytes. The generated clients of madsim-tonic send and expect these:
 //!
 //! |          | single                                   | stream                                          |
 //! |----------|------------------------------------------|-------------------------------------------------|
@@ -8,9 +10,9 @@
 //! The `bool` says whether the client expects a stream. Each connection carries one call.
 
 use super::caller::{Authenticator, Caller, Guard};
-use super::stream::{Opening, split};
-use super::{DRAIN_MAX, Kafka, OnUndecodable, Refusal};
-use crate::sim::Moment;
+use super::stream::{ByteStreamPreface, split};
+use super::{DRAIN_MAX, KafkaHandler, OnUndecodable, UnknownServiceStatus};
+use crate::sim::CrashTiming;
 use crate::tls::ServerTls;
 use crate::{clock, sim, watch};
 use futures_util::stream::{self, StreamExt};
@@ -43,10 +45,10 @@ type AnyService =
 #[derive(Clone, Default)]
 pub struct Services {
     by_name: HashMap<&'static str, Arc<Mutex<AnyService>>>,
-    refusal: Option<Refusal>,
+    refusal: Option<UnknownServiceStatus>,
     authenticator: Option<Authenticator>,
     guard: Option<Guard>,
-    kafka: Option<Kafka>,
+    kafka: Option<KafkaHandler>,
 }
 
 impl Services {
@@ -56,13 +58,13 @@ impl Services {
 
     /// Calls of other services get the response of `refusal`. Without it they get UNIMPLEMENTED.
     #[must_use]
-    pub fn refuse_others(self, refusal: Refusal) -> Services {
+    pub fn refuse_others(self, refusal: UnknownServiceStatus) -> Services {
         Services { refusal: Some(refusal), ..self }
     }
 
     /// Without `kafka`, the listener closes the connections of Kafka clients.
     #[must_use]
-    pub fn with_kafka(self, kafka: Kafka) -> Services {
+    pub fn with_kafka(self, kafka: KafkaHandler) -> Services {
         Services { kafka: Some(kafka), ..self }
     }
 
@@ -86,7 +88,7 @@ impl Services {
 
     /// The simulation counts no memory.
     #[must_use]
-    pub fn without_memory(self, _: fn(crate::memory::NoMemory) -> tonic::Status) -> Services {
+    pub fn on_no_memory(self, _: fn(crate::memory::NoMemory) -> tonic::Status) -> Services {
         self
     }
 
@@ -127,8 +129,8 @@ impl Services {
     fn dispatch(&self, path: PathAndQuery, request: Request<BoxMessageStream>) -> BoxFuture<CallResponse, Status> {
         let name = path.path().split('/').nth(1).unwrap_or_default();
         if let Some(guard) = &self.guard {
-            let nobody = Caller::default();
-            if let Err(refused) = guard(path.path(), request.extensions().get().unwrap_or(&nobody)) {
+            let anonymous = Caller::default();
+            if let Err(refused) = guard(path.path(), request.extensions().get().unwrap_or(&anonymous)) {
                 return Box::pin(async { Err(refused) });
             }
         }
@@ -140,8 +142,7 @@ impl Services {
         let response = service.lock().expect("a generated server does not panic").call((path, request));
         Box::pin(async move {
             match response.await {
-                // The generated server of madsim-tonic responds like this to an unknown method. In production it is
-                // UNIMPLEMENTED:
+                // This is how madsim-tonic reports an unknown method. Convert it to the status that production returns.
                 Err(status) if status.code() == Code::InvalidArgument && status.message() == no_method => {
                     Err(Status::unimplemented(""))
                 }
@@ -153,12 +154,12 @@ impl Services {
 
 /// The state of the server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Phase {
+enum ServerPhase {
     Serving,
-    /// Open calls are finished.
+    /// Open calls may finish, but no new ones begin.
     Draining,
     /// Open calls are cut off, because they took too long.
-    Cut,
+    Aborting,
 }
 
 impl Listener {
@@ -190,9 +191,9 @@ impl Listener {
         services: watch::Receiver<Services>,
         shutdown: impl Future<Output = ()>,
     ) -> io::Result<()> {
-        let (phase, seen_phase) = watch::channel(Phase::Serving);
+        let (phase, phase_receiver) = watch::channel(ServerPhase::Serving);
         // Each connection holds a sender, so the channel closes when the last connection ends.
-        let (under_way, mut all_done) = mpsc::channel::<()>(1);
+        let (connection_guard, mut all_done) = mpsc::channel::<()>(1);
         let accept = async {
             loop {
                 let (tx, rx, peer_addr) = self.endpoint.accept1().await?;
@@ -201,12 +202,12 @@ impl Listener {
                     tx: Arc::new(tx),
                     local_addr: self.local_addr,
                     peer_addr,
-                    phase: seen_phase.clone(),
+                    phase: phase_receiver.clone(),
                 };
-                let under_way = under_way.clone();
+                let connection_guard = connection_guard.clone();
                 crate::spawn(async move {
                     connection.run(rx).await;
-                    drop(under_way);
+                    drop(connection_guard);
                 });
             }
         };
@@ -218,11 +219,11 @@ impl Listener {
             }
         }
         drop(self.endpoint);
-        drop(under_way);
-        phase.send(Phase::Draining);
+        drop(connection_guard);
+        phase.send(ServerPhase::Draining);
         if clock::timeout(DRAIN_MAX, all_done.recv()).await.is_err() {
             tracing::warn!(after = ?DRAIN_MAX, "aborted the calls that were still open at shutdown");
-            phase.send(Phase::Cut);
+            phase.send(ServerPhase::Aborting);
         }
         Ok(())
     }
@@ -233,42 +234,42 @@ struct Connection {
     tx: Arc<Sender>,
     local_addr: SocketAddr,
     peer_addr: SocketAddr,
-    phase: watch::Receiver<Phase>,
+    phase: watch::Receiver<ServerPhase>,
 }
 
 impl Connection {
     /// Serves one call. It ends early if the client or the connection is gone.
     async fn run(self, rx: Receiver) {
-        let open = sim::Open::new(self.peer_addr, self.local_addr);
+        let breaker = sim::BreakableConnection::new(self.peer_addr, self.local_addr);
         crate::select! {
-            () = open.broken() => {}
+            () = breaker.broken() => {}
             () = self.serve(rx) => {}
         }
     }
 
     async fn serve(self, mut rx: Receiver) {
         // The simulation may serve a call whose client is gone: its message was already on the way.
-        let late = sim::is_served_late();
+        let serves_late = sim::is_served_late();
         let tx = self.tx.clone();
-        let gone = async move { if late { std::future::pending().await } else { tx.closed().await } };
-        let mut gone = std::pin::pin!(gone);
+        let client_gone = async move { if serves_late { std::future::pending().await } else { tx.closed().await } };
+        let mut client_gone = std::pin::pin!(client_gone);
 
         let mut draining = self.phase.clone();
-        let mut cut = self.phase.clone();
+        let mut aborting = self.phase.clone();
         let first = crate::select! {
-            () = &mut gone => return,
-            _ = draining.wait_for(|phase| *phase >= Phase::Draining) => return,
+            () = &mut client_gone => return,
+            _ = draining.wait_for(|phase| *phase >= ServerPhase::Draining) => return,
             first = rx.recv() => first,
         };
         // No message: the client only checked whether the port is open.
         let Ok(first) = first else { return };
 
-        if first.is::<Opening>() {
+        if first.is::<ByteStreamPreface>() {
             let Some(kafka) = self.services.borrow().kafka.clone() else { return };
             let (reader, writer) = split(self.tx.clone(), rx, Some((self.peer_addr, self.local_addr)));
             return crate::select! {
-                () = &mut gone => {}
-                _ = cut.wait_for(|phase| *phase == Phase::Cut) => {}
+                () = &mut client_gone => {}
+                _ = aborting.wait_for(|phase| *phase == ServerPhase::Aborting) => {}
                 _ = kafka(sim::caller(self.peer_addr), reader, writer) => {}
             };
         }
@@ -281,11 +282,11 @@ impl Connection {
             sim::count_served_late();
         }
 
-        sim::dawdle(self.peer_addr, self.local_addr).await;
+        sim::delay_on_slow_link(self.peer_addr, self.local_addr).await;
         let first = first.downcast::<(PathAndQuery, bool, Request<BoxMessage>)>().expect("a call of madsim-tonic's");
         crate::select! {
-            () = &mut gone => {}
-            _ = cut.wait_for(|phase| *phase == Phase::Cut) => {}
+            () = &mut client_gone => {}
+            _ = aborting.wait_for(|phase| *phase == ServerPhase::Aborting) => {}
             // An error means that the client went away during the response. The box keeps this large future from being
             // copied with each future around it.
             _ = Box::pin(self.handle_call(*first, rx)) => {}
@@ -297,39 +298,40 @@ impl Connection {
         request.extensions_mut().insert(sim::caller(self.peer_addr));
         let deadline = request.timeout();
         let tx = self.tx.clone();
-        let seen = Seen { path: path.clone(), client: self.peer_addr, server: self.local_addr };
-        if !sim::have(seen.call()) {
-            return self.fail(&seen, Status::unimplemented(""), wants_stream).await;
+        let interceptor = CallInterceptor { path: path.clone(), client: self.peer_addr, server: self.local_addr };
+        if !sim::both_support_method(interceptor.call()) {
+            return self.fail(&interceptor, Status::unimplemented(""), wants_stream).await;
         }
 
-        let arriving = seen.clone();
-        let known = seen.clone();
+        let request_reporter = interceptor.clone();
+        let request_filter = interceptor.clone();
         let peer_addr = self.peer_addr;
         let local_addr = self.local_addr;
-        let again = Again { services: self.services.clone(), path: path.clone(), peer_addr };
+        let duplicator = CallDuplicator { services: self.services.clone(), path: path.clone(), peer_addr };
         let request = request.map(|message| {
             if message.is::<()>() {
-                let mut again = Some(again);
-                let late = move |message: Result<BoxMessage, Status>| async move {
-                    sim::dawdle(peer_addr, local_addr).await;
+                let mut duplicator = Some(duplicator);
+                let delay = move |message: Result<BoxMessage, Status>| async move {
+                    sim::delay_on_slow_link(peer_addr, local_addr).await;
                     if let Some(time) = message.as_ref().ok().and_then(|it| sim::transfer_time(local_addr.ip(), &**it))
                     {
                         sim::sleep_world(time).await;
                     }
                     message
                 };
-                let requests = messages(rx, tx).then(late).map(move |message| known.of_request(message?));
-                let arrives = move |message: &Result<BoxMessage, Status>| {
-                    if let Some(again) = again.take() {
-                        again.perhaps(message);
+                let requests =
+                    request_stream(rx, tx).then(delay).map(move |message| request_filter.filter_request(message?));
+                let report_request = move |message: &Result<BoxMessage, Status>| {
+                    if let Some(duplicator) = duplicator.take() {
+                        duplicator.maybe_serve_again(message);
                     }
-                    arriving.arrives(message);
+                    request_reporter.report_request(message);
                 };
-                return requests.inspect(arrives).boxed();
+                return requests.inspect(report_request).boxed();
             }
-            let message = known.of_request(message);
-            again.perhaps(&message);
-            arriving.arrives(&message);
+            let message = request_filter.filter_request(message);
+            duplicator.maybe_serve_again(&message);
+            request_reporter.report_request(&message);
             stream::once(async { message }).boxed()
         });
 
@@ -343,22 +345,22 @@ impl Connection {
         };
 
         match response {
-            Err(status) => self.fail(&seen, status, wants_stream).await,
+            Err(status) => self.fail(&interceptor, status, wants_stream).await,
             Ok(response) => {
                 let (metadata, mut messages, extensions) = response.into_parts();
                 if !wants_stream {
                     let message = messages.next().await.expect("a unary call has one response");
-                    let message = message.and_then(|message| seen.of_response(message));
-                    seen.leaves(message.as_ref().map(|message| &**message as _));
+                    let message = message.and_then(|message| interceptor.filter_response(message));
+                    interceptor.report_response(message.as_ref().map(|message| &**message as _));
                     let message = message.map(|m| Response::from_parts(metadata, m, extensions));
-                    return self.send_response(&seen, message.is_ok(), message).await;
+                    return self.send_response(&interceptor, message.is_ok(), message).await;
                 }
                 self.send(Ok::<_, Status>(Response::from_parts(metadata, (), extensions))).await?;
                 while let Some(message) = messages.next().await {
-                    let message = message.and_then(|message| seen.of_response(message));
+                    let message = message.and_then(|message| interceptor.filter_response(message));
                     let last = message.is_err();
-                    seen.leaves(message.as_ref().map(|message| &**message as _));
-                    self.send_response(&seen, !last, message).await?;
+                    interceptor.report_response(message.as_ref().map(|message| &**message as _));
+                    self.send_response(&interceptor, !last, message).await?;
                     if last {
                         return Ok(());
                     }
@@ -368,8 +370,8 @@ impl Connection {
         }
     }
 
-    async fn fail(&self, seen: &Seen, status: Status, wants_stream: bool) -> io::Result<()> {
-        seen.leaves(Err(&status));
+    async fn fail(&self, interceptor: &CallInterceptor, status: Status, wants_stream: bool) -> io::Result<()> {
+        interceptor.report_response(Err(&status));
         if wants_stream {
             self.send::<Result<Response<()>, Status>>(Err(status)).await
         } else {
@@ -378,37 +380,42 @@ impl Connection {
     }
 
     /// Sends a response. Around one that is not an error, the simulation may crash the machine.
-    async fn send_response<T: Send + Sync + 'static>(&self, seen: &Seen, is_ok: bool, message: T) -> io::Result<()> {
+    async fn send_response<T: Send + Sync + 'static>(
+        &self,
+        interceptor: &CallInterceptor,
+        is_ok: bool,
+        message: T,
+    ) -> io::Result<()> {
         if is_ok {
-            sim::responding(seen.path.path(), Moment::Before).await;
+            sim::response_crash_point(interceptor.path.path(), CrashTiming::Before).await;
         }
         self.send(message).await?;
         if is_ok {
-            sim::responding(seen.path.path(), Moment::After).await;
+            sim::response_crash_point(interceptor.path.path(), CrashTiming::After).await;
         }
         Ok(())
     }
 
     async fn send<T: Send + Sync + 'static>(&self, message: T) -> io::Result<()> {
-        sim::dawdle(self.local_addr, self.peer_addr).await;
+        sim::delay_on_slow_link(self.local_addr, self.peer_addr).await;
         self.tx.send(Box::new(message)).await
     }
 }
 
 /// What is needed to serve a call a second time.
-struct Again {
+struct CallDuplicator {
     services: watch::Receiver<Services>,
     path: PathAndQuery,
     peer_addr: SocketAddr,
 }
 
-impl Again {
+impl CallDuplicator {
     /// If the simulation decides so, serves `message` a second time later, and drops the response.
-    fn perhaps(self, message: &Result<BoxMessage, Status>) {
-        let twin = message.as_ref().ok().and_then(|message| sim::twin(&**message));
-        let Some((message, late)) = twin else { return };
+    fn maybe_serve_again(self, message: &Result<BoxMessage, Status>) {
+        let duplicate = message.as_ref().ok().and_then(|message| sim::maybe_duplicate(&**message));
+        let Some((message, delay)) = duplicate else { return };
         drop(crate::spawn(async move {
-            sim::sleep_world(late).await;
+            sim::sleep_world(delay).await;
             let mut request = Request::new(stream::once(async { Ok(message) }).boxed());
             request.extensions_mut().insert(sim::caller(self.peer_addr));
             let response = self.services.borrow().call(self.path, request);
@@ -419,45 +426,46 @@ impl Again {
     }
 }
 
-/// Reports the messages of a call to the observer of the simulation.
+/// Passes the messages of a call through the simulation, which may remove fields that one end's version does not know
+/// or flip a bit, and reports them to its observer.
 #[derive(Clone)]
-struct Seen {
+struct CallInterceptor {
     path: PathAndQuery,
     client: SocketAddr,
     server: SocketAddr,
 }
 
-impl Seen {
+impl CallInterceptor {
     fn call(&self) -> sim::Call<'_> {
         sim::Call { path: self.path.path(), client: self.client, server: self.server }
     }
 
-    fn of_request(&self, message: BoxMessage) -> Result<BoxMessage, Status> {
-        sim::common(self.call(), false, message).map(sim::perhaps_flipped)
+    fn filter_request(&self, message: BoxMessage) -> Result<BoxMessage, Status> {
+        sim::keep_common_fields(self.call(), false, message).map(sim::maybe_flip_bit)
     }
 
-    fn of_response(&self, message: BoxMessage) -> Result<BoxMessage, Status> {
-        sim::common(self.call(), true, message).map(sim::perhaps_flipped)
+    fn filter_response(&self, message: BoxMessage) -> Result<BoxMessage, Status> {
+        sim::keep_common_fields(self.call(), true, message).map(sim::maybe_flip_bit)
     }
 
-    fn arrives(&self, message: &Result<BoxMessage, Status>) {
+    fn report_request(&self, message: &Result<BoxMessage, Status>) {
         if let Ok(message) = message {
-            self.show(self.client, self.server, false, Ok(&**message));
+            self.report(self.client, self.server, false, Ok(&**message));
         }
     }
 
-    fn leaves(&self, message: Result<&dyn Any, &Status>) {
-        self.show(self.server, self.client, true, message);
+    fn report_response(&self, message: Result<&dyn Any, &Status>) {
+        self.report(self.server, self.client, true, message);
     }
 
-    fn show(&self, from: SocketAddr, to: SocketAddr, is_answer: bool, body: Result<&dyn Any, &Status>) {
-        sim::message(&sim::Message { path: self.path.path(), from, to, is_answer, body });
+    fn report(&self, from: SocketAddr, to: SocketAddr, is_answer: bool, body: Result<&dyn Any, &Status>) {
+        sim::report_message(&sim::Message { path: self.path.path(), from, to, is_answer, body });
     }
 }
 
 /// The request stream. It ends cleanly only if the client still listens, since a client that was killed or cut off must
 /// not look like one that has sent everything.
-fn messages(rx: Receiver, tx: Arc<Sender>) -> BoxMessageStream {
+fn request_stream(rx: Receiver, tx: Arc<Sender>) -> BoxMessageStream {
     stream::unfold(Some((rx, tx)), |open| async move {
         let (mut rx, tx) = open?;
         if let Ok(message) = rx.recv().await

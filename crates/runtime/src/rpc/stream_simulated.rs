@@ -9,12 +9,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The first message of such a connection.
-pub(super) struct Opening;
+pub(super) struct ByteStreamPreface;
 
 /// Each further message. `None` ends a direction.
 type Packet = Option<Vec<u8>>;
 
-/// The addresses of the sender and of the receiver. Only the server has them, and delays both directions.
+/// The addresses of the sender and the receiver, for the delay of a slow link. `None` on the client's side, because the
+/// server delays both directions.
 type Link = Option<(SocketAddr, SocketAddr)>;
 
 pub struct ByteReader {
@@ -37,18 +38,19 @@ pub(super) fn split(tx: Arc<Sender>, rx: Receiver, inbound: Link) -> (ByteReader
 pub(super) async fn connect(address: &str) -> io::Result<(ByteReader, ByteWriter)> {
     let endpoint = Endpoint::connect(address).await?;
     let (tx, rx) = endpoint.connect1(endpoint.peer_addr()?).await?;
-    tx.send(Box::new(Opening)).await?;
+    tx.send(Box::new(ByteStreamPreface)).await?;
     Ok(split(Arc::new(tx), rx, None))
 }
 
 async fn delay(link: Link) {
     if let Some((from, to)) = link {
-        sim::dawdle(from, to).await;
+        sim::delay_on_slow_link(from, to).await;
     }
 }
 
 impl ByteReader {
-    /// Sees only the bytes of packets that an earlier read has taken. The serve loop notices the end of the connection.
+    /// Returns true if an earlier read has left bytes in the buffer, and otherwise never returns. The serve loop
+    /// notices the end of the connection instead.
     pub async fn readable(&mut self) -> bool {
         self.has_input() || std::future::pending().await
     }

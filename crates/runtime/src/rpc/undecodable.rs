@@ -13,7 +13,7 @@ pub fn is_undecodable(status: &Status) -> bool {
 }
 
 #[cfg(not(madsim))]
-pub(super) use service::DecodeErrors;
+pub(super) use service::DecodeErrorMapper;
 
 #[cfg(not(madsim))]
 mod service {
@@ -32,12 +32,12 @@ mod service {
     /// Returns INVALID_ARGUMENT if the wrapped server could not decode a request. In a stream of requests, the
     /// handler sees the status itself.
     #[derive(Clone)]
-    pub struct DecodeErrors<S> {
+    pub struct DecodeErrorMapper<S> {
         pub service: S,
         pub on_undecodable: Option<OnUndecodable>,
     }
 
-    impl<S> Service<Request<Body>> for DecodeErrors<S>
+    impl<S> Service<Request<Body>> for DecodeErrorMapper<S>
     where
         S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
         S::Future: Send + 'static,
@@ -59,15 +59,15 @@ mod service {
                 // A response that consists only of a status has it in its headers.
                 let status = Status::from_header_map(response.headers()).filter(is_undecodable);
                 let Some(status) = status else { return Ok(response) };
-                if let Some(tell) = on_undecodable {
-                    tell(uri.path());
+                if let Some(notify) = on_undecodable {
+                    notify(uri.path());
                 }
                 Ok(Status::new(Code::InvalidArgument, status.message()).into_http())
             })
         }
     }
 
-    impl<S: NamedService> NamedService for DecodeErrors<S> {
+    impl<S: NamedService> NamedService for DecodeErrorMapper<S> {
         const NAME: &'static str = S::NAME;
     }
 }

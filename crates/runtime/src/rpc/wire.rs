@@ -27,7 +27,7 @@ pub fn node_message_bytes_max() -> usize {
 /// # Errors
 /// The status with which production refuses the message.
 pub fn wire<M: Message + Default>(message: M) -> Result<M, Status> {
-    encoded(message, MESSAGE_BYTES_MAX)
+    round_trip(message, MESSAGE_BYTES_MAX)
 }
 
 /// As [`wire`], for a message between two nodes.
@@ -35,17 +35,17 @@ pub fn wire<M: Message + Default>(message: M) -> Result<M, Status> {
 /// # Errors
 /// As [`wire`].
 pub fn node_wire<M: Message + Default>(message: M) -> Result<M, Status> {
-    encoded(message, node_message_bytes_max())
+    round_trip(message, node_message_bytes_max())
 }
 
 #[cfg(not(madsim))]
-fn encoded<M>(message: M, _max: usize) -> Result<M, Status> {
+fn round_trip<M>(message: M, _max: usize) -> Result<M, Status> {
     Ok(message)
 }
 
 #[cfg(madsim)]
 #[allow(clippy::result_large_err)]
-fn encoded<M: Message + Default>(message: M, max: usize) -> Result<M, Status> {
+fn round_trip<M: Message + Default>(message: M, max: usize) -> Result<M, Status> {
     let bytes = message.encode_to_vec();
     if bytes.len() > max {
         crate::sim::note_oversized(bytes.len());
@@ -55,7 +55,7 @@ fn encoded<M: Message + Default>(message: M, max: usize) -> Result<M, Status> {
         )));
     }
     if bytes.len() > max / 2 {
-        crate::sim::count_large();
+        crate::sim::count_large_message();
     }
     M::decode(bytes::Bytes::from(bytes)).map_err(|error| Status::internal(error.to_string()))
 }

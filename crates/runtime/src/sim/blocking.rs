@@ -1,4 +1,5 @@
-//! The duration of blocking work in the simulation, and crashes around it.
+//! Simulates blocking work. A *step* is one call of `blocking`: its closure runs instantly, with a random delay before
+//! and after it. The simulation can lengthen these delays, stall the disk, or crash the node around a chosen step.
 
 use super::sleep::sleep_world;
 use super::world::{halt, with_node, with_rng};
@@ -25,9 +26,9 @@ impl Default for BlockingTimes {
     }
 }
 
-/// A moment around a blocking step.
+/// Whether a planned crash happens before or after a blocking step or a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Moment {
+pub enum CrashTiming {
     /// The step was requested and has not run.
     Before,
     /// The step has run, and its caller does not know yet.
@@ -35,21 +36,21 @@ pub enum Moment {
 }
 
 #[derive(Default)]
-pub struct Blocking {
+pub struct BlockingState {
     times: BlockingTimes,
     /// Draws the times. Created at the first step.
     rng: Option<ChaCha12Rng>,
     /// The number of steps so far.
     steps: u64,
-    crash: Option<Crash>,
-    /// No step on a thread of its own begins.
+    crash: Option<PlannedCrash>,
+    /// See [`set_stalled_disk`].
     is_stalled: bool,
 }
 
-struct Crash {
+struct PlannedCrash {
     step: u64,
-    moment: Moment,
-    then: Box<dyn FnOnce()>,
+    moment: CrashTiming,
+    on_crash: Box<dyn FnOnce()>,
 }
 
 pub fn set_blocking(node: NodeId, times: BlockingTimes) {
@@ -76,13 +77,14 @@ pub fn blocking_steps(node: NodeId) -> u64 {
     with_node(node, |node| node.blocking.steps)
 }
 
-/// Crashes the node at `moment` of its blocking step number `step`, counted from 1 as in [`blocking_steps`]. `then`
+/// Crashes the node at `moment` of its blocking step number `step`, counted from 1 as in [`blocking_steps`]. `on_crash`
 /// tells the simulation, which kills the node. A later call replaces an earlier one. A crash *inside* a step is up to
 /// the disk, with [`halt`].
-pub fn crash_at_step(node: NodeId, step: u64, moment: Moment, then: impl FnOnce() + 'static) {
-    with_node(node, |node| node.blocking.crash = Some(Crash { step, moment, then: Box::new(then) }));
+pub fn crash_at_step(node: NodeId, step: u64, moment: CrashTiming, on_crash: impl FnOnce() + 'static) {
+    with_node(node, |node| node.blocking.crash = Some(PlannedCrash { step, moment, on_crash: Box::new(on_crash) }));
 }
 
+/// Runs `f` as the next blocking step of the current node.
 pub async fn blocking_step<R>(f: impl FnOnce() -> R) -> R {
     let node = plugin::node();
     let (step, before, after) = with_node(node, |state| {
@@ -90,33 +92,33 @@ pub async fn blocking_step<R>(f: impl FnOnce() -> R) -> R {
         blocking.steps += 1;
         (blocking.steps, blocking.times.before.clone(), blocking.times.after.clone())
     });
-    sleep_world(draw(node, before)).await;
-    go_down_if_planned(node, step, Moment::Before);
+    sleep_world(draw_duration(node, before)).await;
+    crash_if_planned(node, step, CrashTiming::Before);
     park_if_halted(node).await;
     let result = f();
     park_if_halted(node).await;
-    go_down_if_planned(node, step, Moment::After);
+    crash_if_planned(node, step, CrashTiming::After);
     park_if_halted(node).await;
-    sleep_world(draw(node, after)).await;
+    sleep_world(draw_duration(node, after)).await;
     park_if_halted(node).await;
     result
 }
 
-fn draw(node: NodeId, times: RangeInclusive<Duration>) -> Duration {
+fn draw_duration(node: NodeId, times: RangeInclusive<Duration>) -> Duration {
     let nanos = times.start().as_nanos() as u64..=times.end().as_nanos() as u64;
     Duration::from_nanos(with_rng(node, "blocking", |state| &mut state.blocking.rng, |rng| rng.random_range(nanos)))
 }
 
-fn go_down_if_planned(node: NodeId, step: u64, moment: Moment) {
-    let due = |crash: &mut Crash| crash.step == step && crash.moment == moment;
+fn crash_if_planned(node: NodeId, step: u64, moment: CrashTiming) {
+    let due = |crash: &mut PlannedCrash| crash.step == step && crash.moment == moment;
     let crash = with_node(node, |state| state.blocking.crash.take_if(due));
     if let Some(crash) = crash {
         halt(node);
-        (crash.then)();
+        (crash.on_crash)();
     }
 }
 
-/// A crashed machine responds to no call. The kill drops this future.
+/// Never returns if the node has crashed. Killing the node then drops this future.
 pub async fn park_if_halted(node: NodeId) {
     if with_node(node, |state| state.halted) {
         pending().await
@@ -146,7 +148,10 @@ mod tests {
             let mut draws = Vec::new();
             let start = clock::now();
             for _ in 0..3 {
-                draws.push((draw(plugin::node(), times.before.clone()), draw(plugin::node(), times.after.clone())));
+                draws.push((
+                    draw_duration(plugin::node(), times.before.clone()),
+                    draw_duration(plugin::node(), times.after.clone()),
+                ));
             }
             blocking(|| ()).await;
             assert!(start.elapsed() >= Duration::from_micros(3100) && start.elapsed() < Duration::from_micros(4300));
@@ -179,7 +184,7 @@ mod tests {
     }
 
     /// How many of three steps run, and how many return, if the node crashes at `crash`.
-    async fn run(crash: Option<(u64, Moment)>) -> (u32, u32) {
+    async fn run(crash: Option<(u64, CrashTiming)>) -> (u32, u32) {
         let node = madsim::runtime::Handle::current().create_node().build();
         let happened = Arc::new(AtomicU32::new(0));
         let returned = Arc::new(AtomicU32::new(0));
@@ -207,8 +212,8 @@ mod tests {
     #[tokio::test]
     async fn a_node_can_crash_before_or_after_a_step_without_a_response() {
         assert_eq!(run(None).await, (3, 3));
-        assert_eq!(run(Some((2, Moment::Before))).await, (1, 1));
-        assert_eq!(run(Some((2, Moment::After))).await, (2, 1));
+        assert_eq!(run(Some((2, CrashTiming::Before))).await, (1, 1));
+        assert_eq!(run(Some((2, CrashTiming::After))).await, (2, 1));
     }
 
     #[tokio::test]

@@ -1,13 +1,13 @@
 //! The state of the buggify points in the simulation. See [`crate::buggify`].
 
-use super::world::{keyed_rng, number, with, with_node};
+use super::world::{keyed_rng, node_number, with_node, with_world};
 use madsim::plugin;
 use rand::RngExt;
 use std::collections::BTreeMap;
 
 /// Which points are switched on in this world.
 #[derive(Default)]
-pub struct Buggify {
+pub struct BuggifyState {
     chances: BTreeMap<String, f64>,
     fired: BTreeMap<&'static str, u64>,
 }
@@ -15,25 +15,26 @@ pub struct Buggify {
 /// Sets the chance with which the point is true from now on.
 pub fn set_buggify(point: &str, probability: f64) {
     assert!((0.0..=1.0).contains(&probability), "{probability} is no probability");
-    with(|world| world.buggify.chances.insert(point.to_owned(), probability));
+    with_world(|world| world.buggify.chances.insert(point.to_owned(), probability));
 }
 
 /// How often each point was true.
 pub fn buggify_fired() -> BTreeMap<&'static str, u64> {
-    with(|world| world.buggify.fired.clone())
+    with_world(|world| world.buggify.fired.clone())
 }
 
-/// Draws nothing if the point is off, and then works without a world, too.
-pub fn buggified(point: &'static str) -> bool {
-    let Some(probability) = with(|world| world.buggify.chances.get(point).copied()) else { return false };
+/// Whether the point fires now on the current node. A point that is off draws no random number, and so also works
+/// outside a simulated world.
+pub fn point_fires(point: &'static str) -> bool {
+    let Some(probability) = with_world(|world| world.buggify.chances.get(point).copied()) else { return false };
     let node = plugin::node();
     let rng = with_node(node, |state| state.buggify_rngs.remove(point));
-    let key = || keyed_rng(&["node".into(), number(node).into(), "buggify".into(), point.into()]);
-    let mut rng = rng.unwrap_or_else(key);
+    let new_rng = || keyed_rng(&["node".into(), node_number(node).into(), "buggify".into(), point.into()]);
+    let mut rng = rng.unwrap_or_else(new_rng);
     let happens = rng.random_bool(probability);
     with_node(node, |state| state.buggify_rngs.insert(point, rng));
     if happens {
-        with(|world| *world.buggify.fired.entry(point).or_default() += 1);
+        with_world(|world| *world.buggify.fired.entry(point).or_default() += 1);
     }
     happens
 }

@@ -1,6 +1,6 @@
 //! Shows the messages of all calls to the simulation.
 
-use super::world::with;
+use super::world::with_world;
 use std::any::Any;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -17,16 +17,16 @@ pub struct Message<'a> {
     pub body: Result<&'a dyn Any, &'a Status>,
 }
 
-pub type Observer = Rc<dyn Fn(&Message<'_>)>;
+pub type MessageObserver = Rc<dyn Fn(&Message<'_>)>;
 
 /// Sets the observer that gets each message of this world. It must not change the world.
 pub fn observe_messages(observer: impl Fn(&Message<'_>) + 'static) {
-    with(|world| world.messages = Some(Rc::new(observer)));
+    with_world(|world| world.messages = Some(Rc::new(observer)));
 }
 
-pub fn message(message: &Message<'_>) {
+pub fn report_message(message: &Message<'_>) {
     // The borrow ends before the call, since the observer may read the world.
-    if let Some(observer) = with(|world| world.messages.clone()) {
+    if let Some(observer) = with_world(|world| world.messages.clone()) {
         observer(message);
     }
 }

@@ -15,7 +15,7 @@ mod udp;
 mod versions;
 mod world;
 
-pub use blocking::{BlockingTimes, Moment, blocking_steps, crash_at_step, set_blocking, set_stalled_disk};
+pub use blocking::{BlockingTimes, CrashTiming, blocking_steps, crash_at_step, set_blocking, set_stalled_disk};
 pub use buggify::{buggify_fired, set_buggify};
 pub use calls::{
     AnyMessage, break_connections, calls_fired, crash_at_answer, forget_crash_at_answer, oversized, set_doubled_calls,
@@ -31,14 +31,14 @@ pub use versions::{Call, Versions, set_versions};
 pub use world::{halt, keyed_rng, rng_here, set_seed, unhalt};
 
 pub(crate) use blocking::{blocking_step, wait_for_disk};
-pub(crate) use buggify::buggified;
+pub(crate) use buggify::point_fires;
 pub(crate) use calls::{
-    Open, count_large, count_served_late, dawdle, is_served_late, may_serve_late, node_message_bytes_max,
-    note_oversized, perhaps_flipped, responding, transfer_time, twin,
+    BreakableConnection, count_large_message, count_served_late, delay_on_slow_link, is_served_late, may_serve_late,
+    maybe_duplicate, maybe_flip_bit, node_message_bytes_max, note_oversized, response_crash_point, transfer_time,
 };
-pub(crate) use messages::message;
+pub(crate) use messages::report_message;
 pub(crate) use probes::probe_observer;
-pub(crate) use skew::skew_here;
+pub(crate) use skew::current_node_clock;
 pub(crate) use sleep::sleep_world;
-pub(crate) use udp::{datagram, udp_copies_here};
-pub(crate) use versions::{common, have};
+pub(crate) use udp::{draw_datagram_copy_count, report_datagram};
+pub(crate) use versions::{both_support_method, keep_common_fields};

@@ -31,11 +31,12 @@ pub fn set_skew(node: NodeId, skew: Skew) {
     });
 }
 
-pub fn skew_here() -> NodeClock {
+pub fn current_node_clock() -> NodeClock {
     with_node(plugin::node(), |node| node.clock)
 }
 
-/// A linear function since the last change of the rate.
+/// Maps the world's time to a node's monotonic time. The two start fields are their values at the last change of the
+/// skew.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NodeClock {
     world_start: Duration,

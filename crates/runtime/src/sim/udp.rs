@@ -1,6 +1,6 @@
 //! Duplicated datagrams, which madsim's network does not have, and an observer of all datagrams.
 
-use super::world::{keyed_rng, number, with, with_node};
+use super::world::{keyed_rng, node_number, with_node, with_world};
 use madsim::plugin;
 use rand::RngExt;
 use std::net::SocketAddr;
@@ -16,12 +16,12 @@ pub type DatagramObserver = Rc<dyn Fn(&Datagram<'_>)>;
 
 /// Sets the observer that gets each datagram of this world. It must not change the world.
 pub fn observe_datagrams(observer: impl Fn(&Datagram<'_>) + 'static) {
-    with(|world| world.datagrams = Some(Rc::new(observer)));
+    with_world(|world| world.datagrams = Some(Rc::new(observer)));
 }
 
-pub fn datagram(to: SocketAddr, bytes: &[u8]) {
+pub fn report_datagram(to: SocketAddr, bytes: &[u8]) {
     // The borrow ends before the call, since the observer may read the world.
-    if let Some(observer) = with(|world| world.datagrams.clone()) {
+    if let Some(observer) = with_world(|world| world.datagrams.clone()) {
         observer(&Datagram { to, bytes });
     }
 }
@@ -29,7 +29,7 @@ pub fn datagram(to: SocketAddr, bytes: &[u8]) {
 /// Sets the chance that a datagram arrives twice.
 pub fn set_udp_duplication(probability: f64) {
     assert!((0.0..=1.0).contains(&probability), "{probability} is no probability");
-    with(|world| world.udp_duplication = probability);
+    with_world(|world| world.udp_duplication = probability);
 }
 
 /// Sets whether all datagrams of a node get lost. Its calls still work.
@@ -38,17 +38,17 @@ pub fn set_udp_muted(node: madsim::task::NodeId, muted: bool) {
 }
 
 /// How often to send the next datagram of this node. Draws nothing if the chance is 0.
-pub fn udp_copies_here() -> u32 {
+pub fn draw_datagram_copy_count() -> u32 {
     if with_node(plugin::node(), |state| state.udp_muted) {
         return 0;
     }
-    let probability = with(|world| world.udp_duplication);
+    let probability = with_world(|world| world.udp_duplication);
     if probability == 0.0 {
         return 1;
     }
     let node = plugin::node();
     let rng = with_node(node, |state| state.udp_rng.take());
-    let mut rng = rng.unwrap_or_else(|| keyed_rng(&["node".into(), number(node).into(), "udp".into()]));
+    let mut rng = rng.unwrap_or_else(|| keyed_rng(&["node".into(), node_number(node).into(), "udp".into()]));
     let copies = if rng.random_bool(probability) { 2 } else { 1 };
     with_node(node, |state| state.udp_rng = Some(rng));
     copies

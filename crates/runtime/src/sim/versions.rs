@@ -1,7 +1,8 @@
-//! Nodes of different versions: removes the fields and methods that one end of a call does not know.
+//! Simulates a cluster of mixed versions. All simulated nodes run the same code, so the server hides the methods and
+//! message fields that the version at either end of a call would not know.
 
 use super::calls::AnyMessage;
-use super::world::with;
+use super::world::with_world;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use tonic::Status;
@@ -18,32 +19,32 @@ pub struct Call<'a> {
 /// Knows the version of each node.
 pub trait Versions {
     /// Whether both ends know the method.
-    fn have(&self, call: Call<'_>) -> bool;
+    fn both_support_method(&self, call: Call<'_>) -> bool;
 
     /// Keeps the fields of the message that both ends know.
     ///
     /// # Errors
     /// If the message cannot be decoded.
-    fn common(&self, call: Call<'_>, is_response: bool, message: AnyMessage) -> Result<AnyMessage, Status>;
+    fn keep_common_fields(&self, call: Call<'_>, is_response: bool, message: AnyMessage) -> Result<AnyMessage, Status>;
 }
 
 /// Sets the versions of the nodes. The methods are called for each message, and must not change the world.
 pub fn set_versions(versions: impl Versions + 'static) {
-    with(|world| world.versions = Some(Rc::new(versions)));
+    with_world(|world| world.versions = Some(Rc::new(versions)));
 }
 
-/// The borrow ends before the call, since the methods may read the world.
+/// Returns a clone, so that the world is not borrowed while the methods run. They may read it themselves.
 fn versions() -> Option<Rc<dyn Versions>> {
-    with(|world| world.versions.clone())
+    with_world(|world| world.versions.clone())
 }
 
-pub fn have(call: Call<'_>) -> bool {
-    versions().is_none_or(|versions| versions.have(call))
+pub fn both_support_method(call: Call<'_>) -> bool {
+    versions().is_none_or(|versions| versions.both_support_method(call))
 }
 
-pub fn common(call: Call<'_>, is_response: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
+pub fn keep_common_fields(call: Call<'_>, is_response: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
     match versions() {
-        Some(versions) => versions.common(call, is_response, message),
+        Some(versions) => versions.keep_common_fields(call, is_response, message),
         None => Ok(message),
     }
 }

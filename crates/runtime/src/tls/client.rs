@@ -1,8 +1,9 @@
-//! The client's side: which server it trusts, and which certificate it presents.
+//! The client side of TLS: which servers it trusts, and which certificate it presents. Nodes also use it to call each
+//! other. The files are read again for each connection, so certificates can be renewed without a restart.
 
 use super::expiry;
-use super::explain::{own_fault, to_client};
-use super::files::{self, BadTlsFile, Contents, TlsFiles, provider};
+use super::explain::{client_error_message, own_fault};
+use super::files::{self, BadTlsFile, FileContents, TlsFiles, provider};
 use crate::{Mutex, clock};
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig};
@@ -20,10 +21,10 @@ use tokio_rustls::client::TlsStream;
 use tonic::codegen::http::Uri;
 
 /// How long a new connection waits for the server's verdict on the client's certificate.
-const VERDICT_MAX: Duration = Duration::from_millis(500);
+const VERDICT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a new connection waits for the files, whose disk may hang.
-const READ_MAX: Duration = Duration::from_millis(250);
+const RELOAD_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How often [`ClientTls::followed`] reads the files.
 const FOLLOW_EVERY: Duration = Duration::from_secs(2);
@@ -44,18 +45,18 @@ pub type Accepts = Arc<dyn Fn(&[u8]) -> Result<(), String> + Send + Sync>;
 pub struct ClientTls {
     files: ClientFiles,
     accepts: Option<Accepts>,
-    current: Mutex<Loaded>,
+    current: Mutex<LoadedClientConfig>,
     /// One thread at a time reads the files. The value says why the last read was rejected.
-    reading: Arc<tokio::sync::Mutex<Option<String>>>,
+    reload_lock: Arc<tokio::sync::Mutex<Option<String>>>,
 }
 
 /// The contents of the files, and the configuration that was built from them.
-struct Loaded {
-    contents: Contents,
+struct LoadedClientConfig {
+    contents: FileContents,
     config: Arc<ClientConfig>,
 }
 
-/// The positions of the files in [`Contents`].
+/// The positions of the files in [`FileContents`].
 const CA: usize = 0;
 const CERT: usize = 1;
 const KEY: usize = 2;
@@ -66,8 +67,8 @@ impl ClientTls {
     pub fn load(files: ClientFiles) -> Result<ClientTls, BadTlsFile> {
         let contents = files.read()?;
         let config = files.config(&contents)?;
-        let current = Mutex::new(Loaded { contents, config });
-        Ok(ClientTls { files, accepts: None, current, reading: Arc::default() })
+        let current = Mutex::new(LoadedClientConfig { contents, config });
+        Ok(ClientTls { files, accepts: None, current, reload_lock: Arc::default() })
     }
 
     /// Only connects to servers that `accepts` accepts.
@@ -84,7 +85,7 @@ impl ClientTls {
 
         drop(crate::spawn(async move {
             while let Some(tls) = followed.upgrade() {
-                tls.current().await;
+                tls.refresh_config().await;
                 drop(tls);
                 clock::sleep(FOLLOW_EVERY).await;
             }
@@ -92,7 +93,7 @@ impl ClientTls {
         tls
     }
 
-    fn check(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
+    fn check_server_certificate(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
         let Some(accepts) = &self.accepts else { return Ok(()) };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let accepted = match chain.first() {
@@ -102,20 +103,20 @@ impl ClientTls {
         accepted.map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why))
     }
 
-    async fn current(self: &Arc<Self>) -> Arc<ClientConfig> {
-        _ = clock::timeout(READ_MAX, self.clone().reload_or_warn()).await;
+    async fn refresh_config(self: &Arc<Self>) -> Arc<ClientConfig> {
+        _ = clock::timeout(RELOAD_TIMEOUT, self.clone().reload_or_warn()).await;
         self.current.lock().config.clone()
     }
 
     /// Warns only when the reason for rejecting the files changes.
     async fn reload_or_warn(self: Arc<Self>) {
-        let mut last_rejection = self.reading.clone().lock_owned().await;
+        let mut last_rejection = self.reload_lock.clone().lock_owned().await;
         crate::blocking(move || {
             let rejection = self.reload().err().map(|error| error.to_string());
             if let Some(why) = &rejection
                 && rejection != *last_rejection
             {
-                expiry::count_rejected();
+                expiry::count_rejected_reload();
                 tracing::warn!("cannot reload the certificates; keeping the previous ones: {why}");
             }
             *last_rejection = rejection;
@@ -127,9 +128,9 @@ impl ClientTls {
         let contents = self.files.read()?;
         let mut current = self.current.lock();
         if contents != current.contents {
-            self.may_replace(&current.contents, &contents)?;
+            self.check_replacement(&current.contents, &contents)?;
             let config = self.files.config(&contents)?;
-            *current = Loaded { contents, config };
+            *current = LoadedClientConfig { contents, config };
         }
         Ok(())
     }
@@ -140,31 +141,33 @@ impl ClientTls {
         self.fault_in(&self.current.lock().contents)
     }
 
-    /// Refuses a new certificate or CA of a node if its peers would refuse the node, while they accept it now. Only a
-    /// node knows which CA its servers trust: its own.
-    fn may_replace(&self, old: &Contents, new: &Contents) -> Result<(), BadTlsFile> {
+    /// Refuses new files if the peers accept this node now and would refuse it with them. The check applies only to
+    /// nodes, because an ordinary client does not know which CA its servers trust.
+    fn check_replacement(&self, old: &FileContents, new: &FileContents) -> Result<(), BadTlsFile> {
         let Some(own) = &self.files.own else { return Ok(()) };
         let Some(accepts) = &self.accepts else { return Ok(()) };
 
-        let why_refused = |contents: &Contents| match self.fault_in(contents) {
-            Some(fault) => Some(format!("the certificate {}", super::explain::of_certificate(&fault, "clients"))),
+        let why_refused = |contents: &FileContents| match self.fault_in(contents) {
+            Some(fault) => {
+                Some(format!("the certificate {}", super::explain::describe_certificate_error(&fault, "clients")))
+            }
             None => {
-                let chain = files::certificates(&own.cert, &contents[CERT]).ok()?;
+                let chain = files::parse_certificates(&own.cert, &contents[CERT]).ok()?;
                 accepts(&chain[0]).err()
             }
         };
 
         match (why_refused(old), why_refused(new)) {
-            (None, Some(_)) if old[CERT] == new[CERT] => Err(files::other_ca(&self.files.ca, own)),
+            (None, Some(_)) if old[CERT] == new[CERT] => Err(files::missing_ca_error(&self.files.ca, own)),
             (None, Some(why)) => Err(BadTlsFile::Unusable { path: own.cert.clone(), why }),
             _ => Ok(()),
         }
     }
 
-    fn fault_in(&self, contents: &Contents) -> Option<CertificateError> {
+    fn fault_in(&self, contents: &FileContents) -> Option<CertificateError> {
         let own = self.files.own.as_ref()?;
-        let chain = own.pair(&contents[CERT], &contents[KEY]).ok()?.chain;
-        let roots = files::roots(&self.files.ca, &contents[CA]).ok()?;
+        let chain = own.parse_pair(&contents[CERT], &contents[KEY]).ok()?.chain;
+        let roots = files::parse_roots(&self.files.ca, &contents[CA]).ok()?;
         own_fault(&chain, roots)
     }
 }
@@ -178,7 +181,7 @@ impl fmt::Debug for ClientTls {
 impl ClientFiles {
     /// Reads all files until their content is the same twice. Otherwise one could be from before a change, and the next
     /// from after it.
-    fn read(&self) -> Result<Contents, BadTlsFile> {
+    fn read(&self) -> Result<FileContents, BadTlsFile> {
         let own = self.own.iter().flat_map(|own| [&*own.cert, &*own.key]);
         let paths: Vec<_> = std::iter::once(&*self.ca).chain(own).collect();
 
@@ -192,9 +195,9 @@ impl ClientFiles {
         }
     }
 
-    fn config(&self, contents: &Contents) -> Result<Arc<ClientConfig>, BadTlsFile> {
+    fn config(&self, contents: &FileContents) -> Result<Arc<ClientConfig>, BadTlsFile> {
         let unusable = |error: rustls::Error| BadTlsFile::Unusable { path: self.ca.clone(), why: error.to_string() };
-        let roots = files::roots(&self.ca, &contents[CA])?;
+        let roots = files::parse_roots(&self.ca, &contents[CA])?;
         let builder = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(unusable)?
@@ -203,8 +206,8 @@ impl ClientFiles {
         let mut config = match &self.own {
             None => builder.with_no_client_auth(),
             Some(own) => {
-                let pair = own.pair(&contents[CERT], &contents[KEY])?;
-                expiry::note("peer", &pair.chain);
+                let pair = own.parse_pair(&contents[CERT], &contents[KEY])?;
+                expiry::record_expiry("peer", &pair.chain);
                 builder.with_client_auth_cert(pair.chain, pair.key).map_err(|error| own.unusable(&error))?
             }
         };
@@ -214,37 +217,38 @@ impl ClientFiles {
     }
 }
 
-/// `named` is the host for which the server must have a certificate. `uri` may be an address of this host.
-pub async fn connect(tls: &Arc<ClientTls>, uri: &Uri, named: &Uri) -> io::Result<Explained> {
-    let host = &named.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+/// `origin` is the host for which the server must have a certificate. `uri` may be an address of this host.
+pub async fn connect(tls: &Arc<ClientTls>, uri: &Uri, origin: &Uri) -> io::Result<ClientTlsStream> {
+    let host = &origin.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
     let socket = crate::dial::dial(uri).await?;
 
-    let explained = |error: io::Error| io::Error::new(error.kind(), to_client(&error, host, || tls.own_fault()));
-    let connector = TlsConnector::from(tls.current().await);
-    let stream = connector.connect(name, socket).await.map_err(explained)?;
-    tls.check(&stream)?;
+    let explain =
+        |error: io::Error| io::Error::new(error.kind(), client_error_message(&error, host, || tls.own_fault()));
+    let connector = TlsConnector::from(tls.refresh_config().await);
+    let stream = connector.connect(name, socket).await.map_err(explain)?;
+    tls.check_server_certificate(&stream)?;
 
-    let mut connection = Explained { stream, host: host.clone(), first: None };
+    let mut connection = ClientTlsStream { stream, host: host.clone(), first: None };
     // If the server takes longer, the connection is used anyway.
-    if let Ok(verdict) = clock::timeout(VERDICT_MAX, connection.verdict()).await {
-        verdict.map_err(explained)?;
+    if let Ok(verdict) = clock::timeout(VERDICT_TIMEOUT, connection.wait_for_verdict()).await {
+        verdict.map_err(explain)?;
     }
     Ok(connection)
 }
 
 /// A connection that turns TLS errors into readable messages.
-pub struct Explained {
+pub struct ClientTlsStream {
     stream: TlsStream<TcpStream>,
     host: String,
-    /// A byte that [`Explained::verdict`] has read.
+    /// A byte that [`ClientTlsStream::wait_for_verdict`] has read.
     first: Option<u8>,
 }
 
-impl Explained {
+impl ClientTlsStream {
     /// Waits until the server has accepted or refused the client's certificate. With TLS 1.3, the client's handshake
     /// ends before that. A server that accepts the client sends tickets for later handshakes, or begins to speak.
-    async fn verdict(&mut self) -> io::Result<()> {
+    async fn wait_for_verdict(&mut self) -> io::Result<()> {
         let mut first = [0];
         poll_fn(|context| {
             let mut buffer = ReadBuf::new(&mut first);
@@ -264,21 +268,23 @@ impl Explained {
     }
 }
 
-impl AsyncRead for Explained {
+impl AsyncRead for ClientTlsStream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let explained = self.get_mut();
+        let this = self.get_mut();
         if into.remaining() > 0
-            && let Some(first) = explained.first.take()
+            && let Some(first) = this.first.take()
         {
             into.put_slice(&[first]);
             return Poll::Ready(Ok(()));
         }
-        let read = ready!(Pin::new(&mut explained.stream).poll_read(context, into));
-        Poll::Ready(read.map_err(|error| io::Error::new(error.kind(), to_client(&error, &explained.host, || None))))
+        let read = ready!(Pin::new(&mut this.stream).poll_read(context, into));
+        Poll::Ready(
+            read.map_err(|error| io::Error::new(error.kind(), client_error_message(&error, &this.host, || None))),
+        )
     }
 }
 
-impl AsyncWrite for Explained {
+impl AsyncWrite for ClientTlsStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().stream).poll_write(context, bytes)
     }

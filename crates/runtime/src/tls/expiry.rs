@@ -10,20 +10,20 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer as _;
 
 static EXPIRIES: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
-static SERVER: Mutex<Validity> = Mutex::new(Validity { not_before: 0, permanent_fault: None });
-static REJECTED: AtomicU64 = AtomicU64::new(0);
+static SERVER_VALIDITY: Mutex<ChainValidity> = Mutex::new(ChainValidity { not_before: 0, permanent_fault: None });
+static REJECTED_RELOADS: AtomicU64 = AtomicU64::new(0);
 
 /// What decides whether a server's certificate chain is usable, apart from its expiry.
 #[derive(Default)]
-struct Validity {
+struct ChainValidity {
     /// The Unix time from which the whole chain is valid.
     not_before: i64,
     permanent_fault: Option<&'static str>,
 }
 
-impl Validity {
-    fn of(chain: &[CertificateDer<'_>]) -> Validity {
-        let Some(leaf) = chain.first().and_then(parsed) else { return Validity::default() };
+impl ChainValidity {
+    fn of(chain: &[CertificateDer<'_>]) -> ChainValidity {
+        let Some(leaf) = chain.first().and_then(parse_certificate) else { return ChainValidity::default() };
 
         let is_for_servers = leaf.extended_key_usage().ok().flatten().is_none_or(|usage| usage.value.server_auth);
         let permanent_fault = if !is_for_servers {
@@ -36,8 +36,9 @@ impl Validity {
             None
         };
 
-        let starts = chain.iter().filter_map(parsed).map(|certificate| certificate.validity().not_before.timestamp());
-        Validity { not_before: starts.max().unwrap_or_default(), permanent_fault }
+        let starts =
+            chain.iter().filter_map(parse_certificate).map(|certificate| certificate.validity().not_before.timestamp());
+        ChainValidity { not_before: starts.max().unwrap_or_default(), permanent_fault }
     }
 
     fn fault_at(&self, now: i64) -> Option<&'static str> {
@@ -51,7 +52,7 @@ impl Validity {
 /// The certificates of this process.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CertificateState {
-    /// For each file, the Unix time at which its first certificate expires.
+    /// For each file, the Unix time at which the earliest of its certificates expires.
     pub expiries: BTreeMap<&'static str, i64>,
     /// How often changed files were broken, so that the old certificates stayed in use.
     pub rejected: u64,
@@ -59,7 +60,7 @@ pub struct CertificateState {
 
 pub fn certificate_state() -> CertificateState {
     let expiries = EXPIRIES.lock().clone();
-    CertificateState { expiries, rejected: REJECTED.load(Ordering::Relaxed) }
+    CertificateState { expiries, rejected: REJECTED_RELOADS.load(Ordering::Relaxed) }
 }
 
 /// The kinds of the files with an expired certificate, such as `server`. Open connections continue, and new ones fail.
@@ -71,19 +72,19 @@ pub fn expired_certificates() -> Vec<&'static str> {
 /// Why seedlog's clients and nodes refuse the server's certificate, whichever CA they trust and whichever name they
 /// call, apart from its expiry. The text continues "the certificate".
 pub fn server_certificate_fault() -> Option<&'static str> {
-    SERVER.lock().fault_at(unix_seconds())
+    SERVER_VALIDITY.lock().fault_at(unix_seconds())
 }
 
-/// As [`note`], for the chain that the server presents.
-pub fn note_server(chain: &[CertificateDer<'_>]) {
-    note("server", chain);
-    *SERVER.lock() = Validity::of(chain);
+/// As [`record_expiry`], for the chain that the server presents.
+pub fn record_server_chain(chain: &[CertificateDer<'_>]) {
+    record_expiry("server", chain);
+    *SERVER_VALIDITY.lock() = ChainValidity::of(chain);
 }
 
 /// Why every caller refuses a server with this chain now. The text continues "the certificate".
 pub fn fault_now(chain: &[CertificateDer<'_>]) -> Option<&'static str> {
     let now = unix_seconds();
-    if let Some(fault) = Validity::of(chain).fault_at(now) {
+    if let Some(fault) = ChainValidity::of(chain).fault_at(now) {
         return Some(fault);
     }
 
@@ -105,26 +106,26 @@ pub fn hosts_of(chain: &[CertificateDer<'_>]) -> Vec<String> {
         }
         _ => None,
     };
-    let own = chain.first().and_then(parsed);
+    let own = chain.first().and_then(parse_certificate);
     let names = own.as_ref().and_then(|own| own.subject_alternative_name().ok().flatten());
     names.map(|names| names.value.general_names.iter().filter_map(host).collect()).unwrap_or_default()
 }
 
 /// Notes that the `certificates` of a file are in use from now on.
-pub fn note(file: &'static str, certificates: &[CertificateDer<'_>]) {
+pub fn record_expiry(file: &'static str, certificates: &[CertificateDer<'_>]) {
     if let Some(first) = certificates.iter().filter_map(expiry).min() {
         EXPIRIES.lock().insert(file, first);
     }
 }
 
-pub fn count_rejected() {
-    REJECTED.fetch_add(1, Ordering::Relaxed);
+pub fn count_rejected_reload() {
+    REJECTED_RELOADS.fetch_add(1, Ordering::Relaxed);
 }
 
 fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
-    parsed(certificate).map(|parsed| parsed.validity().not_after.timestamp())
+    parse_certificate(certificate).map(|x509| x509.validity().not_after.timestamp())
 }
 
-fn parsed<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
-    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
+fn parse_certificate<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
+    X509Certificate::from_der(certificate).ok().map(|(_, x509)| x509)
 }

@@ -1,4 +1,4 @@
-//! Readable messages for failed handshakes.
+//! Turns the errors of failed TLS handshakes into messages that tell an operator what is wrong, and on which side.
 
 use super::files::provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -22,7 +22,11 @@ pub fn own_fault(chain: &[CertificateDer<'_>], roots: RootCertStore) -> Option<C
 }
 
 /// The client's message for a failed connection to `host`. `own_fault` is the error in its own certificate.
-pub fn to_client(error: &io::Error, host: &str, own_fault: impl FnOnce() -> Option<CertificateError>) -> String {
+pub fn client_error_message(
+    error: &io::Error,
+    host: &str,
+    own_fault: impl FnOnce() -> Option<CertificateError>,
+) -> String {
     match tls_error(error) {
         None if error.kind() == io::ErrorKind::UnexpectedEof => {
             "the server closed the connection during the TLS handshake; does this port speak TLS?".to_owned()
@@ -31,31 +35,38 @@ pub fn to_client(error: &io::Error, host: &str, own_fault: impl FnOnce() -> Opti
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
             "the server does not speak TLS at this port".to_owned()
         }
-        Some(Error::InvalidCertificate(why)) => format!("the server's certificate {}", of_certificate(why, host)),
+        Some(Error::InvalidCertificate(why)) => {
+            format!("the server's certificate {}", describe_certificate_error(why, host))
+        }
         Some(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
-            let why = of_certificate(&own_fault().unwrap_or(CertificateError::Expired), host);
+            let why = describe_certificate_error(&own_fault().unwrap_or(CertificateError::Expired), host);
             format!("the server refused this client: the certificate {why}")
         }
-        Some(Error::AlertReceived(alert)) => format!("the server refused this client: {}", of_alert(*alert)),
+        Some(Error::AlertReceived(alert)) => format!("the server refused this client: {}", describe_alert(*alert)),
         Some(error) => error.to_string(),
     }
 }
 
 /// The server's message for a failed handshake.
-pub fn to_server(error: &io::Error) -> String {
+pub fn server_error_message(error: &io::Error) -> String {
     match tls_error(error) {
         Some(Error::NoCertificatesPresented) => "the client presented no certificate".to_owned(),
-        Some(Error::InvalidCertificate(why)) => format!("the client's certificate {}", of_certificate(why, "clients")),
-        Some(Error::AlertReceived(alert)) => format!("the client refused this server: {}", of_alert(*alert)),
+        Some(Error::InvalidCertificate(why)) => {
+            format!("the client's certificate {}", describe_certificate_error(why, "clients"))
+        }
+        Some(Error::AlertReceived(alert)) => format!("the client refused this server: {}", describe_alert(*alert)),
         _ => error.to_string(),
     }
 }
 
-pub(super) fn of_certificate(error: &CertificateError, host: &str) -> String {
+/// Describes the error as a phrase that follows "the certificate", such as "has expired".
+pub(super) fn describe_certificate_error(error: &CertificateError, host: &str) -> String {
     match error {
-        CertificateError::ExpiredContext { not_after, .. } => format!("expired at {}", moment(not_after)),
+        CertificateError::ExpiredContext { not_after, .. } => format!("expired at {}", format_time(not_after)),
         CertificateError::Expired => "has expired".to_owned(),
-        CertificateError::NotValidYetContext { not_before, .. } => format!("is valid only from {}", moment(not_before)),
+        CertificateError::NotValidYetContext { not_before, .. } => {
+            format!("is valid only from {}", format_time(not_before))
+        }
         CertificateError::NotValidYet => "is not valid yet".to_owned(),
         // Another CA may have the same name. Then the signature is wrong.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => "is signed by an unknown CA".to_owned(),
@@ -64,7 +75,7 @@ pub(super) fn of_certificate(error: &CertificateError, host: &str) -> String {
                 ServerName::DnsName(name) => name.as_ref().to_owned(),
                 _ => host.to_owned(),
             };
-            format!("is not valid for {expected}; its names: {}", names(presented))
+            format!("is not valid for {expected}; its names: {}", format_names(presented))
         }
         CertificateError::NotValidForName => format!("is not valid for {host}"),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
@@ -75,7 +86,7 @@ pub(super) fn of_certificate(error: &CertificateError, host: &str) -> String {
 }
 
 /// rustls writes the names of a certificate like `DnsName("localhost")` and `IpAddress(127.0.0.1)`.
-fn names(presented: &[String]) -> String {
+fn format_names(presented: &[String]) -> String {
     let plain = |name: &String| {
         let inner = name.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')'));
         inner.unwrap_or(name).trim_matches('"').to_owned()
@@ -86,7 +97,7 @@ fn names(presented: &[String]) -> String {
     }
 }
 
-fn of_alert(alert: AlertDescription) -> String {
+fn describe_alert(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::CertificateRequired => "it requires a client certificate".to_owned(),
         AlertDescription::UnknownCA => "the certificate is signed by a CA that it does not trust".to_owned(),
@@ -101,6 +112,6 @@ fn of_alert(alert: AlertDescription) -> String {
     }
 }
 
-fn moment(time: &UnixTime) -> String {
-    crate::clock::shown(time.as_secs().saturating_mul(1000))
+fn format_time(time: &UnixTime) -> String {
+    crate::clock::format_timestamp(time.as_secs().saturating_mul(1000))
 }

@@ -1,7 +1,7 @@
 //! Checks in advance whether the other side of a connection would accept a certificate.
 
-use super::explain::{of_certificate, own_fault};
-use super::files::{self, BadTlsFile, Pair, TlsFiles, provider};
+use super::explain::{describe_certificate_error, own_fault};
+use super::files::{self, BadTlsFile, CertificateWithKey, TlsFiles, provider};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -27,13 +27,13 @@ impl TlsFiles {
     /// If a file cannot be used.
     pub fn fault_as_client(&self, ca: &Path) -> Result<Option<String>, BadTlsFile> {
         let (pair, roots) = self.read_with(ca)?;
-        Ok(own_fault(&pair.chain, roots).map(|fault| of_certificate(&fault, "clients")))
+        Ok(own_fault(&pair.chain, roots).map(|fault| describe_certificate_error(&fault, "clients")))
     }
 
-    fn read_with(&self, ca: &Path) -> Result<(Pair, RootCertStore), BadTlsFile> {
+    fn read_with(&self, ca: &Path) -> Result<(CertificateWithKey, RootCertStore), BadTlsFile> {
         let contents = files::read(&[&self.cert, &self.key, ca])?;
-        let pair = self.pair(&contents[0], &contents[1])?;
-        let roots = files::roots(ca, &contents[2])?;
+        let pair = self.parse_pair(&contents[0], &contents[1])?;
+        let roots = files::parse_roots(ca, &contents[2])?;
         Ok((pair, roots))
     }
 }
@@ -52,7 +52,7 @@ pub(super) fn server_fault(
 
     let Some((own, intermediates)) = chain.split_first() else { return Ok(None) };
     match verifier.verify_server_cert(own, intermediates, &name, &[], UnixTime::now()) {
-        Err(Error::InvalidCertificate(fault)) => Ok(Some(of_certificate(&fault, host))),
+        Err(Error::InvalidCertificate(fault)) => Ok(Some(describe_certificate_error(&fault, host))),
         Err(error) => Ok(Some(error.to_string())),
         Ok(_) => Ok(None),
     }

@@ -1,7 +1,7 @@
-//! Reads certificates and keys.
+//! Reads and parses the PEM files with certificates and keys, and selects the cryptographic provider for rustls.
 
 use crate::text::without_bom;
-use crate::watched_files::Unreadable;
+use crate::watched_files::UnreadableFile;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{Error as PemError, PemObject as _};
@@ -20,7 +20,7 @@ pub struct TlsFiles {
 #[derive(Debug, thiserror::Error)]
 pub enum BadTlsFile {
     #[error(transparent)]
-    Unreadable(#[from] Unreadable),
+    Unreadable(#[from] UnreadableFile),
     #[error("{} has no {what} in PEM format", path.display())]
     Missing { path: PathBuf, what: &'static str },
     #[error("{} is not valid PEM: {why}", path.display())]
@@ -32,28 +32,28 @@ pub enum BadTlsFile {
 }
 
 /// A certificate with its key, as read from the files.
-pub struct Pair {
+pub struct CertificateWithKey {
     pub chain: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
 }
 
 /// The content of all files, to notice changes.
-pub type Contents = Vec<Vec<u8>>;
+pub type FileContents = Vec<Vec<u8>>;
 
-pub fn read(paths: &[&Path]) -> Result<Contents, BadTlsFile> {
+pub fn read(paths: &[&Path]) -> Result<FileContents, BadTlsFile> {
     let read = |path: &&Path| {
         let text = std::fs::read(path).map(|text| without_bom(&text).to_vec());
-        text.map_err(|error| Unreadable { path: path.to_path_buf(), why: error.to_string() }.into())
+        text.map_err(|error| UnreadableFile { path: path.to_path_buf(), why: error.to_string() }.into())
     };
     paths.iter().map(read).collect()
 }
 
 impl TlsFiles {
     /// Takes the certificate and its key out of the contents of the two files.
-    pub(super) fn pair(&self, cert: &[u8], key: &[u8]) -> Result<Pair, BadTlsFile> {
-        let chain = certificates(&self.cert, cert)?;
+    pub(super) fn parse_pair(&self, cert: &[u8], key: &[u8]) -> Result<CertificateWithKey, BadTlsFile> {
+        let chain = parse_certificates(&self.cert, cert)?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| bad_pem(&self.key, "private key", &error))?;
-        Ok(Pair { chain, key })
+        Ok(CertificateWithKey { chain, key })
     }
 
     /// Converts the error that rustls returned for this certificate and key.
@@ -68,9 +68,9 @@ impl TlsFiles {
 }
 
 /// The certificates of a CA file.
-pub fn roots(path: &Path, content: &[u8]) -> Result<RootCertStore, BadTlsFile> {
+pub fn parse_roots(path: &Path, content: &[u8]) -> Result<RootCertStore, BadTlsFile> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(path, content)? {
+    for certificate in parse_certificates(path, content)? {
         let added = roots.add(certificate);
         added.map_err(|error| BadTlsFile::Unusable { path: path.to_owned(), why: error.to_string() })?;
     }
@@ -78,12 +78,12 @@ pub fn roots(path: &Path, content: &[u8]) -> Result<RootCertStore, BadTlsFile> {
 }
 
 /// The error for a changed CA file that has no CA of the certificate `own` any more.
-pub(super) fn other_ca(ca: &Path, own: &TlsFiles) -> BadTlsFile {
+pub(super) fn missing_ca_error(ca: &Path, own: &TlsFiles) -> BadTlsFile {
     let why = format!("it lacks the CA of {}; replace this certificate before you remove its CA", own.cert.display());
     BadTlsFile::Unusable { path: ca.to_owned(), why }
 }
 
-pub(super) fn certificates(path: &Path, content: &[u8]) -> Result<Vec<CertificateDer<'static>>, BadTlsFile> {
+pub(super) fn parse_certificates(path: &Path, content: &[u8]) -> Result<Vec<CertificateDer<'static>>, BadTlsFile> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
     let found = found.map_err(|error| bad_pem(path, "certificate", &error))?;
     if found.is_empty() {
@@ -99,7 +99,7 @@ fn bad_pem(path: &Path, what: &'static str, error: &PemError) -> BadTlsFile {
     }
 }
 
-/// The algorithms. They are named here, because rustls has no default when several crates bring their own.
+/// The cryptographic provider. It is chosen explicitly, because rustls has no default when several are compiled in.
 pub fn provider() -> Arc<CryptoProvider> {
     #[expect(deprecated, reason = "ring has no key exchange that withstands quantum computers")]
     Arc::new(rustls::crypto::ring::default_provider())

@@ -1,9 +1,9 @@
 //! Accepts connections and runs their TLS handshakes concurrently, so that no client waits for another.
 
 use super::ServerTls;
-use super::explain::to_server;
+use super::explain::server_error_message;
 use super::plaintext::speaks_tls;
-use super::refusal::Refusal;
+use super::refusal::HandshakeFailure;
 use crate::accept::{OpenConnection, accept, warn};
 use crate::clock;
 use crate::rpc::Identity;
@@ -19,14 +19,14 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// How long a handshake may take.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit for handshakes in progress. It applies separately to clients that have sent their first message and to
 /// those that have not. Over the limit, the server aborts the oldest handshake, whose client is most likely silent.
 /// With one limit for both kinds, clients that stall after their first message would push out new ones.
 const HANDSHAKES_MAX: usize = 256;
 
 /// A connection whose handshake has succeeded.
-pub struct Accepted {
+pub struct TlsConnection {
     pub stream: TlsStream<TcpStream>,
     pub connection: OpenConnection,
     /// `None` if certificates are optional, and the client has presented none.
@@ -36,15 +36,15 @@ pub struct Accepted {
 pub struct Handshakes {
     listener: TcpListener,
     tls: Arc<ServerTls>,
-    running: JoinSet<Option<Accepted>>,
+    running: JoinSet<Option<TlsConnection>>,
     /// The same handshakes, the oldest first, and some that have ended.
-    by_age: VecDeque<Running>,
+    by_age: VecDeque<PendingHandshake>,
 }
 
-struct Running {
+struct PendingHandshake {
     task: AbortHandle,
     /// Whether the client has sent its first message.
-    has_begun: Arc<AtomicBool>,
+    has_client_hello: Arc<AtomicBool>,
 }
 
 impl Handshakes {
@@ -53,7 +53,7 @@ impl Handshakes {
     }
 
     /// Returns the next connection.
-    pub async fn next(&mut self) -> Accepted {
+    pub async fn next(&mut self) -> TlsConnection {
         loop {
             crate::select! {
                 Some(done) = self.running.join_next() => if let Ok(Some(accepted)) = done {
@@ -67,29 +67,32 @@ impl Handshakes {
     fn begin(&mut self, socket: TcpStream, connection: OpenConnection) {
         if self.by_age.len() >= HANDSHAKES_MAX {
             self.by_age.retain(|handshake| !handshake.task.is_finished());
-            for has_begun in [false, true] {
-                self.abort_oldest(has_begun);
+            for has_client_hello in [false, true] {
+                self.abort_oldest(has_client_hello);
             }
         }
 
-        let has_begun = Arc::new(AtomicBool::new(false));
-        let task = self.running.spawn(handshake(socket, connection, self.tls.clone(), has_begun.clone()));
-        self.by_age.push_back(Running { task, has_begun });
+        let has_client_hello = Arc::new(AtomicBool::new(false));
+        let task = self.running.spawn(handshake(socket, connection, self.tls.clone(), has_client_hello.clone()));
+        self.by_age.push_back(PendingHandshake { task, has_client_hello });
     }
 
     /// Makes room for one more handshake of this kind.
-    fn abort_oldest(&mut self, has_begun: bool) {
-        let mut same =
-            self.by_age.iter().enumerate().filter(|(_, one)| one.has_begun.load(Ordering::Relaxed) == has_begun);
-        let Some((oldest, _)) = same.next() else { return };
-        if same.count() + 1 < HANDSHAKES_MAX {
+    fn abort_oldest(&mut self, has_client_hello: bool) {
+        let mut same_stage = self
+            .by_age
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| one.has_client_hello.load(Ordering::Relaxed) == has_client_hello);
+        let Some((oldest, _)) = same_stage.next() else { return };
+        if same_stage.count() + 1 < HANDSHAKES_MAX {
             return;
         }
 
         if let Some(given_up) = self.by_age.remove(oldest) {
             given_up.task.abort();
         }
-        Refusal::TooMany.count();
+        HandshakeFailure::TooMany.count();
         let what = format!("closed a connection without a TLS handshake: {HANDSHAKES_MAX} others were in progress");
         warn("handshakes", &what);
     }
@@ -99,22 +102,22 @@ async fn handshake(
     socket: TcpStream,
     connection: OpenConnection,
     tls: Arc<ServerTls>,
-    has_begun: Arc<AtomicBool>,
-) -> Option<Accepted> {
+    has_client_hello: Arc<AtomicBool>,
+) -> Option<TlsConnection> {
     let address = socket.peer_addr().map_or_else(|_| "a client".to_owned(), |address| address.to_string());
     let account = connection.account().clone();
-    let outcome = negotiate(socket, connection, &tls, &has_begun);
+    let outcome = negotiate(socket, connection, &tls, &has_client_hello);
 
     let outcome = crate::select! {
         () = account.closed() => return None,
-        outcome = clock::timeout(HANDSHAKE_MAX, outcome) => outcome,
+        outcome = clock::timeout(HANDSHAKE_TIMEOUT, outcome) => outcome,
     };
 
     let (refusal, why) = match outcome {
         Ok(Ok(Some(accepted))) => return Some(accepted),
-        Ok(Ok(None)) => (Refusal::Plaintext, "it does not speak TLS".to_owned()),
-        Ok(Err(error)) => (Refusal::of(&error), to_server(&error)),
-        Err(_) => (Refusal::Late, format!("no TLS handshake within {HANDSHAKE_MAX:?}")),
+        Ok(Ok(None)) => (HandshakeFailure::Plaintext, "it does not speak TLS".to_owned()),
+        Ok(Err(error)) => (HandshakeFailure::of(&error), server_error_message(&error)),
+        Err(_) => (HandshakeFailure::Timeout, format!("no TLS handshake within {HANDSHAKE_TIMEOUT:?}")),
     };
     refusal.count();
     warn(&why, &format!("refused a connection from {address}: {why}"));
@@ -126,17 +129,17 @@ async fn negotiate(
     mut socket: TcpStream,
     connection: OpenConnection,
     tls: &ServerTls,
-    has_begun: &AtomicBool,
-) -> io::Result<Option<Accepted>> {
+    has_client_hello: &AtomicBool,
+) -> io::Result<Option<TlsConnection>> {
     if !speaks_tls(&mut socket).await? {
         return Ok(None);
     }
 
     let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
-    has_begun.store(true, Ordering::Relaxed);
+    has_client_hello.store(true, Ordering::Relaxed);
     let stream = begun.into_stream(tls.current().config()).await?;
 
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let identity = tls.identity(chain).map_err(io::Error::other)?;
-    Ok(Some(Accepted { stream, connection, identity }))
+    Ok(Some(TlsConnection { stream, connection, identity }))
 }

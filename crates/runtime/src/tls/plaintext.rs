@@ -11,11 +11,11 @@ const HANDSHAKE: u8 = 22;
 /// How long a client may take to read the response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-const TO_HTTP_1: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
+const HTTP_1_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
     This port speaks TLS. Use https://.\n";
 
 /// Two frames: SETTINGS, which must come first, and GOAWAY with the error INADEQUATE_SECURITY (12).
-const TO_HTTP_2: &[u8] = &[
+const HTTP_2_RESPONSE: &[u8] = &[
     0, 0, 0, 4, 0, 0, 0, 0, 0, // length 0, type SETTINGS, no flags, stream 0
     0, 0, 8, 7, 0, 0, 0, 0, 0, // length 8, type GOAWAY, no flags, stream 0
     0, 0, 0, 0, 0, 0, 0, 12, // last stream 0, error 12
@@ -32,7 +32,7 @@ pub async fn speaks_tls(socket: &mut TcpStream) -> io::Result<bool> {
     }
 
     if first[0].is_ascii_uppercase() {
-        let response = if first == *b"PRI" { TO_HTTP_2 } else { TO_HTTP_1 };
+        let response = if first == *b"PRI" { HTTP_2_RESPONSE } else { HTTP_1_RESPONSE };
         socket.write_all(response).await?;
         socket.shutdown().await?;
         // If the server closed the socket with unread bytes, the system would drop the response. The result does not

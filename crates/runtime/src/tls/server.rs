@@ -1,9 +1,10 @@
-//! The server's side: which certificate it presents, and which clients it accepts.
+//! The server side of TLS: which certificate it presents, and which clients it accepts. A background task reloads the
+//! files when they change, unless the new contents would lock out callers that can connect now.
 
 use super::client::Accepts;
 use super::expiry::{self, hosts_of};
 use super::faults::server_fault;
-use super::files::{self, BadTlsFile, TlsFiles, certificates, provider};
+use super::files::{self, BadTlsFile, TlsFiles, parse_certificates, provider};
 use crate::disk::Disk;
 use crate::rpc::Identity;
 use crate::watched_files::WatchedFiles;
@@ -20,7 +21,7 @@ use std::time::Duration;
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// How often the server checks a rejected certificate again: it may not have been valid yet.
-const CHECK_AGAIN: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A server's certificate and key, and the CAs that it trusts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,11 +43,11 @@ pub type NameOf = fn(&[u8]) -> Result<String, String>;
 pub struct ServerTls {
     files: ServerFiles,
     name_of: NameOf,
-    current: RwLock<Arc<Current>>,
+    current: RwLock<Arc<LoadedServerConfig>>,
 }
 
 #[derive(Debug)]
-pub(super) struct Current {
+pub(super) struct LoadedServerConfig {
     config: Arc<ServerConfig>,
     chain: Vec<CertificateDer<'static>>,
     peer_roots: RootCertStore,
@@ -55,10 +56,12 @@ pub(super) struct Current {
 }
 
 impl ServerTls {
-    /// Reads the files, and reads them again after each change until the result is dropped. Connections that begin then
-    /// use the new content. If it is broken, or if callers accept this server and would refuse it with the new content,
-    /// they use the old content, and an error is logged. Other nodes call `host`, and demand `peers_accept`. Clients
-    /// may also call `client_host`.
+    /// Loads the files, and reloads them after each change until the result is dropped. New connections use the new
+    /// contents. If those are invalid, or would make callers refuse a server that they accept now, the old contents
+    /// stay in use and an error is logged.
+    ///
+    /// For this check, `host` is the name that other nodes dial, `peers_accept` is their test of the certificate, and
+    /// `client_host` is a further name that clients may dial.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -71,7 +74,7 @@ impl ServerTls {
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
         let ServerFiles { own, client_ca, peer_ca, .. } = files.clone();
         let (watched, read) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
-        let current = Current::new(&files, &read, |_| Ok(()))?;
+        let current = LoadedServerConfig::new(&files, &read, |_| Ok(()))?;
         // Clients may trust another CA or use another name, so a node without peers can still be of use.
         if let Ok(Some(fault)) = current.fault(&files, &host) {
             tracing::warn!("other nodes refuse this node: the certificate {} {fault}", files.own.cert.display());
@@ -80,11 +83,11 @@ impl ServerTls {
         let tls = Arc::new(ServerTls { files, name_of, current: RwLock::new(Arc::new(current)) });
         let mut hosts = vec![host];
         hosts.extend(client_host);
-        drop(crate::spawn(reload(Arc::downgrade(&tls), watched, hosts, peers_accept)));
+        drop(crate::spawn(reload_on_change(Arc::downgrade(&tls), watched, hosts, peers_accept)));
         Ok(tls)
     }
 
-    pub(super) fn current(&self) -> Arc<Current> {
+    pub(super) fn current(&self) -> Arc<LoadedServerConfig> {
         self.current.read().clone()
     }
 
@@ -107,20 +110,22 @@ impl ServerTls {
     }
 }
 
-async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<String>, peers_accept: Accepts) {
+async fn reload_on_change(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<String>, peers_accept: Accepts) {
     let mut rejected = None;
     loop {
         let (read, is_new) = match rejected.take() {
             None => (watched.changed().await, true),
-            Some(read) => match clock::timeout(CHECK_AGAIN, watched.changed()).await {
+            Some(read) => match clock::timeout(RECHECK_INTERVAL, watched.changed()).await {
                 Ok(changed) => (changed, true),
                 Err(_) => (read, false),
             },
         };
 
         let Some(tls) = tls.upgrade() else { return };
-        let check = |next: &Current| next.may_replace(&tls.current(), &tls.files, &hosts, &peers_accept);
-        let next = read.clone().map_err(BadTlsFile::from).and_then(|read| Current::new(&tls.files, &read, check));
+        let check =
+            |next: &LoadedServerConfig| next.check_replacement(&tls.current(), &tls.files, &hosts, &peers_accept);
+        let next =
+            read.clone().map_err(BadTlsFile::from).and_then(|read| LoadedServerConfig::new(&tls.files, &read, check));
         watched.note_rejection(next.as_ref().err());
 
         match next {
@@ -131,7 +136,7 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<Stri
             Err(error) => {
                 rejected = Some(read);
                 if is_new {
-                    expiry::count_rejected();
+                    expiry::count_rejected_reload();
                     tracing::error!("cannot reload the certificates; keeping the previous ones: {error}");
                 }
             }
@@ -139,7 +144,7 @@ async fn reload(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<Stri
     }
 }
 
-impl Current {
+impl LoadedServerConfig {
     /// Why a node with the same files would refuse this server at `host`.
     fn fault(&self, files: &ServerFiles, host: &str) -> Result<Option<String>, BadTlsFile> {
         server_fault(&self.chain, self.peer_roots.clone(), &files.peer_ca, host)
@@ -147,9 +152,9 @@ impl Current {
 
     /// Refuses a new certificate or CA that would lock out callers who accept the `old` certificate. The first of the
     /// `hosts` is the one that other nodes call.
-    fn may_replace(
+    fn check_replacement(
         &self,
-        old: &Current,
+        old: &LoadedServerConfig,
         files: &ServerFiles,
         hosts: &[String],
         peers_accept: &Accepts,
@@ -157,7 +162,7 @@ impl Current {
         let fault = self.new_fault(old, files, hosts);
         if self.chain == old.chain {
             return match fault {
-                Some(_) => Err(files::other_ca(&files.peer_ca, &files.own)),
+                Some(_) => Err(files::missing_ca_error(&files.peer_ca, &files.own)),
                 None => Ok(()),
             };
         }
@@ -182,7 +187,7 @@ impl Current {
     }
 
     /// Why callers would refuse this certificate at a host where they accept the `old` one.
-    fn new_fault(&self, old: &Current, files: &ServerFiles, hosts: &[String]) -> Option<String> {
+    fn new_fault(&self, old: &LoadedServerConfig, files: &ServerFiles, hosts: &[String]) -> Option<String> {
         let was_accepted = |host: &&String| old.is_accepted_at(files, host);
         let fault_at = |host: &String| self.fault(files, host).ok().flatten();
         if hosts.iter().any(|host| was_accepted(&host)) {
@@ -197,16 +202,17 @@ impl Current {
         faults.into_iter().flatten().next()
     }
 
-    /// The metrics show the certificates only if `check` accepts them.
+    /// Builds the configuration from the contents of the four files. If `check` accepts it, records the expiry of its
+    /// certificates for the metrics.
     fn new(
         files: &ServerFiles,
         read: &[Vec<u8>],
-        check: impl FnOnce(&Current) -> Result<(), BadTlsFile>,
-    ) -> Result<Current, BadTlsFile> {
+        check: impl FnOnce(&LoadedServerConfig) -> Result<(), BadTlsFile>,
+    ) -> Result<LoadedServerConfig, BadTlsFile> {
         let [cert, key, client_ca, peer_ca] = read else { unreachable!("four files were read") };
-        let pair = files.own.pair(cert, key)?;
-        let clients = files::roots(&files.client_ca, client_ca)?;
-        let peers = files::roots(&files.peer_ca, peer_ca)?;
+        let pair = files.own.parse_pair(cert, key)?;
+        let clients = files::parse_roots(&files.client_ca, client_ca)?;
+        let peers = files::parse_roots(&files.peer_ca, peer_ca)?;
         let mut all = clients.clone();
         all.extend(peers.roots.iter().cloned());
         let verifier = |roots, path: &PathBuf| {
@@ -228,12 +234,12 @@ impl Current {
         let peer_roots = peers.clone();
         let clients = verifier(clients, &files.client_ca)?;
         let peers = verifier(peers, &files.peer_ca)?;
-        let current = Current { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
+        let current = LoadedServerConfig { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
         check(&current)?;
 
-        expiry::note_server(&current.chain);
-        expiry::note("server_ca", &certificates(&files.client_ca, client_ca)?);
-        expiry::note("peer_ca", &certificates(&files.peer_ca, peer_ca)?);
+        expiry::record_server_chain(&current.chain);
+        expiry::record_expiry("server_ca", &parse_certificates(&files.client_ca, client_ca)?);
+        expiry::record_expiry("peer_ca", &parse_certificates(&files.peer_ca, peer_ca)?);
         Ok(current)
     }
 

@@ -1,4 +1,5 @@
-//! `CreateAcls`, `ListAcls`, `DeleteAcls` and `CheckAccess` of `log.v1.AdminService`.
+//! The handlers of `CreateAcls`, `ListAcls`, `DeleteAcls` and `CheckAccess` in `log.v1.AdminService`. An `Acl` message
+//! of the API corresponds to a [`Binding`] in the replicated state.
 
 use crate::error::malformed;
 use crate::service::Service;
@@ -26,8 +27,8 @@ impl Service {
         self.required_acl()?;
         let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
         let acls = match &*request.principal {
-            "" => access.bindings().map(shown).collect(),
-            principal => access.bindings_of(&principal.parse().map_err(malformed)?).map(shown).collect(),
+            "" => access.bindings().map(acl_message).collect(),
+            principal => access.bindings_of(&principal.parse().map_err(malformed)?).map(acl_message).collect(),
         };
         Ok(ListAclsResponse { acls })
     }
@@ -36,46 +37,49 @@ impl Service {
         self.change_access(|access, changes| {
             let mut existing = bindings_of(&request.acls)?;
             existing.retain(|binding| access.has_binding(binding));
-            let deleted = existing.iter().map(shown).collect();
+            let deleted = existing.iter().map(acl_message).collect();
             changes.extend(existing.into_iter().map(AccessChange::RemoveBinding));
             Ok(DeleteAclsResponse { deleted })
         })
         .await
     }
 
+    /// Reports whether a principal may perform an operation, and which bindings or policy rule allow it.
     pub(crate) async fn check_access(&self, request: CheckAccessRequest) -> Result<CheckAccessResponse, ApiError> {
         let acl = self.required_acl()?.clone();
         let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
-        let Question { who, permission, object } = Question::of(&request).map_err(malformed)?;
+        let AccessQuery { identity, permission, object } = AccessQuery::of(&request).map_err(malformed)?;
 
         let mut acls = Vec::new();
+        // Bindings have no effect if the access control model has deny rules.
         if !acl.can_deny() {
-            for principal in [who.principal(), Principal::Everyone] {
-                acls.extend(permission.grants(&principal, &object, &access).into_iter().map(shown));
+            for principal in [identity.principal(), Principal::Everyone] {
+                acls.extend(permission.grants(&principal, &object, &access).into_iter().map(acl_message));
             }
         }
-        let allowed = acl.decide(&who, permission, &object, &access).is_allowed();
-        let is_unknown_user = who.user_name().is_some_and(|name| access.user(name).is_none());
+        let allowed = acl.decide(&identity, permission, &object, &access).is_allowed();
+        let is_unknown_user = identity.user_name().is_some_and(|name| access.user(name).is_none());
 
-        let turn = self.diagnoses().acquire_owned().await;
+        let permit = self.diagnosis_lock().acquire_owned().await;
         let find_rule = move || {
-            let _turn = turn;
-            acl.allowing_line(&who, permission, &object).unwrap_or_default()
+            let _permit = permit;
+            acl.allowing_line(&identity, permission, &object).unwrap_or_default()
         };
         let policy_rule = seedlog_runtime::blocking(find_rule).await;
         Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user })
     }
 }
 
-struct Question {
-    who: Identity,
+/// A parsed `CheckAccess` request: does `identity` have `permission` for `object`?
+struct AccessQuery {
+    identity: Identity,
     permission: Permission,
     object: String,
 }
 
-impl Question {
-    fn of(request: &CheckAccessRequest) -> Result<Question, String> {
-        let who = match request.principal.parse()? {
+impl AccessQuery {
+    fn of(request: &CheckAccessRequest) -> Result<AccessQuery, String> {
+        let identity = match request.principal.parse()? {
             Principal::User(name) => Identity::of_user(&name),
             Principal::Certificate(subject) => Identity::new(&subject),
             Principal::Everyone => return Err("the principal is User:*, expected one user or certificate".to_owned()),
@@ -89,7 +93,7 @@ impl Question {
             (ResourceType::Topic, Operation::Create) => Permission::CREATE,
             (_, operation) => Permission::of_operation(resource_type, operation),
         };
-        Ok(Question { who, permission, object: object_of(resource_type, &request.resource_name) })
+        Ok(AccessQuery { identity, permission, object: object_of(resource_type, &request.resource_name) })
     }
 }
 
@@ -109,7 +113,7 @@ fn binding_of(acl: &Acl) -> Result<Binding, String> {
     Ok(binding)
 }
 
-fn shown(binding: &Binding) -> Acl {
+fn acl_message(binding: &Binding) -> Acl {
     Acl {
         principal: binding.principal.to_string(),
         resource_type: binding.resource_type as i32,

@@ -8,15 +8,15 @@ use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Permission};
 use seedlog_broker::Broker;
-use seedlog_raft::ProduceError;
+use seedlog_raft::ProposeError;
 use seedlog_runtime::clock;
 use seedlog_state::access::{Access, AccessChange};
 use seedlog_state::refusal::{BadAccess, Refusal};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// For how long a change is planned again while changes through other nodes overtake it.
-const CONFLICTS_MAX: Duration = Duration::from_secs(10);
+/// How long a change is retried when it conflicts with concurrent changes made through other nodes.
+const CONFLICT_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
     /// The users and ACLs with all changes that were acknowledged before this call.
@@ -25,19 +25,19 @@ impl Service {
         store.confirmed().await.map_err(|error| self.read_error(error, ""))
     }
 
-    /// Commits the changes that `plan` adds for the current state, and returns its result. If the state changes in
-    /// between, `plan` runs again.
+    /// Changes users or ACLs with optimistic concurrency control. `plan` inspects the current state and appends the
+    /// changes to commit, and its result is returned. If the state has changed before the commit, `plan` runs again.
     pub(crate) async fn change_access<T>(
         &self,
         plan: impl Fn(&Access, &mut Vec<AccessChange>) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
         self.required_acl()?;
         self.open_cluster()?;
-        let _turn = self.access_changes().acquire().await;
-        let deadline = clock::now() + CONFLICTS_MAX;
+        let _permit = self.access_change_lock().acquire().await;
+        let deadline = clock::now() + CONFLICT_RETRY_TIMEOUT;
         loop {
             let access = self.read_access(Permission::ALTER).await?;
-            // The confirmation may have brought the revocation of the caller.
+            // Check again, because catching up with the leader may have revoked the caller's permission.
             let broker = self.open_cluster_for(Permission::ALTER)?;
             let mut changes = Vec::new();
             let result = plan(&access, &mut changes)?;
@@ -49,26 +49,28 @@ impl Service {
             let commit = seedlog_runtime::spawn(self.clone().commit_access(broker.clone(), access, changes));
             match commit.await.map_err(|_| ApiError::OutcomeUnknown)? {
                 Ok(()) => {
-                    // The client may use the change at this node next. A failure here does not undo the commit.
+                    // Wait until this node has applied the change, since the client may rely on it in its next request.
+                    // A failure here does not undo the commit.
                     let _ = broker.access().confirmed().await;
                     return Ok(result);
                 }
-                Err(ProduceError::Refused(Refusal::Access(BadAccess::Outdated))) if clock::now() < deadline => {}
-                Err(error) => return Err(self.produce_error(error, "")),
+                Err(ProposeError::Refused(Refusal::Access(BadAccess::Outdated))) if clock::now() < deadline => {}
+                Err(error) => return Err(self.propose_error(error, "")),
             }
         }
     }
 
+    /// Proposes the changes, and writes them to the audit log unless they have certainly failed.
     async fn commit_access(
         self,
         broker: Broker,
         access: Arc<Access>,
         changes: Vec<AccessChange>,
-    ) -> Result<(), ProduceError> {
+    ) -> Result<(), ProposeError> {
         let committed = broker.access().update(&access, changes.clone()).await;
         let outcome = match &committed {
             Ok(()) => "committed",
-            Err(ProduceError::Unknown { .. }) => "unknown",
+            Err(ProposeError::Unknown { .. }) => "unknown",
             Err(_) => return committed,
         };
         for change in &changes {
@@ -98,8 +100,10 @@ impl Service {
         }
     }
 
+    /// Returns the node's access control list.
+    ///
     /// # Errors
-    /// Without access control, anyone could store users and ACLs that take effect once it is switched on.
+    /// If access control is off. Anyone could otherwise store users and ACLs that take effect once it is switched on.
     pub(crate) fn required_acl(&self) -> Result<&Acl, ApiError> {
         self.acl().ok_or(ApiError::SecurityDisabled)
     }

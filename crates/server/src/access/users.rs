@@ -1,4 +1,5 @@
-//! `SetUser`, `ListUsers` and `DeleteUser` of `log.v1.AdminService`.
+//! The handlers of `SetUser`, `ListUsers` and `DeleteUser` in `log.v1.AdminService`. Users are part of the replicated
+//! state, which stores SCRAM credentials instead of their passwords.
 
 use crate::error::malformed;
 use crate::service::Service;
@@ -12,6 +13,7 @@ use seedlog_runtime::{blocking, rng};
 use seedlog_state::access::{AccessChange, Credential, Credentials, Mechanism, Principal, check_user_name};
 
 impl Service {
+    /// Creates a user. The password of an existing user is changed only if the request sets `replace`.
     pub(crate) async fn set_user(&self, request: SetUserRequest) -> Result<SetUserResponse, ApiError> {
         let SetUserRequest { name, password, replace } = request;
         self.open_cluster()?;
@@ -19,7 +21,7 @@ impl Service {
         let password = Password::new(name.clone(), password.into_bytes()).map_err(malformed)?;
 
         let credentials = self.derive_credentials(password.clone()).await;
-        let in_the_way = self.change_access(|access, changes| {
+        let conflicting_credential = self.change_access(|access, changes| {
             if !replace && let Some(existing) = access.user(&name).and_then(Credentials::newest) {
                 return Ok(Some(existing.credential.clone()));
             }
@@ -28,8 +30,8 @@ impl Service {
             Ok(None)
         });
 
-        // A user with the same password is the result of an earlier try of this request.
-        if let Some(existing) = in_the_way.await?
+        // If the existing user has the same password, treat the request as a retry and let it succeed.
+        if let Some(existing) = conflicting_credential.await?
             && !blocking(move || password.matches(&existing)).await
         {
             return Err(ApiError::UserExists { name });
@@ -37,9 +39,10 @@ impl Service {
         Ok(SetUserResponse { accepts_passwords: self.accepts_passwords() })
     }
 
-    /// PLAIN checks the last credential, and SHA-256 is the cheaper one.
+    /// Derives a credential for each SCRAM mechanism. SHA-256 comes last, because a PLAIN login verifies the newest
+    /// credential and SHA-256 is cheaper to compute.
     async fn derive_credentials(&self, password: Password) -> [Credential; 2] {
-        let iterations = self.node().passwords.iterations_min;
+        let iterations = self.guarded_broker().passwords.iterations_min;
         let mut rng = rng("salt");
         let derive = move |mechanism| {
             let salt = scram::random_text(&rng.random());
@@ -60,7 +63,7 @@ impl Service {
         Ok(ListUsersResponse { users: users.collect() })
     }
 
-    /// Also deletes the user's bindings, so that a later user of this name inherits none.
+    /// Deletes a user together with its ACL bindings, so that a later user of the same name does not inherit them.
     pub(crate) async fn delete_user(&self, request: DeleteUserRequest) -> Result<DeleteUserResponse, ApiError> {
         let name = request.name;
         self.change_access(|access, changes| {

@@ -1,9 +1,9 @@
 //! Finds records by time, for all protocols. As in Kafka, a time means the timestamp of a record, in milliseconds since
 //! 1970: that of its producer, or the append time if the topic has `message.timestamp.type=LogAppendTime`.
 //!
-//! The timestamps of producers have no order, so a search reads batches: usually those of one segment.
+//! Producer timestamps need not ascend, so a lookup has to scan batches, usually those of one segment.
 
-use crate::batches::scan::{Scan, Scanned};
+use crate::batches::scan::{BatchScan, ScannedBatch};
 use crate::read::Reader;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_records::Batch;
@@ -11,12 +11,12 @@ use seedlog_state::topics::PartitionState;
 use std::ops::Range;
 
 /// A record that [`Reader::first_since`] has found.
-pub(crate) struct Found {
+pub(crate) struct OffsetAndTimestamp {
     pub offset: u64,
     pub timestamp_ms: i64,
 }
 
-/// No record of the partition has or had a larger timestamp.
+/// Returns an upper bound on the timestamps of all records that the partition has ever held.
 pub(crate) fn timestamp_ms_max(partition: &PartitionState, shows_append_time: bool) -> i64 {
     let time_ms = if shows_append_time { partition.last_time_ms } else { partition.timestamp_ms_max };
     i64::try_from(time_ms).unwrap_or(i64::MAX)
@@ -37,9 +37,10 @@ impl Reader {
         Ok(found.map_or(end, |found| found.offset)..end)
     }
 
-    /// Waits for the first record from the offset `from` on with a timestamp of at least `time_ms`, and returns its
-    /// offset. If a trim may have deleted this record, the offset is a trimmed one, so that the read fails and skips
-    /// nothing.
+    /// Waits for the first record at or after `from` with a timestamp of at least `time_ms`, and returns its offset.
+    ///
+    /// If a trim may have deleted that record, a trimmed offset is returned instead. The caller's read then fails
+    /// rather than silently skipping records.
     pub async fn wait_for_time(&self, mut from: u64, time_ms: i64) -> Result<u64, ApiError> {
         loop {
             Reader::wait_for_any(&self.service, vec![(self, from)]).await?;
@@ -58,10 +59,14 @@ impl Reader {
     }
 
     /// The first record among `offsets` with a timestamp of at least `time_ms`. This node must be able to read them.
-    pub async fn first_since(&self, mut offsets: Range<u64>, time_ms: i64) -> Result<Option<Found>, ApiError> {
+    pub async fn first_since(
+        &self,
+        mut offsets: Range<u64>,
+        time_ms: i64,
+    ) -> Result<Option<OffsetAndTimestamp>, ApiError> {
         while let Some(candidates) = self.candidates_since(offsets.clone(), time_ms).await? {
             offsets.start = candidates.end;
-            let mut scan = Scan::new(self, candidates);
+            let mut scan = BatchScan::new(self, candidates);
             while let Some(scanned) = scan.next().await? {
                 if let Some(found) = self.first_in_batch(scanned, time_ms).await? {
                     // After a gap, a scan can return a batch that is past its end.
@@ -90,26 +95,30 @@ impl Reader {
         Ok(Some(candidates).filter(|candidates| !candidates.is_empty()))
     }
 
-    async fn first_in_batch(&self, scanned: Scanned, time_ms: i64) -> Result<Option<Found>, ApiError> {
-        let Scanned { stored, skipped } = scanned;
-        let shown = self.to_message(&stored, 0, self.partition.shows_append_time());
-        if shown.timestamp_ms(Batch::timestamp_ms_max_of(&shown.batch)) < time_ms {
+    async fn first_in_batch(
+        &self,
+        scanned: ScannedBatch,
+        time_ms: i64,
+    ) -> Result<Option<OffsetAndTimestamp>, ApiError> {
+        let ScannedBatch { stored, skipped } = scanned;
+        let message = self.to_message(&stored, 0, self.partition.shows_append_time());
+        if message.timestamp_ms(Batch::timestamp_ms_max_of(&message.batch)) < time_ms {
             return Ok(None);
         }
 
         let find = move |batch: Batch, _: &_| {
-            for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
+            for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(skipped) {
                 let record = record?;
-                let timestamp_ms = shown.timestamp_ms(record.timestamp_ms);
+                let timestamp_ms = message.timestamp_ms(record.timestamp_ms);
                 if timestamp_ms >= time_ms {
-                    return Ok(Some(Found {
-                        offset: shown.first_offset + u64::from(record.offset_delta),
+                    return Ok(Some(OffsetAndTimestamp {
+                        offset: message.first_offset + u64::from(record.offset_delta),
                         timestamp_ms,
                     }));
                 }
             }
             Ok(None)
         };
-        self.service.examine(stored.batch, find).await
+        self.service.inspect_batch(stored.batch, find).await
     }
 }

@@ -11,15 +11,16 @@ use seedlog_runtime::{Mutex, blocking};
 use seedlog_state::topics::PartitionId;
 use std::collections::VecDeque;
 
-/// A decoded record refers to the bytes of its batch, unless it would keep far more memory than this for itself.
+/// Decoded fields share the buffer of a batch up to this size. From a larger batch they are copied, unless they make up
+/// at least half of it, so that a small record does not keep a large buffer alive.
 const SHARED_BYTES_MAX: usize = 64 << 10;
-/// Keeps the search in the cache short.
-const CACHED_MAX: usize = 256;
+/// The cache is searched linearly, so it must stay short.
+const CACHED_BATCHES_MAX: usize = 256;
 
 impl Service {
     /// Runs `read`, which goes through the records of `batch`. Even a small compressed batch can take milliseconds, so
     /// it is read on a blocking thread, where it cannot delay Raft.
-    pub(crate) async fn examine<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
+    pub(crate) async fn inspect_batch<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
         &self,
         batch: Batch,
         read: impl FnOnce(Batch, &Limits) -> Result<T, E> + Send + 'static,
@@ -28,7 +29,7 @@ impl Service {
             return read(batch, self.limits());
         }
 
-        let permit = self.decompressions().acquire_owned().await;
+        let permit = self.decompression_permits().acquire_owned().await;
         let limits = self.limits().clone();
         let read_with_permit = move || {
             let _permit = permit;
@@ -38,14 +39,15 @@ impl Service {
     }
 }
 
-/// Keeps the last decompressed batches, so that a client that reads record by record does not decompress each time.
+/// Decodes batches into records. Recently decompressed batches are cached for clients that read record by record.
 #[derive(Default)]
-pub(crate) struct Decoder {
+pub(crate) struct RecordDecoder {
     /// The newest first.
     cache: Mutex<VecDeque<(CacheKey, Records)>>,
 }
 
-/// No partition id is used twice. Compaction can replace a batch by one with the same base offset and fewer records.
+/// Identifies a batch. Partition ids are never reused, but the offset alone is not enough: compaction can replace a
+/// batch by one with the same base offset and fewer records.
 #[derive(PartialEq, Eq)]
 struct CacheKey {
     partition: PartitionId,
@@ -54,9 +56,9 @@ struct CacheKey {
     checksum: u32,
 }
 
-impl Decoder {
-    /// Returns at least one record if there is a batch, at most `records_max`, and about `bytes_max` bytes at most.
-    /// The second value is the encoded length of these records.
+impl RecordDecoder {
+    /// Decodes up to `records_max` records and `bytes_max` bytes, and returns them with their encoded size. The first
+    /// record is returned even if it exceeds the limits.
     pub fn records(
         &self,
         partition: PartitionId,
@@ -69,16 +71,16 @@ impl Decoder {
         let mut elements = 0;
         for stored in batches {
             let records = self.decompressed(partition, stored)?;
-            let all = records.bytes();
-            let shares = |part: &[u8]| all.len() <= SHARED_BYTES_MAX.max(2 * part.len());
-            for record in records.from(stored.skip) {
+            let batch_bytes = records.bytes();
+            let may_share = |part: &[u8]| batch_bytes.len() <= SHARED_BYTES_MAX.max(2 * part.len());
+            for record in records.iter_from(stored.skip) {
                 let record = record?;
                 if !out.is_empty() && bytes + record.bytes > bytes_max {
                     return Ok((out, bytes));
                 }
                 bytes += record.bytes;
                 let record = stored.record(record, |part| {
-                    if shares(part) { all.slice_ref(part) } else { Bytes::copy_from_slice(part) }
+                    if may_share(part) { batch_bytes.slice_ref(part) } else { Bytes::copy_from_slice(part) }
                 });
                 elements += 1 + record.headers.len();
                 out.push(record);
@@ -109,7 +111,7 @@ impl Decoder {
         let mut cache = cache();
         let mut bytes = 0;
         cache.push_front((key, records.clone()));
-        cache.truncate(CACHED_MAX);
+        cache.truncate(CACHED_BATCHES_MAX);
         cache.retain(|(_, records)| {
             bytes += records.bytes().len();
             bytes <= Budget::current().recent_bytes()
@@ -128,7 +130,7 @@ mod tests {
         let whole = seedlog_api::encode(&records, 0, Compression::Lz4).unwrap();
         let compacted = whole.filter(DECOMPRESSED_BYTES_MAX, |record| record.offset_delta == 1).unwrap();
 
-        let decoder = Decoder::default();
+        let decoder = RecordDecoder::default();
         for (batch, first_offset) in [(whole, 0), (compacted, 1)] {
             let stored = [StoredBatch { batch: batch.bytes().clone(), ..StoredBatch::default() }];
             let (read, _) = decoder.records(1, &stored, 1, usize::MAX).unwrap();
@@ -142,7 +144,7 @@ mod tests {
             let records = lengths.map(|bytes| Record { value: vec![b'x'; bytes].into(), ..Record::default() });
             let batch = seedlog_api::encode(&records, 0, Compression::None).unwrap().bytes().clone();
             let stored = [StoredBatch { batch, ..StoredBatch::default() }];
-            let (read, _) = Decoder::default().records(1, &stored, 1, usize::MAX).unwrap();
+            let (read, _) = RecordDecoder::default().records(1, &stored, 1, usize::MAX).unwrap();
             assert_eq!(read[0].value, records[0].value);
             assert_eq!(stored[0].batch.as_ptr_range().contains(&read[0].value.as_ptr()), is_shared, "{lengths:?}");
         }

@@ -1,4 +1,4 @@
-//! Goes through the batches of a partition for the node's own searches.
+//! Iterates over the batches in a range of offsets. Lookups by timestamp use this to find a record.
 
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::read::{ReadLimits, Reader};
@@ -9,37 +9,38 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 /// Reads the batches of a range of offsets, and leaves out those that are deleted meanwhile.
-pub(crate) struct Scan<'a> {
+pub(crate) struct BatchScan<'a> {
     pub reader: &'a Reader,
     offsets: Range<u64>,
     buffered: VecDeque<StoredBatch>,
     charge: Charge,
 }
 
-pub(crate) struct Scanned {
+pub(crate) struct ScannedBatch {
     pub stored: StoredBatch,
     /// The number of the batch's offsets before the range.
     pub skipped: u32,
 }
 
-impl<'a> Scan<'a> {
-    pub fn new(reader: &'a Reader, offsets: Range<u64>) -> Scan<'a> {
+impl<'a> BatchScan<'a> {
+    pub fn new(reader: &'a Reader, offsets: Range<u64>) -> BatchScan<'a> {
         let charge = reader.service.caller().account.charge(0);
-        Scan { reader, offsets, buffered: VecDeque::new(), charge }
+        BatchScan { reader, offsets, buffered: VecDeque::new(), charge }
     }
 
-    pub async fn next(&mut self) -> Result<Option<Scanned>, ApiError> {
+    pub async fn next(&mut self) -> Result<Option<ScannedBatch>, ApiError> {
         while !self.offsets.is_empty() {
             if let Some(stored) = self.buffered.pop_front() {
                 let skipped = stored.before(self.offsets.start);
                 self.offsets.start = stored.next_offset();
-                return Ok(Some(Scanned { stored, skipped }));
+                return Ok(Some(ScannedBatch { stored, skipped }));
             }
             self.refill().await?;
         }
         Ok(None)
     }
 
+    /// Reads the next batches into the buffer, or advances past offsets that have no records any more.
     async fn refill(&mut self) -> Result<(), ApiError> {
         let from = self.offsets.start;
         let limits = ReadLimits { records_max: READ_RECORDS_MAX, bytes_max: READ_BYTES_MAX };

@@ -2,7 +2,7 @@
 
 use crate::error::malformed;
 use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
-use seedlog_api::{ApiError, ELEMENTS_MAX, HEADERS_MAX, is_field};
+use seedlog_api::{ApiError, ELEMENTS_MAX, HEADERS_MAX, is_type_header};
 use seedlog_broker::Partition;
 use seedlog_records::{BadBatch, Batch, HEADER_BYTES, Record};
 use seedlog_runtime::clock;
@@ -14,13 +14,14 @@ const NO_TIMESTAMP: i64 = -1;
 /// A batch that every reader can decode.
 pub(crate) struct ValidBatch {
     pub batch: Batch,
-    extremes: Extremes,
+    summary: RecordSummary,
     is_from_mirror: bool,
 }
 
-/// All that the limits of a topic need to know of the records.
+/// The properties of a batch's records that the limits of a topic apply to. Collecting them once lets the limits be
+/// checked repeatedly without decoding the batch again.
 #[derive(Default)]
-struct Extremes {
+struct RecordSummary {
     largest_index: usize,
     largest_bytes: usize,
     oldest_ms: Option<i64>,
@@ -35,10 +36,11 @@ impl ValidBatch {
         ValidBatch::checked(batch, false, limits)
     }
 
-    /// As [`ValidBatch::new`], for a batch that may have been compacted at its source. The empty batch carries a gap.
+    /// As [`ValidBatch::new`], for a batch that a mirror copies from another cluster. Compaction may have left gaps in
+    /// its offsets, and an empty batch is allowed so that the mirror can append only a gap.
     pub fn from_mirror(batch: Batch, limits: &Limits) -> Result<ValidBatch, ApiError> {
         if batch.count() == 0 && batch == Batch::empty() {
-            return Ok(ValidBatch { batch, extremes: Extremes::default(), is_from_mirror: true });
+            return Ok(ValidBatch { batch, summary: RecordSummary::default(), is_from_mirror: true });
         }
         ValidBatch::checked(batch, true, limits)
     }
@@ -51,10 +53,10 @@ impl ValidBatch {
         let count = batch.count() as usize;
         let mut visited = 0;
         let mut all_headers = 0;
-        let mut extremes = Extremes::default();
+        let mut summary = RecordSummary::default();
         let visit = |record: &Record<'_>| {
             let size = RecordSize::checked(record)?;
-            extremes.add(record, size.bytes);
+            summary.add(record, size.bytes);
             all_headers += size.headers;
             visited += 1;
             if count.max(visited) + all_headers / 4 > ELEMENTS_MAX {
@@ -68,11 +70,13 @@ impl ValidBatch {
         let bytes_max = limits.batch_bytes_max;
         let batch =
             if is_from_mirror { batch.check_with_gaps(bytes_max, visit)? } else { batch.check(bytes_max, visit)? };
-        Ok(ValidBatch { batch, extremes, is_from_mirror })
+        Ok(ValidBatch { batch, summary, is_from_mirror })
     }
 
-    /// Checks the limits of the partition's topic as this node knows them, or those of a new topic. They may have just
-    /// been raised, so a caller lets the leader confirm them before it refuses the batch.
+    /// Checks the batch against the limits of the partition's topic, or against the defaults if `partition` is `None`.
+    ///
+    /// This node may not know yet that a limit was raised. After an error, the caller should therefore catch up with
+    /// the leader and check again.
     pub fn check_for(&self, partition: Option<&Partition>, limits: &Limits) -> Result<(), ApiError> {
         // A topic's limits apply to new records. A mirror's source may have accepted these under other limits.
         if self.is_from_mirror {
@@ -92,8 +96,8 @@ impl ValidBatch {
     }
 
     fn check_limits(&self, topic: WriteLimits, limits: &Limits) -> Result<(), ApiError> {
-        let Extremes { largest_index, largest_bytes, .. } = self.extremes;
-        let max = limits.record_ceiling(topic);
+        let RecordSummary { largest_index, largest_bytes, .. } = self.summary;
+        let max = limits.record_bytes_ceiling(topic);
         if largest_bytes > max {
             return Err(ApiError::RecordTooLarge { index: largest_index, bytes: largest_bytes, max });
         }
@@ -105,7 +109,7 @@ impl ValidBatch {
         }
         self.check_batch_bytes(limits)?;
 
-        if let Some(index) = self.extremes.first_without_key
+        if let Some(index) = self.summary.first_without_key
             && topic.requires_key
         {
             return Err(ApiError::KeyRequired { index });
@@ -126,12 +130,12 @@ impl ValidBatch {
             let what = format!("{found}; the topic's message.timestamp.{side}.max.ms is {max_ms}");
             Err(ApiError::InvalidTimestamp { what })
         };
-        if let Some((oldest_ms, max_ms)) = self.extremes.oldest_ms.zip(topic.timestamp_before_ms_max)
+        if let Some((oldest_ms, max_ms)) = self.summary.oldest_ms.zip(topic.timestamp_before_ms_max)
             && now_ms().saturating_sub(oldest_ms) > max_ms
         {
             return refuse(oldest_ms, "before", max_ms);
         }
-        if let Some((newest_ms, max_ms)) = self.extremes.newest_ms.zip(topic.timestamp_after_ms_max)
+        if let Some((newest_ms, max_ms)) = self.summary.newest_ms.zip(topic.timestamp_after_ms_max)
             && newest_ms.saturating_sub(now_ms()) > max_ms
         {
             return refuse(newest_ms, "after", max_ms);
@@ -140,7 +144,7 @@ impl ValidBatch {
     }
 }
 
-impl Extremes {
+impl RecordSummary {
     fn add(&mut self, record: &Record<'_>, bytes: usize) {
         if bytes > self.largest_bytes {
             self.largest_index = record.offset_delta as usize;
@@ -158,13 +162,13 @@ impl Extremes {
 }
 
 struct RecordSize {
-    /// Of the key, the value and the headers.
+    /// The total size of the key, the value and the headers.
     bytes: usize,
     headers: usize,
 }
 
 impl RecordSize {
-    /// Fails if the record has too many headers, or if their names are too long.
+    /// Measures a record. Fails if it has too many headers, or if their names are too long.
     fn checked(record: &Record<'_>) -> Result<RecordSize, ApiError> {
         let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let mut bytes = length(record.key) + length(record.value);
@@ -173,8 +177,8 @@ impl RecordSize {
         let mut has_field = false;
         for header @ (name, value) in record.headers.clone() {
             name_bytes += name.len();
-            // The header for the field `type` does not count for the limits of a record.
-            if !has_field && is_field(header) {
+            // The API's record field `type` is stored as a header, which does not count towards the limits.
+            if !has_field && is_type_header(header) {
                 has_field = true;
             } else {
                 bytes += name.len() + length(value);

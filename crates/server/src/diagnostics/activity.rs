@@ -1,34 +1,36 @@
-//! What this node did in the last ten minutes, in steps of a few seconds.
+//! The throughput and latency of this node over the last ten minutes, for the charts of the web UI. `http/activity.rs`
+//! adds a step every five seconds and serves the history.
 
 use seedlog_runtime::Mutex;
 use serde::Serialize;
 use std::collections::VecDeque;
 
-const STEPS: usize = 120;
+const STEPS_MAX: usize = 120;
 
 /// The last steps, the oldest first.
 #[derive(Default)]
-pub struct Activity(Mutex<VecDeque<Step>>);
+pub struct ActivityHistory(Mutex<VecDeque<ActivityStep>>);
 
-impl Activity {
-    pub fn add(&self, step: Step) {
+impl ActivityHistory {
+    pub fn add(&self, step: ActivityStep) {
         let mut steps = self.0.lock();
         steps.push_back(step);
-        if steps.len() > STEPS {
+        if steps.len() > STEPS_MAX {
             steps.pop_front();
         }
     }
 
-    pub fn steps(&self) -> Vec<Step> {
+    pub fn steps(&self) -> Vec<ActivityStep> {
         self.0.lock().iter().cloned().collect()
     }
 }
 
+/// The activity during one sampling interval.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Step {
+pub struct ActivityStep {
     /// When the step ended, in milliseconds since 1970.
     at_ms: u64,
-    /// Records that the log got, from all clients of the cluster.
+    /// Records appended to the log through any node of the cluster.
     appended_records: u64,
     /// What clients appended through this node, and what it read for them.
     produced_records: u64,
@@ -40,22 +42,23 @@ pub struct Step {
     ack_ms_p99: Option<f64>,
 }
 
-/// What the node has counted since its start.
-pub struct Totals {
+/// A snapshot of the node's cumulative counters.
+pub struct ActivityTotals {
     pub appended_records: u64,
     /// Records and bytes.
     pub produced: (u64, u64),
     pub consumed: (u64, u64),
-    /// The upper bound of each bucket in seconds, and how many acknowledgements took so long.
+    /// The histogram of acknowledgement latency: the upper bound of each bucket in seconds, and its count.
     pub acks: Vec<(f64, u64)>,
 }
 
-impl Totals {
-    pub fn since(&self, before: &Totals, at_ms: u64) -> Step {
+impl ActivityTotals {
+    /// Returns the difference from the snapshot `before`, as a step that ends at `at_ms`.
+    pub fn since(&self, before: &ActivityTotals, at_ms: u64) -> ActivityStep {
         let acks = self.acks.iter().zip(&before.acks).map(|((bound, now), (_, before))| (*bound, now - before));
         let acks: Vec<(f64, u64)> = acks.collect();
         let ack_ms = |share| quantile(&acks, share).map(|seconds| seconds * 1e3);
-        Step {
+        ActivityStep {
             at_ms,
             appended_records: self.appended_records.saturating_sub(before.appended_records),
             produced_records: self.produced.0 - before.produced.0,
@@ -68,8 +71,8 @@ impl Totals {
     }
 }
 
-/// The value below which this share of the values is, as if they were spread evenly over their bucket. The last bucket
-/// has no upper bound, and counts as its lower one.
+/// Estimates a quantile of a histogram (`share` is 0.5 for the median) by linear interpolation within its bucket. For
+/// the last bucket, which is unbounded, the lower bound is returned.
 fn quantile(buckets: &[(f64, u64)], share: f64) -> Option<f64> {
     let all: u64 = buckets.iter().map(|(_, count)| count).sum();
     let mut left = all as f64 * share;
@@ -102,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_step_has_only_what_came_since_the_last_one() {
-        let totals = |many: u64| Totals {
+        let totals = |many: u64| ActivityTotals {
             appended_records: 10 * many,
             produced: (many, 100 * many),
             consumed: (0, 0),

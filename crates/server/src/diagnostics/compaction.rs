@@ -1,4 +1,4 @@
-//! Says why the leader cannot compact a topic, and what an operator can do.
+//! Turns the leader's compaction problems into findings, which tell an operator what is wrong and what to do.
 
 use crate::diagnostics::program::finding;
 use seedlog_api::v1::{Certainty, Finding};

@@ -1,13 +1,14 @@
-//! What a node knows to be wrong with itself.
+//! Derives findings from the status of this node. A finding describes a problem and gives advice; `seedlog doctor`
+//! shows them.
 
 use crate::diagnostics::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
-use seedlog_raft::{Monitor, SyncLatency, Unready};
+use seedlog_raft::{Monitor, NotReadyReason, SyncLatency};
 use seedlog_runtime::tls::expired_certificates;
 
-/// What the node itself knows.
+/// Returns the findings about the node's readiness, disk, log and clock.
 pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
-    let mut found: Vec<Finding> = node.why_not_ready().iter().map(unready).collect();
+    let mut found: Vec<Finding> = node.why_not_ready().iter().map(not_ready_finding).collect();
     let mut add = |holds: bool, reason, certainty, what: String, advice: &str| {
         if holds {
             found.push(finding(reason, certainty, what, advice));
@@ -15,7 +16,7 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     };
 
     let latency @ SyncLatency { heartbeat, sync } = node.sync_latency();
-    if let (Some(least), Some(sync)) = (latency.heartbeat_least(), sync) {
+    if let (Some(least), Some(sync)) = (latency.recommended_heartbeat(), sync) {
         let what = format!(
             "a disk sync takes {sync:?}, which is too long for a heartbeat of {heartbeat:?}: \
              this can cause unnecessary leader elections"
@@ -50,7 +51,7 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     found
 }
 
-/// The certain findings that do not keep the node from being ready.
+/// Describes the node's definite problems for `GetServers`. Lack of readiness is left out, since it has its own field.
 pub(crate) fn problems(node: &Monitor) -> Vec<String> {
     let is_problem = |it: &Finding| it.certainty() == Certainty::Certain && it.reason != "NOT_READY";
     let full = node.is_disk_full().then(|| "the disk is full".to_owned());
@@ -61,32 +62,34 @@ pub(crate) fn problems(node: &Monitor) -> Vec<String> {
     full.into_iter().chain(expired).chain(others).collect()
 }
 
-fn unready(why: &Unready) -> Finding {
+fn not_ready_finding(why: &NotReadyReason) -> Finding {
     let (certainty, advice) = match why {
-        Unready::Removed { .. } => (Certainty::Certain, "stop the node, or take it back as described"),
-        Unready::NoMajority { .. } => {
+        NotReadyReason::Removed { .. } => (Certainty::Certain, "stop the node, or take it back as described"),
+        NotReadyReason::NoMajority { .. } => {
             (Certainty::Certain, "start these nodes, and check that the nodes reach each other's gRPC port")
         }
-        Unready::LeaderUnreachable => (
+        NotReadyReason::LeaderUnreachable => (
             Certainty::Certain,
             "check that this node reaches the leader's gRPC port, and that its certificate is valid",
         ),
-        Unready::LeaderSilent { .. } => {
+        NotReadyReason::LeaderSilent { .. } => {
             (Certainty::Certain, "check that the other nodes reach this node's gRPC port, and that one of them leads")
         }
-        Unready::ReplicationStuck { .. } => (
+        NotReadyReason::ReplicationStuck { .. } => (
             Certainty::Certain,
             "check the disks of these nodes, and that the network is not congested and passes large packets (MTU)",
         ),
-        Unready::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
-        Unready::DiskStalled { .. } | Unready::DiskUnreadable => {
+        NotReadyReason::DiskFull => (Certainty::Certain, "free space on the disk, or trim the topics"),
+        NotReadyReason::DiskStalled { .. } | NotReadyReason::DiskUnreadable => {
             (Certainty::Certain, "check the disk and the kernel log")
         }
-        Unready::NotVotingYet => (Certainty::Possible, "if this persists, check the node's lag and its gossip port"),
-        Unready::AwaitingFounders { .. } => {
+        NotReadyReason::NotVotingYet => {
+            (Certainty::Possible, "if this persists, check the node's lag and its gossip port")
+        }
+        NotReadyReason::AwaitingFounders { .. } => {
             (Certainty::Possible, "if this persists, check that these nodes are running")
         }
-        Unready::NoLeader | Unready::Connecting | Unready::CatchingUp => {
+        NotReadyReason::NoLeader | NotReadyReason::Connecting | NotReadyReason::CatchingUp => {
             (Certainty::Possible, "an election or a startup takes a few seconds: check again in a minute")
         }
     };

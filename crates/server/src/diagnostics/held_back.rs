@@ -1,14 +1,17 @@
-//! Says why the leader cannot free disk space, and what an operator can do.
+//! Explains why the leader cannot free disk space, and what an operator can do.
+//!
+//! All topics share the log, so a segment can be purged only after its live records have been relocated. While an
+//! obstacle prevents that, the space of deleted records is "held back".
 
 use crate::service::Service;
 use seedlog_api::v1::HeldBack;
-use seedlog_broker::Obstacle;
+use seedlog_broker::CleanerObstacle;
 
 impl Service {
-    /// Names only the topics that the caller may see.
+    /// Describes the current obstacle, if there is one. Only topics that the caller may see are named.
     pub(crate) fn held_back(&self) -> Option<HeldBack> {
         let held = self.broker_status().held_back()?;
-        let topics: Vec<String> = held.topics.into_iter().filter(|topic| self.may_see(topic)).collect();
+        let topics: Vec<String> = held.topics.into_iter().filter(|topic| self.may_see_topic(topic)).collect();
         let names = if topics.is_empty() { "topics that you may not use".to_owned() } else { topics.join(", ") };
         let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
         let dead = format!("deleted records still take {}", mib(held.dead_bytes));
@@ -18,14 +21,14 @@ impl Service {
             what,
             advice: advice.to_owned(),
         };
-        let (what, other_way) = match held.obstacle {
-            Obstacle::Member { node_id } => {
+        let (what, remedy) = match held.obstacle {
+            CleanerObstacle::Member { node_id } => {
                 let name = self.monitor().status().members.into_iter().find(|it| it.node_id == node_id)?.name;
                 let what = format!("relocation and compaction are waiting for {name} ({node_id:016x}) to catch up");
                 let advice = "wait; they resume when the node has caught up or proves too slow, or when space runs low";
                 return Some(without_topics(what, advice));
             }
-            Obstacle::TooSlow { log_bytes, bound_bytes } => {
+            CleanerObstacle::TooSlow { log_bytes, bound_bytes } => {
                 let what = format!(
                     "the log takes {}, but its live records should need at most {}",
                     mib(log_bytes),
@@ -35,14 +38,14 @@ impl Service {
                     "after a large deletion, wait for relocation; otherwise reduce the load or use faster disks";
                 return Some(without_topics(what, advice));
             }
-            Obstacle::AllLive => (
+            CleanerObstacle::AllLive => (
                 format!(
                     "the disk is full, and the log has only {} of dead bytes; the largest topics: {names}",
                     mib(held.dead_bytes)
                 ),
                 "enlarge the disks, or remove the files of other programs",
             ),
-            Obstacle::NoRoom { needed_bytes, room_bytes } => {
+            CleanerObstacle::NoRoom { needed_bytes, room_bytes } => {
                 let needed = mib(needed_bytes);
                 let room = mib(room_bytes);
                 let why = format!(
@@ -50,11 +53,11 @@ impl Service {
                 );
                 (format!("{dead}, because {why}"), "free that much on each node's disk, and the leader does the rest")
             }
-            Obstacle::Damage => (
+            CleanerObstacle::Damage => (
                 format!("{dead}, because the oldest segment is damaged, and has live records of: {names}"),
                 "wait for the repair, which needs another node with these records",
             ),
-            Obstacle::Extents => {
+            CleanerObstacle::Extents => {
                 let max = self.monitor().limits().extents;
                 let why = format!(
                     "the relocated records have reached the limit of {max} extents; the largest topics: {names}"
@@ -66,11 +69,12 @@ impl Service {
         let mut compacted = self.monitor().topics();
         compacted.retain(|topic| topic.settings.cleanup().compacts);
         let shrink = how_to_shrink(&topics, |name| compacted.iter().any(|topic| *topic.name == *name));
-        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{other_way}; or {shrink}") })
+        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{remedy}; or {shrink}") })
     }
 }
 
-/// A trim is bad advice for a compacted topic, whose oldest records can be the only values of their keys.
+/// Returns advice on making `topics` smaller. It never suggests trimming a compacted topic, whose oldest records can be
+/// the only values of their keys.
 fn how_to_shrink(topics: &[String], is_compacted: impl Fn(&str) -> bool) -> String {
     let trim = |names: &str| {
         format!("delete records of {names} with `seedlog topic trim`, and limit them with `seedlog topic set`")

@@ -1,63 +1,72 @@
-//! Warns operators before the state reaches one of its limits, and names the largest users.
+//! Warns operators before the replicated state reaches one of its size limits. A warning names the largest "users" of
+//! the limit: the topics, groups, producers or transactional ids that take up most of it.
 
 use seedlog_api::v1::LimitWarning;
 use seedlog_raft::Monitor;
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_state::limits::{Limit, Usage, User};
+use seedlog_state::limits::{Limit, LimitUsage, LimitUser};
 use seedlog_state::refusal::Refusal;
 use std::time::Duration;
 
-/// Each client asks for the node's status regularly, and the search for the largest users visits all of them.
-const VALID_FOR: Duration = Duration::from_secs(1);
-const LOG_EVERY: Duration = Duration::from_secs(10);
-const USERS_MAX: usize = 3;
+/// How long a snapshot is reused. Every client polls the node's status, and finding the largest users is a full scan.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(1);
+const LOG_INTERVAL_MIN: Duration = Duration::from_secs(10);
+const NAMED_USERS_MAX: usize = 3;
 
 #[derive(Default)]
 pub struct LimitWarnings {
-    last: Mutex<Option<Search>>,
+    cached: Mutex<Option<UsageSnapshot>>,
     logged_at: Mutex<Option<Instant>>,
 }
 
-struct Search {
+struct UsageSnapshot {
     at: Instant,
-    found: Vec<NearLimit>,
+    near_limits: Vec<NearLimit>,
 }
 
+/// A limit that is nearly reached, with its largest users and the amount that each takes.
 struct NearLimit {
-    usage: Usage,
-    largest: Vec<(User, usize)>,
+    usage: LimitUsage,
+    largest: Vec<(LimitUser, usize)>,
 }
 
 impl LimitWarnings {
     /// A warning for each limit that is nearly reached. It names only the users for which `may_see` is true.
-    pub fn current(&self, monitor: &Monitor, may_see: impl Fn(&User) -> bool) -> Vec<LimitWarning> {
-        let mut last = self.last.lock();
-        last.take_if(|search| search.at.elapsed() >= VALID_FOR);
-        last.get_or_insert_with(|| search(monitor)).found.iter().map(|near| near.warning(&may_see)).collect()
+    pub fn current(&self, monitor: &Monitor, may_see: impl Fn(&LimitUser) -> bool) -> Vec<LimitWarning> {
+        let mut cached = self.cached.lock();
+        cached.take_if(|snapshot| snapshot.at.elapsed() >= SNAPSHOT_AGE_MAX);
+        cached
+            .get_or_insert_with(|| measure_usage(monitor))
+            .near_limits
+            .iter()
+            .map(|near| near.warning(&may_see))
+            .collect()
     }
 
-    /// Kafka clients retry a refused producer, and show no reason.
+    /// Logs, at a limited rate, that a producer was refused. Kafka clients retry without showing the reason, so the
+    /// operator would not see it otherwise.
     pub fn log_refusal(&self, refusal: Refusal) {
         let mut logged_at = self.logged_at.lock();
-        if logged_at.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
+        if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL_MIN) {
             *logged_at = Some(clock::now());
             tracing::warn!("refused a producer: {refusal}");
         }
     }
 }
 
-fn search(monitor: &Monitor) -> Search {
+fn measure_usage(monitor: &Monitor) -> UsageSnapshot {
     let state = monitor.state();
     let limits = monitor.limits();
-    let near = limits.usage(&state).into_iter().filter(Usage::needs_warning);
-    let found = near.map(|usage| NearLimit { usage, largest: limits.largest_users(&state, usage.limit, USERS_MAX) });
-    Search { at: clock::now(), found: found.collect() }
+    let near = limits.usage(&state).into_iter().filter(LimitUsage::needs_warning);
+    let near_limits =
+        near.map(|usage| NearLimit { usage, largest: limits.largest_users(&state, usage.limit, NAMED_USERS_MAX) });
+    UsageSnapshot { at: clock::now(), near_limits: near_limits.collect() }
 }
 
 impl NearLimit {
-    fn warning(&self, may_see: impl Fn(&User) -> bool) -> LimitWarning {
-        let Usage { limit, used, max } = self.usage;
+    fn warning(&self, may_see: impl Fn(&LimitUser) -> bool) -> LimitWarning {
+        let LimitUsage { limit, used, max } = self.usage;
         let mut what = match limit {
             Limit::Topics => format!("the cluster has {used} topics, and the limit is {max}"),
             Limit::Partitions => format!("the cluster has {used} partitions, and the limit is {max}"),
@@ -72,17 +81,17 @@ impl NearLimit {
             }
         };
         let largest = self.largest.iter().filter(|(user, _)| may_see(user)).map(|(user, amount)| match user {
-            User::Topic(name) => format!("topic {name:?} ({amount})"),
-            User::Group(name) => format!("group {name:?} ({amount})"),
-            User::Producer(id) => format!("producer {id} ({amount})"),
-            User::TransactionalId(id) => format!("transactional id {id:?} ({amount})"),
+            LimitUser::Topic(name) => format!("topic {name:?} ({amount})"),
+            LimitUser::Group(name) => format!("group {name:?} ({amount})"),
+            LimitUser::Producer(id) => format!("producer {id} ({amount})"),
+            LimitUser::TransactionalId(id) => format!("transactional id {id:?} ({amount})"),
         });
         let largest: Vec<_> = largest.collect();
         if !largest.is_empty() {
             what += &format!("; the largest: {}", largest.join(", "));
         }
 
-        let other_way = match limit {
+        let remedy = match limit {
             Limit::Topics | Limit::Partitions => "delete unused topics",
             Limit::ProducerBytes => "make applications reuse their producers",
             Limit::Groups | Limit::GroupBytes => {
@@ -93,7 +102,7 @@ impl NearLimit {
             Limit::TransactionBytes => "end transactions with `seedlog transaction abort`",
             Limit::TransactionRanges => "find out why the producers of these topics abort, or trim the topics",
         };
-        let advice = format!("give all nodes more `memory`, or {other_way}");
+        let advice = format!("give all nodes more `memory`, or {remedy}");
         LimitWarning { limit: limit.to_string(), used: used as u64, max: max as u64, what, advice }
     }
 }

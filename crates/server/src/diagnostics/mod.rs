@@ -1,4 +1,5 @@
-//! `log.v1.AdminService.Diagnose` and `SetLogLevels`: what is wrong with this node, and what it writes to its log.
+//! What a node reports about itself to operators: problems, readiness and traffic. This file has the handlers of
+//! `Diagnose` and `SetLogLevels` in `log.v1.AdminService`.
 
 #[cfg(feature = "http")]
 pub(crate) mod activity;
@@ -19,13 +20,15 @@ use seedlog_api::v1::{
     Certainty, DiagnoseRequest, DiagnoseResponse, Finding, HeldBack, LimitWarning, SetLogLevelsRequest,
     SetLogLevelsResponse,
 };
-use seedlog_runtime::{clock, in_turn};
+use seedlog_runtime::{blocking_with_permit, clock};
 use std::time::Duration;
 
-/// A disk that hangs must not hide the other findings.
-const FILES_READ_MAX: Duration = Duration::from_secs(3);
+/// Limits the check of the node's files, so that the other findings are reported even if the disk hangs.
+const FILE_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
+    /// Changes which messages this node logs, and returns the resulting filter.
+    ///
     /// # Errors
     /// [`ApiError::Malformed`] names the wrong level.
     pub fn set_log_levels(&self, request: SetLogLevelsRequest) -> Result<SetLogLevelsResponse, ApiError> {
@@ -37,28 +40,36 @@ impl Service {
         Ok(SetLogLevelsResponse { filter })
     }
 
+    /// Collects this node's findings for `seedlog doctor`. Each describes a problem and gives advice.
+    ///
     /// # Errors
     /// If the caller may not administer the node.
     pub async fn diagnose(&self, request: DiagnoseRequest) -> Result<DiagnoseResponse, ApiError> {
         self.open_cluster()?;
         let mut response = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
-        response.findings.extend(self.held_back().map(held_back));
+        response.findings.extend(self.held_back().map(held_back_finding));
         let compaction = self.broker_status().compaction();
-        response.findings.extend(crate::diagnostics::compaction::findings(&compaction, |topic| self.may_see(topic)));
-        response.findings.extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit));
+        response
+            .findings
+            .extend(crate::diagnostics::compaction::findings(&compaction, |topic| self.may_see_topic(topic)));
+        response
+            .findings
+            .extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit_finding));
         {
-            let _turn = self.turn_for_all_offsets().await;
+            let _permit = self.acquire_offset_scan_permit().await;
             let (groups, topics) = self.monitor().groups();
             response.findings.extend(crate::native::groups::findings(&groups, &topics, clock::wall_ms()).await);
         }
         if let Some(program) = self.program() {
-            let looking = program.clone();
+            let host_program = program.clone();
             let reserve_bytes = self.monitor().reserve_bytes();
-            let found =
-                clock::timeout(FILES_READ_MAX, in_turn(self.diagnoses(), move || looking.findings(reserve_bytes)))
-                    .await;
+            let found = clock::timeout(
+                FILE_CHECK_TIMEOUT,
+                blocking_with_permit(self.diagnosis_lock(), move || host_program.findings(reserve_bytes)),
+            )
+            .await;
             response.findings.extend(found.unwrap_or_else(|_| {
-                let what = format!("the node could not read its files within {FILES_READ_MAX:?}");
+                let what = format!("the node could not read its files within {FILE_CHECK_TIMEOUT:?}");
                 vec![finding("SLOW_DISK", Certainty::Likely, what, "check the disk and the kernel log")]
             }));
             response.settings = program.settings();
@@ -68,18 +79,18 @@ impl Service {
         }
         #[cfg(feature = "http")]
         if request.with_details {
-            response.metrics = crate::http::metrics_page(&crate::endpoints::Stage::Serving(self.clone())).await;
+            response.metrics = crate::http::metrics_page(&crate::endpoints::NodeStage::Serving(self.clone())).await;
         }
-        // The last step, so that the caller can compare it with its own clock.
+        // Read the clock last, so that the client can compare it with its own as accurately as possible.
         response.clock_ms = clock::wall_ms();
         Ok(response)
     }
 }
 
-fn held_back(HeldBack { what, advice, .. }: HeldBack) -> Finding {
+fn held_back_finding(HeldBack { what, advice, .. }: HeldBack) -> Finding {
     finding("SPACE_HELD_BACK", Certainty::Certain, what, &advice)
 }
 
-fn near_limit(LimitWarning { what, advice, .. }: LimitWarning) -> Finding {
+fn near_limit_finding(LimitWarning { what, advice, .. }: LimitWarning) -> Finding {
     finding("NEAR_LIMIT", Certainty::Certain, what, &advice)
 }

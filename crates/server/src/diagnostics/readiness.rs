@@ -1,7 +1,7 @@
 //! Decides whether the node is ready, for `/readyz`, `grpc.health.v1` and the metrics.
 
 use crate::service::Service;
-use seedlog_raft::{StopReason, Unready};
+use seedlog_raft::{NotReadyReason, StopReason};
 use seedlog_runtime::tls::{expired_certificates, server_certificate_fault};
 
 impl Service {
@@ -15,18 +15,18 @@ impl Service {
             ("NODE_FAILED", matches!(stopped, Some(StopReason::Failed(_)))),
         ];
         let unready = self.monitor().why_not_ready().map(|why| match why {
-            Unready::Removed { .. } => "REMOVED",
-            Unready::NoMajority { .. } => "NO_MAJORITY",
-            Unready::DiskStalled { .. } => "DISK_STALLED",
-            Unready::DiskUnreadable => "DISK_UNREADABLE",
-            Unready::DiskFull => "DISK_FULL",
-            Unready::LeaderUnreachable => "LEADER_UNREACHABLE",
-            Unready::ReplicationStuck { .. } => "REPLICATION_STUCK",
-            Unready::LeaderSilent { .. } | Unready::NoLeader => "NO_LEADER",
-            Unready::Connecting => "CONNECTING",
-            Unready::CatchingUp => "CATCHING_UP",
-            Unready::NotVotingYet => "NOT_VOTING_YET",
-            Unready::AwaitingFounders { .. } => "AWAITING_FOUNDERS",
+            NotReadyReason::Removed { .. } => "REMOVED",
+            NotReadyReason::NoMajority { .. } => "NO_MAJORITY",
+            NotReadyReason::DiskStalled { .. } => "DISK_STALLED",
+            NotReadyReason::DiskUnreadable => "DISK_UNREADABLE",
+            NotReadyReason::DiskFull => "DISK_FULL",
+            NotReadyReason::LeaderUnreachable => "LEADER_UNREACHABLE",
+            NotReadyReason::ReplicationStuck { .. } => "REPLICATION_STUCK",
+            NotReadyReason::LeaderSilent { .. } | NotReadyReason::NoLeader => "NO_LEADER",
+            NotReadyReason::Connecting => "CONNECTING",
+            NotReadyReason::CatchingUp => "CATCHING_UP",
+            NotReadyReason::NotVotingYet => "NOT_VOTING_YET",
+            NotReadyReason::AwaitingFounders { .. } => "AWAITING_FOUNDERS",
         });
         stops.into_iter().filter(|(_, holds)| *holds).map(|(reason, _)| reason).chain(unready).collect()
     }

@@ -15,21 +15,21 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-/// Some reasons, such as an expired certificate, come from the passing of time and have no event.
-const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// Readiness is polled, because some changes, such as the expiry of a certificate, trigger no event.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Without `service`, the node does not serve yet.
+/// Adds the health service. `service` is `None` while the node is starting.
 pub fn add_health(services: Services, service: Option<&Service>, serving: watch::Receiver<bool>) -> Services {
     services.add(HealthServer::new(HealthService { service: service.cloned(), serving }))
 }
 
-/// Reports whether the node is ready, until it stops. The last value is false.
+/// Publishes the node's readiness to `serving` until the node stops, and then publishes `false`.
 pub async fn run(service: Service, serving: watch::Sender<bool>) {
     let checking = async {
         while service.monitor().stop_reason().is_none() {
             let is_ready = service.unready_reasons().is_empty();
             serving.send_if_modified(|was_ready| std::mem::replace(was_ready, is_ready) != is_ready);
-            clock::sleep(CHECK_EVERY).await;
+            clock::sleep(CHECK_INTERVAL).await;
         }
     };
     select! {
@@ -46,12 +46,12 @@ struct HealthService {
 }
 
 impl HealthService {
-    fn serves(&self) -> bool {
+    fn is_serving(&self) -> bool {
         self.service.as_ref().is_some_and(|service| service.unready_reasons().is_empty())
     }
 }
 
-/// The empty name stands for the whole server.
+/// Whether a health check may ask for this service name. The empty name stands for the whole server.
 fn is_known(service: &str) -> bool {
     ["", log_server::SERVICE_NAME, admin_service_server::SERVICE_NAME, group_service_server::SERVICE_NAME]
         .contains(&service)
@@ -77,27 +77,27 @@ impl Health for HealthService {
             let message = format!("there is no service {service:?}; use {name:?}, or \"\" for the whole server");
             return Err(Status::not_found(message));
         }
-        Ok(Response::new(response(status(self.serves()))))
+        Ok(Response::new(response(status(self.is_serving()))))
     }
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
         let known = is_known(&request.get_ref().service);
         let later = changes(self.serving.clone());
-        let now = stream::iter([self.serves()]);
+        let now = stream::iter([self.is_serving()]);
         let statuses = now
             .chain(later)
             .map(move |serving| if known { status(serving) } else { ServingStatus::ServiceUnknown })
             // Sends only changes of the status.
             .scan(None, |last, status| {
-                let news = last.replace(status) != Some(status);
-                std::future::ready(Some(news.then_some(status)))
+                let has_changed = last.replace(status) != Some(status);
+                std::future::ready(Some(has_changed.then_some(status)))
             })
             .filter_map(std::future::ready);
         Ok(Response::new(statuses.map(|status| Ok(response(status))).boxed()))
     }
 }
 
-/// Each new value. Ends after the last one, so that a stopping node does not wait for its watchers.
+/// Yields each new value. Ends when the sender is dropped, so that a stopping node does not wait for its watchers.
 fn changes(serving: watch::Receiver<bool>) -> impl futures_util::Stream<Item = bool> + Send {
     stream::unfold(serving, async |mut serving| {
         serving.changed().await.ok()?;

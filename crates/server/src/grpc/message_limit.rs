@@ -1,7 +1,8 @@
-//! Allows large messages only in the calls of `log.v1.Log` that write. tonic has one limit for a whole service.
+//! Limits the request size of each method of `log.v1.Log`, so that only writes can be large. tonic itself supports only
+//! one limit for a whole service.
 //!
-//! A call keeps the memory that is reserved for a large request until it responds. A read that is padded with unknown
-//! fields and waits for records would keep this memory from the writers.
+//! A large request holds a memory reservation until it is answered. Without these limits, a client could pad a
+//! long-polling read with unknown fields and so starve producers of memory.
 
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_runtime::memory::RESERVED_FROM_BYTES;
@@ -16,9 +17,9 @@ use tonic::server::NamedService;
 const SEARCH_BYTES_MAX: usize = 512 << 10;
 
 #[derive(Clone)]
-pub(crate) struct OnlyWritesLarge<T>(pub LogServer<T>);
+pub(crate) struct PerMethodSizeLimit<T>(pub LogServer<T>);
 
-impl<T: Log> Service<Request<Body>> for OnlyWritesLarge<T> {
+impl<T: Log> Service<Request<Body>> for PerMethodSizeLimit<T> {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = <LogServer<T> as Service<Request<Body>>>::Future;
@@ -36,6 +37,6 @@ impl<T: Log> Service<Request<Body>> for OnlyWritesLarge<T> {
     }
 }
 
-impl<T> NamedService for OnlyWritesLarge<T> {
+impl<T> NamedService for PerMethodSizeLimit<T> {
     const NAME: &'static str = LogServer::<T>::NAME;
 }

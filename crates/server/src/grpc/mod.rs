@@ -1,4 +1,5 @@
-//! The gRPC services of `log.v1`. Each call ends at a method of [`Service`].
+//! The gRPC transport of `log.v1`. It implements tonic's generated service traits by identifying the caller, starting a
+//! [`Call`] for the metrics, and delegating to a handler on [`Service`], most of which are in `native/`.
 
 #[cfg(not(madsim))]
 pub(crate) mod health;
@@ -12,7 +13,7 @@ use crate::call::{self, Call, Method};
 use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
 use crate::native::backup::backup;
 use crate::native::consume_stream::consume_stream;
-use crate::native::produce_stream::pump;
+use crate::native::produce_stream::run_produce_stream;
 use crate::native::scrub::scrub;
 use crate::read::Reader;
 use crate::service::Service;
@@ -34,18 +35,18 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
 /// How many responses of a produce stream may wait for the transport.
-const RESPONSES_AHEAD: usize = 16;
+const QUEUED_RESPONSES_MAX: usize = 16;
 
 /// Adds the services of `log.v1` to what a listener serves.
-pub fn add_log(services: Services, service: Service) -> Services {
-    let grpc = Grpc { service: service.clone() };
+pub fn add_api_services(services: Services, service: Service) -> Services {
+    let grpc = GrpcHandler { service: service.clone() };
     let log = LogServer::new(grpc.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     #[cfg(not(madsim))]
-    let log = crate::grpc::message_limit::OnlyWritesLarge(log);
+    let log = crate::grpc::message_limit::PerMethodSizeLimit(log);
     let undecodable = move |path: &str| {
-        if let Some(method) = Method::at(path) {
+        if let Some(method) = Method::from_path(path) {
             service.begin_call(method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
         }
     };
@@ -57,14 +58,14 @@ pub fn add_log(services: Services, service: Service) -> Services {
 }
 
 #[derive(Clone)]
-struct Grpc {
+struct GrpcHandler {
     service: Service,
 }
 
-impl Grpc {
+impl GrpcHandler {
     fn called_by<M>(&self, request: &Request<M>) -> Service {
         let cluster = request.metadata().get(seedlog_api::CLUSTER).and_then(|id| id.to_str().ok());
-        self.service.called_by(request.extensions().get()).expecting(cluster)
+        self.service.called_by(request.extensions().get()).expecting_cluster(cluster)
     }
 
     fn begin<M>(&self, method: Method, request: &Request<M>) -> (Service, Call) {
@@ -73,7 +74,7 @@ impl Grpc {
         (service.in_call(&call), call)
     }
 
-    /// Handles a call that has one request and one response. `waits`: the request asks the node to wait.
+    /// Handles a call with one request and one response. `waits` says whether it is a long poll.
     async fn unary<Q: Message + Default, A>(
         &self,
         method: Method,
@@ -83,9 +84,9 @@ impl Grpc {
     ) -> (Service, Result<A, ApiError>) {
         let (service, mut call) = self.begin(method, &request);
         if waits {
-            call.waits();
+            call.mark_as_waiting();
         }
-        let response = match received(request) {
+        let response = match decode_request(request) {
             Ok(request) => run(&service, request).instrument(call.log_span()).await,
             Err(malformed) => Err(malformed),
         };
@@ -93,15 +94,15 @@ impl Grpc {
         (service, response)
     }
 
-    /// As [`Grpc::unary`], with a hint for clients that look for the leader.
-    async fn hinted<Q: Message + Default, A: Message + Default>(
+    /// As [`GrpcHandler::unary`], with a hint for clients that look for the leader.
+    async fn unary_with_hint<Q: Message + Default, A: Message + Default>(
         &self,
         method: Method,
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
     ) -> Reply<A> {
         let (service, response) = self.unary(method, false, request, run).await;
-        leader_hint::hinted(&service, response)
+        leader_hint::reply_with_hint(&service, response)
     }
 
     /// Handles a call that has one request and a stream of responses.
@@ -117,7 +118,7 @@ impl Grpc {
         S: Stream<Item = Result<A, ApiError>> + Send + 'static,
     {
         let (service, call) = self.begin(method, &request);
-        let responses = match received(request) {
+        let responses = match decode_request(request) {
             Ok(request) => run(service, request).await,
             Err(malformed) => Err(malformed),
         };
@@ -137,12 +138,12 @@ type Reply<M> = Result<Response<M>, Status>;
 type ResponseStream<M> = BoxStream<'static, Result<M, Status>>;
 
 #[tonic::async_trait]
-impl Log for Grpc {
+impl Log for GrpcHandler {
     type ConsumeStreamStream = ResponseStream<ConsumeResponse>;
     type ProduceStreamStream = ResponseStream<ProduceResponse>;
 
     async fn produce(&self, request: Request<ProduceRequest>) -> Reply<ProduceResponse> {
-        self.hinted(Method::Produce, request, Service::produce).await
+        self.unary_with_hint(Method::Produce, request, Service::produce).await
     }
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Reply<ConsumeResponse> {
@@ -171,23 +172,23 @@ impl Log for Grpc {
         request: Request<Streaming<ProduceRequest>>,
     ) -> Reply<ResponseStream<ProduceResponse>> {
         let service = self.called_by(&request);
-        let requests = wire_stream(request.into_inner()).map_err(blame);
-        let (sender, responses) = mpsc::channel(RESPONSES_AHEAD);
-        seedlog_runtime::spawn(pump(service.clone(), requests, sender));
+        let requests = wire_stream(request.into_inner()).map_err(malformed_if_undecodable);
+        let (sender, responses) = mpsc::channel(QUEUED_RESPONSES_MAX);
+        seedlog_runtime::spawn(run_produce_stream(service.clone(), requests, sender));
         let responses = Response::new(wire_stream(ReceiverStream::new(responses)).boxed());
         Ok(leader_hint::with_hint(&service, responses))
     }
 
     async fn register_producer(&self, request: Request<RegisterProducerRequest>) -> Reply<RegisterProducerResponse> {
-        self.hinted(Method::RegisterProducer, request, Service::register_producer).await
+        self.unary_with_hint(Method::RegisterProducer, request, Service::register_producer).await
     }
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Reply<GetServersResponse> {
         let (service, response) =
             self.unary(Method::GetServers, false, request, async |service, _| service.get_servers().await).await;
         let Err(ApiError::PermissionDenied { what }) = response else { return Ok(Response::new(wire(response?)?)) };
-        // After an error, the book's resolver has no address, and its client waits forever. With this response, the
-        // client makes its call and gets the refusal.
+        // The client of *Distributed Services with Go* waits forever if its resolver gets an error here. Give it this
+        // node's address instead, so that it makes its actual call and sees the refusal there.
         let mut response = Response::new(wire(service.only_this_server())?);
         response.metadata_mut().insert_bin(seedlog_api::REFUSAL, MetadataValue::from_bytes(what.as_bytes()));
         Ok(response)
@@ -195,91 +196,91 @@ impl Log for Grpc {
 }
 
 #[tonic::async_trait]
-impl Admin for Grpc {
+impl Admin for GrpcHandler {
     type ScrubStream = ResponseStream<ScrubResponse>;
     type BackupStream = ResponseStream<BackupResponse>;
 
     async fn trim(&self, request: Request<TrimRequest>) -> Reply<TrimResponse> {
-        self.hinted(Method::Trim, request, Service::trim).await
+        self.unary_with_hint(Method::Trim, request, Service::trim).await
     }
 
     async fn continue_at(&self, request: Request<ContinueAtRequest>) -> Reply<ContinueAtResponse> {
-        self.hinted(Method::ContinueAt, request, Service::continue_at).await
+        self.unary_with_hint(Method::ContinueAt, request, Service::continue_at).await
     }
 
     async fn create_topic(&self, request: Request<CreateTopicRequest>) -> Reply<CreateTopicResponse> {
-        self.hinted(Method::CreateTopic, request, Service::create_topic).await
+        self.unary_with_hint(Method::CreateTopic, request, Service::create_topic).await
     }
 
     async fn list_topics(&self, request: Request<ListTopicsRequest>) -> Reply<ListTopicsResponse> {
-        self.hinted(Method::ListTopics, request, Service::list_topics).await
+        self.unary_with_hint(Method::ListTopics, request, Service::list_topics).await
     }
 
     async fn describe_topic(&self, request: Request<DescribeTopicRequest>) -> Reply<DescribeTopicResponse> {
-        self.hinted(Method::DescribeTopic, request, Service::describe_topic).await
+        self.unary_with_hint(Method::DescribeTopic, request, Service::describe_topic).await
     }
 
     async fn set_topic(&self, request: Request<SetTopicRequest>) -> Reply<SetTopicResponse> {
-        self.hinted(Method::SetTopic, request, Service::set_topic).await
+        self.unary_with_hint(Method::SetTopic, request, Service::set_topic).await
     }
 
     async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Reply<DeleteTopicResponse> {
-        self.hinted(Method::DeleteTopic, request, Service::delete_topic).await
+        self.unary_with_hint(Method::DeleteTopic, request, Service::delete_topic).await
     }
 
     async fn list_transactions(&self, request: Request<ListTransactionsRequest>) -> Reply<ListTransactionsResponse> {
-        self.hinted(Method::ListTransactions, request, Service::list_transactions).await
+        self.unary_with_hint(Method::ListTransactions, request, Service::list_transactions).await
     }
 
     async fn abort_transaction(&self, request: Request<AbortTransactionRequest>) -> Reply<AbortTransactionResponse> {
-        self.hinted(Method::AbortTransaction, request, Service::abort_transaction).await
+        self.unary_with_hint(Method::AbortTransaction, request, Service::abort_transaction).await
     }
 
     async fn set_user(&self, request: Request<SetUserRequest>) -> Reply<SetUserResponse> {
-        self.hinted(Method::SetUser, request, Service::set_user).await
+        self.unary_with_hint(Method::SetUser, request, Service::set_user).await
     }
 
     async fn list_users(&self, request: Request<ListUsersRequest>) -> Reply<ListUsersResponse> {
-        self.hinted(Method::ListUsers, request, Service::list_users).await
+        self.unary_with_hint(Method::ListUsers, request, Service::list_users).await
     }
 
     async fn delete_user(&self, request: Request<DeleteUserRequest>) -> Reply<DeleteUserResponse> {
-        self.hinted(Method::DeleteUser, request, Service::delete_user).await
+        self.unary_with_hint(Method::DeleteUser, request, Service::delete_user).await
     }
 
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
-        self.hinted(Method::CreateAcls, request, Service::create_acls).await
+        self.unary_with_hint(Method::CreateAcls, request, Service::create_acls).await
     }
 
     async fn list_acls(&self, request: Request<ListAclsRequest>) -> Reply<ListAclsResponse> {
-        self.hinted(Method::ListAcls, request, Service::list_acls).await
+        self.unary_with_hint(Method::ListAcls, request, Service::list_acls).await
     }
 
     async fn delete_acls(&self, request: Request<DeleteAclsRequest>) -> Reply<DeleteAclsResponse> {
-        self.hinted(Method::DeleteAcls, request, Service::delete_acls).await
+        self.unary_with_hint(Method::DeleteAcls, request, Service::delete_acls).await
     }
 
     async fn check_access(&self, request: Request<CheckAccessRequest>) -> Reply<CheckAccessResponse> {
-        self.hinted(Method::CheckAccess, request, Service::check_access).await
+        self.unary_with_hint(Method::CheckAccess, request, Service::check_access).await
     }
 
     async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
-        self.hinted(Method::RemoveServer, request, Service::remove_server).await
+        self.unary_with_hint(Method::RemoveServer, request, Service::remove_server).await
     }
 
     async fn replace_server(&self, request: Request<ReplaceServerRequest>) -> Reply<ReplaceServerResponse> {
-        self.hinted(Method::ReplaceServer, request, Service::replace_server).await
+        self.unary_with_hint(Method::ReplaceServer, request, Service::replace_server).await
     }
 
     async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> Reply<TransferLeaderResponse> {
-        self.hinted(Method::TransferLeader, request, Service::transfer_leader).await
+        self.unary_with_hint(Method::TransferLeader, request, Service::transfer_leader).await
     }
 
     async fn raise_feature_level(
         &self,
         request: Request<RaiseFeatureLevelRequest>,
     ) -> Reply<RaiseFeatureLevelResponse> {
-        self.hinted(Method::RaiseFeatureLevel, request, Service::raise_feature_level).await
+        self.unary_with_hint(Method::RaiseFeatureLevel, request, Service::raise_feature_level).await
     }
 
     async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
@@ -303,40 +304,44 @@ impl Admin for Grpc {
 }
 
 #[tonic::async_trait]
-impl GroupService for Grpc {
+impl GroupService for GrpcHandler {
     async fn get_offsets(&self, request: Request<GetOffsetsRequest>) -> Reply<GetOffsetsResponse> {
-        self.hinted(Method::GetOffsets, request, Service::get_offsets).await
+        self.unary_with_hint(Method::GetOffsets, request, Service::get_offsets).await
     }
 
     async fn commit_offsets(&self, request: Request<CommitOffsetsRequest>) -> Reply<CommitOffsetsResponse> {
-        self.hinted(Method::CommitOffsets, request, Service::commit_offsets).await
+        self.unary_with_hint(Method::CommitOffsets, request, Service::commit_offsets).await
     }
 
     async fn list_groups(&self, request: Request<ListGroupsRequest>) -> Reply<ListGroupsResponse> {
-        self.hinted(Method::ListGroups, request, Service::list_groups).await
+        self.unary_with_hint(Method::ListGroups, request, Service::list_groups).await
     }
 
     async fn describe_group(&self, request: Request<DescribeGroupRequest>) -> Reply<DescribeGroupResponse> {
-        self.hinted(Method::DescribeGroup, request, Service::describe_group).await
+        self.unary_with_hint(Method::DescribeGroup, request, Service::describe_group).await
     }
 
     async fn delete_group(&self, request: Request<DeleteGroupRequest>) -> Reply<DeleteGroupResponse> {
-        self.hinted(Method::DeleteGroup, request, Service::delete_group).await
+        self.unary_with_hint(Method::DeleteGroup, request, Service::delete_group).await
     }
 }
 
-/// Decodes the request.
-fn received<M: Message + Default>(request: Request<M>) -> Result<M, ApiError> {
+/// Extracts the message of a request. `wire` stands in for the encoding step in the simulation.
+fn decode_request<M: Message + Default>(request: Request<M>) -> Result<M, ApiError> {
     wire(request.into_inner()).map_err(|status| ApiError::Malformed { what: status.message().to_owned() })
 }
 
-/// A request that does not decode is the client's error.
-fn blame(status: Status) -> Status {
+/// Reports an undecodable request as the client's error, and leaves any other status unchanged.
+fn malformed_if_undecodable(status: Status) -> Status {
     if is_undecodable(&status) { ApiError::Malformed { what: status.message().to_owned() }.into() } else { status }
 }
 
 /// Adds the standard services of a gRPC server: health and reflection. The simulation has neither.
-pub(crate) fn add_standard(services: Services, service: Option<&Service>, healthy: watch::Receiver<bool>) -> Services {
+pub(crate) fn add_standard_services(
+    services: Services,
+    service: Option<&Service>,
+    healthy: watch::Receiver<bool>,
+) -> Services {
     #[cfg(not(madsim))]
     let services = reflection::add_reflection(health::add_health(services, service, healthy.clone()));
     drop((service, healthy));
@@ -344,7 +349,7 @@ pub(crate) fn add_standard(services: Services, service: Option<&Service>, health
 }
 
 /// Reports the node's health to those who watch it, until the node stops.
-pub(crate) fn spawn_health(service: Service, healthy: watch::Sender<bool>) {
+pub(crate) fn spawn_health_reporter(service: Service, healthy: watch::Sender<bool>) {
     #[cfg(not(madsim))]
     drop(seedlog_runtime::spawn(health::run(service, healthy)));
     #[cfg(madsim)]

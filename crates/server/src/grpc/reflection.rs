@@ -11,6 +11,6 @@ pub fn add_reflection(services: Services) -> Services {
             .register_encoded_file_descriptor_set(seedlog_api::FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let sound = "the descriptors were compiled with us";
-    services.add(builder().build_v1().expect(sound)).add(builder().build_v1alpha().expect(sound))
+    let why_valid = "the descriptors were compiled with us";
+    services.add(builder().build_v1().expect(why_valid)).add(builder().build_v1alpha().expect(why_valid))
 }

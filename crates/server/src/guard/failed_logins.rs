@@ -1,4 +1,5 @@
-//! Counts, logs and delays failed logins. Anyone can cause them, so the log gets a limited number each second.
+//! Counts and logs failed logins, and delays their responses. Anyone can cause such failures, so the logging is
+//! rate-limited.
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
@@ -6,27 +7,29 @@ use std::fmt::Display;
 use std::time::Duration;
 
 const LINES_PER_SECOND_MAX: u32 = 20;
+/// The bounds on the time from the start of a failed login to its response.
 const DELAY_MIN: Duration = Duration::from_millis(500);
 const DELAY_MAX: Duration = Duration::from_secs(5);
-/// The time between two responses. A Kafka client needs a new TLS handshake for each attempt, so hundreds of clients
-/// that retry at once would otherwise keep the node busy.
+/// The target spacing between responses to failed logins, across all clients. Each attempt of a Kafka client costs a
+/// TLS handshake, so hundreds of clients that retry immediately would otherwise keep the node busy.
 const RESPONSE_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
-pub struct FailedLogins(Mutex<Counts>);
+pub struct FailedLogins(Mutex<FailureHistory>);
 
 #[derive(Default)]
-struct Counts {
+struct FailureHistory {
     total: u64,
-    second_began: Option<Instant>,
-    lines_in_second: u32,
-    /// The failures since the last line.
+    /// The start of the current one-second window of the rate limit.
+    window_start: Option<Instant>,
+    lines_in_window: u32,
+    /// The number of failures since the last one that was logged.
     not_logged: u64,
     last_response: Option<Instant>,
 }
 
 /// Who tries to log in, and how.
-pub struct Attempt {
+pub struct LoginAttempt {
     /// Empty if the client's message was malformed.
     pub user: String,
     pub mechanism: &'static str,
@@ -34,8 +37,9 @@ pub struct Attempt {
 }
 
 impl FailedLogins {
-    pub fn note(&self, attempt: &Attempt, reason: impl Display) {
-        let Some(not_logged) = self.0.lock().add() else { return };
+    /// Counts a failure, and writes it to the audit log unless the rate limit is reached.
+    pub fn record(&self, attempt: &LoginAttempt, reason: impl Display) {
+        let Some(not_logged) = self.0.lock().count_failure() else { return };
         tracing::warn!(
             target: "audit",
             user = format!("{:.255}", attempt.user),
@@ -47,12 +51,12 @@ impl FailedLogins {
         );
     }
 
-    /// When the client of a login that `began` at this time may learn of its failure.
-    pub fn response_time(&self, began: Instant) -> Instant {
-        let mut counts = self.0.lock();
-        let in_turn = counts.last_response.map_or(began, |last| last + RESPONSE_INTERVAL);
-        let time = in_turn.clamp(began + DELAY_MIN, began + DELAY_MAX);
-        counts.last_response = counts.last_response.max(Some(time));
+    /// Returns the time at which to respond to a failed login that started at `began`.
+    pub fn schedule_response(&self, began: Instant) -> Instant {
+        let mut history = self.0.lock();
+        let next_slot = history.last_response.map_or(began, |last| last + RESPONSE_INTERVAL);
+        let time = next_slot.clamp(began + DELAY_MIN, began + DELAY_MAX);
+        history.last_response = history.last_response.max(Some(time));
         time
     }
 
@@ -62,19 +66,20 @@ impl FailedLogins {
     }
 }
 
-impl Counts {
-    /// If this failure gets a line, returns how many before it got none.
-    fn add(&mut self) -> Option<u64> {
+impl FailureHistory {
+    /// Counts a failure. Returns `None` if it must not be logged, and otherwise the number of failures that were
+    /// suppressed since the last log line.
+    fn count_failure(&mut self) -> Option<u64> {
         self.total += 1;
-        if self.second_began.is_none_or(|began| began.elapsed() >= Duration::from_secs(1)) {
-            self.second_began = Some(clock::now());
-            self.lines_in_second = 0;
+        if self.window_start.is_none_or(|began| began.elapsed() >= Duration::from_secs(1)) {
+            self.window_start = Some(clock::now());
+            self.lines_in_window = 0;
         }
-        if self.lines_in_second == LINES_PER_SECOND_MAX {
+        if self.lines_in_window == LINES_PER_SECOND_MAX {
             self.not_logged += 1;
             return None;
         }
-        self.lines_in_second += 1;
+        self.lines_in_window += 1;
         Some(std::mem::take(&mut self.not_logged))
     }
 }
@@ -87,8 +92,8 @@ mod tests {
     async fn the_delay_grows_during_a_flood_and_returns_to_its_minimum() {
         let failed = FailedLogins::default();
         let now = clock::now();
-        let delays_ms: Vec<_> = (0..1000).map(|_| (failed.response_time(now) - now).as_millis()).collect();
+        let delays_ms: Vec<_> = (0..1000).map(|_| (failed.schedule_response(now) - now).as_millis()).collect();
         assert_eq!([delays_ms[0], delays_ms[100], delays_ms[999]], [500, 2500, 5000]);
-        assert_eq!(failed.response_time(now + DELAY_MAX), now + DELAY_MAX + DELAY_MIN);
+        assert_eq!(failed.schedule_response(now + DELAY_MAX), now + DELAY_MAX + DELAY_MIN);
     }
 }

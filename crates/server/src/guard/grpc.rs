@@ -1,12 +1,12 @@
 //! The checks of a gRPC call that run before its request is read.
 
-use super::{address_of, state_unknown};
+use super::{address_of, stale_state_error};
 use crate::call::Method;
 use crate::service::Service;
 use futures_util::FutureExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::{ANY_TOPIC, Acl, Action, CLUSTER, Identity, Permission};
-use seedlog_runtime::memory::Rank;
+use seedlog_runtime::memory::CallerRank;
 use seedlog_runtime::rpc::{Authenticator, Caller, Guard};
 use std::sync::Arc;
 use tonic::Status;
@@ -21,50 +21,54 @@ pub fn authenticator(service: Service) -> Option<Authenticator> {
     }))
 }
 
-/// Decides before the request of a gRPC call is read. Only nodes may call the services of nodes, and a caller without
-/// any permission cannot make the node read records. `service` is `None` while the node starts.
+/// Returns the check that the listener runs before it reads a gRPC request. Only nodes may call the peer service, and a
+/// caller without any permission is refused before its request takes memory. It returns the [`CallerRank`] of the
+/// connection for memory accounting. `service` is `None` while the node starts.
 pub fn guard(acl: Option<Acl>, service: Option<Service>) -> Guard {
     Arc::new(move |path, caller| match path.split('/').nth(1).unwrap_or_default() {
         seedlog_raft::PEER_SERVICE => admit_peer(acl.as_ref(), caller),
-        "grpc.health.v1.Health" => Ok(Rank::Unauthenticated),
+        "grpc.health.v1.Health" => Ok(CallerRank::Unauthenticated),
         name => match &service {
-            Some(service) => admit_client(service, path, caller).map_err(|it| refused(service, path, caller, it)),
+            Some(service) => {
+                admit_client(service, path, caller).map_err(|it| record_refusal(service, path, caller, it))
+            }
             // The listener refuses the call, and says why the node does not serve yet.
-            None if name.starts_with("log.v1.") => Ok(Rank::Unauthenticated),
-            None if acl.is_some() && caller.identity.is_none() => Err(state_unknown().into()),
-            None => Ok(Rank::Unauthenticated),
+            None if name.starts_with("log.v1.") => Ok(CallerRank::Unauthenticated),
+            None if acl.is_some() && caller.identity.is_none() => Err(stale_state_error().into()),
+            None => Ok(CallerRank::Unauthenticated),
         },
     })
 }
 
-/// The CA of the nodes must have signed the certificate, and the files must allow it the action `peer`.
-fn admit_peer(acl: Option<&Acl>, caller: &Caller) -> Result<Rank, Status> {
-    let Some(acl) = acl else { return Ok(Rank::Node) };
+/// Admits another node. Its certificate must be signed by the nodes' CA, and the policy file must allow it the action
+/// `peer`.
+fn admit_peer(acl: Option<&Acl>, caller: &Caller) -> Result<CallerRank, Status> {
+    let Some(acl) = acl else { return Ok(CallerRank::Node) };
     let node = caller.identity.as_ref().filter(|identity| identity.is_node);
     let node = node.ok_or_else(|| Status::unauthenticated("the certificate is not a node certificate"))?;
     let who = Identity::new(&node.subject);
     if acl.allows(&who, Action::Peer, CLUSTER) {
-        return Ok(Rank::Node);
+        return Ok(CallerRank::Node);
     }
     Err(Status::permission_denied(acl.refuse(&who, Permission::PEER, CLUSTER, address_of(caller)).to_string()))
 }
 
-/// Returns the rank that a call of the method at `path` gives its connection.
-fn admit_client(service: &Service, path: &str, caller: &Caller) -> Result<Rank, ApiError> {
+/// Admits a client's call of the gRPC method at `path`, and returns the rank for its connection.
+fn admit_client(service: &Service, path: &str, caller: &Caller) -> Result<CallerRank, ApiError> {
     if service.acl().is_some() && caller.identity.is_none() {
-        return Err(service.node().unauthenticated());
+        return Err(service.guarded_broker().unauthenticated());
     }
     // Reflection needs no permission, and `GetServers` has its own response for a caller without one.
     if !path.starts_with("/log.v1.") || path == "/log.v1.Log/GetServers" {
-        return Ok(Rank::Unauthenticated);
+        return Ok(CallerRank::Unauthenticated);
     }
-    service.node().admit(caller, None, Permission::ANY, ANY_TOPIC)?;
-    Ok(Rank::Client)
+    service.guarded_broker().admit(caller, None, Permission::ANY, ANY_TOPIC)?;
+    Ok(CallerRank::Client)
 }
 
-/// Counts and logs a call that no handler sees.
-fn refused(service: &Service, path: &str, caller: &Caller, error: ApiError) -> Status {
-    if let Some(method) = Method::at(path) {
+/// Counts and logs a call that was refused before it reached a handler.
+fn record_refusal(service: &Service, path: &str, caller: &Caller, error: ApiError) -> Status {
+    if let Some(method) = Method::from_path(path) {
         service.called_by(Some(caller)).begin_call(method, |_| None).end(Some(&error));
     }
     error.into()

@@ -1,8 +1,9 @@
-//! Checks callers against the access control list: before their request is read, and before they get the node.
+//! Authenticates callers and checks their permissions. Handlers can reach the broker only through [`GuardedBroker`].
+//! `grpc.rs` has the checks that run before a gRPC request is read, and the other files implement password logins.
 //!
-//! Users and ACL bindings are replicated, so a node that has lost touch with its cluster may not know of a revocation,
-//! or of a new permission. Such a node decides only what its files decide for a certificate. All other callers get an
-//! error after which they ask another node.
+//! Users and ACL bindings are replicated, so a node that has lost contact with its cluster may have missed a revocation
+//! or a new permission. Such a node decides a call only if the caller uses a certificate and the local policy file
+//! settles the matter. All other callers get a retriable error, so that they try another node.
 
 mod confirmations;
 mod failed_logins;
@@ -12,33 +13,33 @@ mod password_checks;
 mod password_login;
 
 pub use grpc::{authenticator, guard};
-pub use login::{Passwords, ScramLogin};
+pub use login::{PasswordSettings, ScramLogin};
 
 use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Identity, Permission};
 use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::Monitor;
 use seedlog_runtime::clock::Instant;
-use seedlog_runtime::memory::Rank;
+use seedlog_runtime::memory::CallerRank;
 use seedlog_runtime::rpc::{self, Caller};
 use seedlog_state::access::Access;
 use std::future::pending;
 
-/// A node of which other modules see only the status, unless their caller has a permission.
+/// Wraps the [`Broker`], so that other modules can reach only its status without a permission check.
 pub struct GuardedBroker {
     broker: Broker,
     pub acl: Option<Acl>,
-    pub passwords: Passwords,
-    logins: login::Logins,
+    pub passwords: PasswordSettings,
+    logins: login::LoginState,
 }
 
-/// The handle of the node for one request: see [`Broker::for_request`]. Only [`GuardedBroker::admit`] opens it.
+/// The broker handle for one request (see [`Broker::for_request`]). Only [`GuardedBroker::admit`] can unwrap it.
 #[derive(Clone)]
 pub struct RequestBroker(Broker);
 
 impl GuardedBroker {
     pub fn new(broker: Broker, acl: Option<Acl>) -> GuardedBroker {
-        GuardedBroker { broker, acl, passwords: Passwords::default(), logins: login::Logins::default() }
+        GuardedBroker { broker, acl, passwords: PasswordSettings::default(), logins: login::LoginState::default() }
     }
 
     /// Health checks and metrics need no permission.
@@ -54,7 +55,7 @@ impl GuardedBroker {
         RequestBroker(self.broker.for_request(received_at))
     }
 
-    /// The node, if the caller has the `permission` for `object`. Handlers come here through `open.rs`.
+    /// Returns the broker if the caller has `permission` for `object`. Handlers call this through `open.rs`.
     pub fn admit<'a>(
         &'a self,
         caller: &Caller,
@@ -63,28 +64,37 @@ impl GuardedBroker {
         object: &str,
     ) -> Result<&'a Broker, ApiError> {
         if let Some(acl) = &self.acl {
-            let verdict = self.judge(acl, caller, permission, object)?;
+            let verdict = self.evaluate_access(acl, caller, permission, object)?;
             if verdict.needs_current_state && !self.broker.access().is_current() {
-                return Err(state_unknown());
+                return Err(stale_state_error());
             }
             if !verdict.is_allowed {
                 let refused = acl.refuse(&verdict.who, permission, object, address_of(caller));
                 return Err(ApiError::PermissionDenied { what: refused.to_string() });
             }
         }
-        caller.account.promote(Rank::Client);
+        caller.account.promote(CallerRank::Client);
         Ok(request.map_or(&self.broker, |RequestBroker(broker)| broker))
     }
 
-    /// Whether the applied state gives the caller this permission. It selects what an admitted call shows.
+    /// Whether the caller has the permission according to the local state. A denial is not logged, because this is used
+    /// to filter the results of a call that was already admitted.
     pub fn allows(&self, caller: &Caller, permission: Permission, object: &str) -> bool {
         let Some(acl) = &self.acl else { return true };
-        self.judge(acl, caller, permission, object).is_ok_and(|verdict| verdict.is_allowed)
+        self.evaluate_access(acl, caller, permission, object).is_ok_and(|verdict| verdict.is_allowed)
     }
 
+    /// Evaluates the policy file and the locally applied bindings for the caller.
+    ///
     /// # Errors
     /// If the caller is not a client, or its login was revoked.
-    fn judge(&self, acl: &Acl, caller: &Caller, permission: Permission, object: &str) -> Result<Verdict, ApiError> {
+    fn evaluate_access(
+        &self,
+        acl: &Acl,
+        caller: &Caller,
+        permission: Permission,
+        object: &str,
+    ) -> Result<AccessVerdict, ApiError> {
         let client = caller.identity.as_deref().ok_or_else(|| self.unauthenticated())?;
         if !client.is_client {
             return Err(ApiError::Unauthenticated);
@@ -97,7 +107,7 @@ impl GuardedBroker {
         let who = Identity::new(&client.subject);
         let decision = acl.decide(&who, permission, object, &access);
         let needs_current_state = client.credential.is_some() || decision.depends_on_bindings();
-        Ok(Verdict { who, is_allowed: decision.is_allowed(), needs_current_state })
+        Ok(AccessVerdict { who, is_allowed: decision.is_allowed(), needs_current_state })
     }
 
     /// The error for a caller without an identity.
@@ -116,26 +126,27 @@ impl GuardedBroker {
     }
 }
 
-struct Verdict {
+struct AccessVerdict {
     who: Identity,
     is_allowed: bool,
     /// Whether a change of the users or bindings could change the verdict.
     needs_current_state: bool,
 }
 
+/// Whether the client logged in with a credential that has since been replaced or deleted.
 fn is_revoked(client: &rpc::Identity, access: &Access) -> bool {
     let Some(serial) = client.credential else { return false };
     let credentials = Identity::new(&client.subject).user_name().and_then(|name| access.user(name));
     credentials.is_none_or(|credentials| !credentials.has_serial(serial))
 }
 
-fn state_unknown() -> ApiError {
+fn stale_state_error() -> ApiError {
     let what = "it is out of touch with the cluster, so it cannot check users and ACLs; until then it serves only \
                 certificates that its policy file allows";
     ApiError::NotReady { what: what.to_owned() }
 }
 
-/// For the audit log.
+/// Formats the caller's address for the audit log.
 pub fn address_of(caller: &Caller) -> String {
     caller.address.map_or_else(|| "unknown".to_owned(), |address| address.to_string())
 }

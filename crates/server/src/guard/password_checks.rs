@@ -11,7 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// How long a login waits for its turn.
+/// How long a login may wait for the checks ahead of it.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 /// After a wrong password, the node pauses for a multiple of the time that the check took. So wrong passwords get about
 /// a tenth of one core.
@@ -19,21 +19,24 @@ const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 pub struct PasswordChecks {
+    /// The random key of the password fingerprints.
     key: [u8; 32],
-    /// By user.
-    remembered: RwLock<BTreeMap<String, Verified>>,
-    /// Only the first login of each lane waits for the turn. So a flood from one host hardly delays other hosts.
-    lanes: [Mutex<()>; 256],
-    turn: Mutex<()>,
+    /// The last verified password of each user, by user name.
+    remembered: RwLock<BTreeMap<String, VerifiedPassword>>,
+    /// Logins first queue here, by a hash of their IP address. Only the head of each queue waits for `derivation_lock`,
+    /// so a flood from one host hardly delays other hosts.
+    host_queues: [Mutex<()>; 256],
+    /// Held during a key derivation, and during the pause after a wrong password.
+    derivation_lock: Mutex<()>,
 }
 
 #[derive(PartialEq, Eq)]
-struct Verified {
+struct VerifiedPassword {
     serial: u64,
     fingerprint: Vec<u8>,
 }
 
-fn lane_of(address: SocketAddr) -> u8 {
+fn queue_index(address: SocketAddr) -> u8 {
     let octets = match address.ip() {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
         IpAddr::V6(ip) => ip.octets(),
@@ -46,8 +49,8 @@ impl Default for PasswordChecks {
         PasswordChecks {
             key: rng("password key").random(),
             remembered: RwLock::default(),
-            lanes: std::array::from_fn(|_| Mutex::default()),
-            turn: Mutex::default(),
+            host_queues: std::array::from_fn(|_| Mutex::default()),
+            derivation_lock: Mutex::default(),
         }
     }
 }
@@ -55,7 +58,7 @@ impl Default for PasswordChecks {
 impl PasswordChecks {
     /// Whether this password has matched this very credential before.
     pub fn is_remembered(&self, password: &Password, stored: &StoredCredential) -> bool {
-        let wanted = self.verified(password, stored);
+        let wanted = self.cache_entry(password, stored);
         self.remembered.read().get(&password.user) == Some(&wanted)
     }
 
@@ -71,10 +74,10 @@ impl PasswordChecks {
     ) -> Result<bool, ApiError> {
         let busy = |_| ApiError::NotReady { what: "too many logins wait for the check of their password".to_owned() };
         let queued = async {
-            let _lane = self.lanes[usize::from(from.map_or(0, lane_of))].lock().await;
-            self.turn.lock().await
+            let _queue_head = self.host_queues[usize::from(from.map_or(0, queue_index))].lock().await;
+            self.derivation_lock.lock().await
         };
-        let _turn = clock::timeout(WAIT_MAX, queued).await.map_err(busy)?;
+        let _derivation_guard = clock::timeout(WAIT_MAX, queued).await.map_err(busy)?;
         if self.is_remembered(password, stored) {
             return Ok(true);
         }
@@ -96,14 +99,14 @@ impl PasswordChecks {
 
     fn remember(&self, password: &Password, stored: &StoredCredential) {
         let mut remembered = self.remembered.write();
-        // At least half of these users were deleted.
+        // Bounds the cache. At this size, at least half of its entries belong to deleted users.
         if remembered.len() >= 2 * USERS_MAX {
             remembered.clear();
         }
-        remembered.insert(password.user.clone(), self.verified(password, stored));
+        remembered.insert(password.user.clone(), self.cache_entry(password, stored));
     }
 
-    fn verified(&self, password: &Password, stored: &StoredCredential) -> Verified {
-        Verified { serial: stored.serial, fingerprint: password.fingerprint(&self.key) }
+    fn cache_entry(&self, password: &Password, stored: &StoredCredential) -> VerifiedPassword {
+        VerifiedPassword { serial: stored.serial, fingerprint: password.fingerprint(&self.key) }
     }
 }

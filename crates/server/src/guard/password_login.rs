@@ -1,4 +1,5 @@
-//! Starts the logins that send the password itself: Basic and PLAIN. A connection has one in progress at a time.
+//! The entry points for Basic and PLAIN logins, in which the client sends the password itself. Each connection can have
+//! only one such login in progress.
 
 use super::login::as_user;
 use crate::service::Service;
@@ -8,7 +9,8 @@ use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::spawn;
 
 impl Service {
-    /// An `authorization` header with another scheme, as a proxy may add it, leaves the caller unchanged.
+    /// Logs in with an `authorization` header. A header with a scheme other than Basic, which a proxy may have added,
+    /// leaves the caller unchanged.
     pub(crate) async fn log_in_with_basic(&self, header: &[u8]) -> Result<Caller, ApiError> {
         match Password::of_basic(header) {
             Some(password) => self.log_in("Basic", password).await,
@@ -24,19 +26,20 @@ impl Service {
         if !self.accepts_passwords() {
             return Err(ApiError::PasswordsDisabled);
         }
-        let turn = self.caller().login_turn.clone().lock_owned().await;
+        let login_guard = self.caller().login_lock.clone().lock_owned().await;
         if let Ok(password) = &password
-            && let Some(serial) = self.node().remembered_serial(password)
+            && let Some(serial) = self.guarded_broker().remembered_serial(password)
         {
             return Ok(as_user(self.caller(), &password.user, serial));
         }
 
-        // A remembered password succeeds at once, so a client could guess by cancelling each call that takes longer.
-        // The task therefore keeps the connection's turn until a failure is logged, and its delay is over.
+        // A cached password succeeds immediately, so a client could guess quickly by cancelling every call that takes
+        // longer. The verification therefore runs in its own task, which holds the connection's login lock until the
+        // failure has been logged and its delay has passed.
         let service = self.clone();
         let verification = spawn(async move {
-            let _turn = turn;
-            service.node().verify(service.caller(), mechanism, password).await
+            let _login_guard = login_guard;
+            service.guarded_broker().verify(service.caller(), mechanism, password).await
         });
         verification.await.map_err(|_| ApiError::ShuttingDown)?
     }

@@ -1,6 +1,7 @@
-//! `/v1/caller`, `/v1/users` and `/v1/acls`: who calls, and who may do what.
+//! The read-only HTTP endpoints for access control: `/v1/caller`, `/v1/users` and `/v1/acls`. This module also lists
+//! the caller's allowed operations for the descriptions of topics and groups.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::query::Query;
 use super::response;
 use crate::service::Service;
@@ -11,7 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 #[derive(Serialize)]
-struct Users {
+struct UserListOut {
     users: Vec<UserOut>,
 }
 
@@ -22,7 +23,7 @@ struct UserOut {
 }
 
 #[derive(Serialize)]
-struct Acls {
+struct AclListOut {
     acls: Vec<AclOut>,
 }
 
@@ -35,22 +36,22 @@ struct AclOut {
     operation: String,
 }
 
-/// Needs no permission, so that a caller without any can see under which name it is refused.
+/// Returns the caller's authenticated name. This needs no permission, so that a refused caller can check its identity.
 pub fn caller(service: &Service) -> Response {
     let name = service.caller().identity.as_ref().map(|identity| &identity.subject);
     response::json(&json!({ "name": name }))
 }
 
-pub async fn users(service: &Service) -> Result<Response, Failure> {
+pub async fn users(service: &Service) -> Result<Response, HttpError> {
     let list = service.list_users(ListUsersRequest {}).await?;
     let users = list.users.into_iter().map(|User { name, mechanisms }| UserOut { name, mechanisms });
-    Ok(response::json(&Users { users: users.collect() }))
+    Ok(response::json(&UserListOut { users: users.collect() }))
 }
 
-pub async fn acls(service: &Service, query: &Query) -> Result<Response, Failure> {
+pub async fn acls(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let principal = query.text("principal").unwrap_or_default().to_owned();
     let list = service.list_acls(ListAclsRequest { principal }).await?;
-    Ok(response::json(&Acls { acls: list.acls.into_iter().map(acl_json).collect() }))
+    Ok(response::json(&AclListOut { acls: list.acls.into_iter().map(acl_json).collect() }))
 }
 
 fn acl_json(acl: Acl) -> AclOut {

@@ -1,36 +1,36 @@
-//! `GET /v1/activity`: what this node did in the last ten minutes, for charts.
+//! `GET /v1/activity`: the node's throughput and latency over the last ten minutes, for the charts of the web UI.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::response;
-use crate::diagnostics::activity::{Step, Totals};
+use crate::diagnostics::activity::{ActivityStep, ActivityTotals};
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_runtime::clock;
 use serde::Serialize;
 use std::time::Duration;
 
-const STEP: Duration = Duration::from_secs(5);
+const STEP_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Serialize)]
 struct ActivityJson {
     step_ms: u64,
-    steps: Vec<Step>,
+    steps: Vec<ActivityStep>,
 }
 
 /// # Errors
 /// If the caller has no permission on any topic.
-pub fn activity(service: &Service) -> Result<Response, Failure> {
+pub fn activity(service: &Service) -> Result<Response, HttpError> {
     service.open_status()?;
-    Ok(response::json(&ActivityJson { step_ms: STEP.as_millis() as u64, steps: service.activity().steps() }))
+    Ok(response::json(&ActivityJson { step_ms: STEP_INTERVAL.as_millis() as u64, steps: service.activity().steps() }))
 }
 
-/// Adds a step every few seconds until the node stops.
+/// Samples the node's counters periodically and adds the differences to its history, until the node stops.
 pub async fn sample(service: Service) {
     let mut before = totals(&service);
     loop {
         seedlog_runtime::select! {
             () = service.stopping().wait() => return,
-            () = clock::sleep(STEP) => {}
+            () = clock::sleep(STEP_INTERVAL) => {}
         }
         let now = totals(&service);
         service.activity().add(now.since(&before, clock::wall_ms()));
@@ -38,9 +38,9 @@ pub async fn sample(service: Service) {
     }
 }
 
-fn totals(service: &Service) -> Totals {
+fn totals(service: &Service) -> ActivityTotals {
     let acks = service.traffic().acks.now().buckets;
     let produced = service.traffic().produced.now();
     let consumed = service.traffic().consumed.now();
-    Totals { appended_records: service.monitor().status().appended_records, produced, consumed, acks }
+    ActivityTotals { appended_records: service.monitor().status().appended_records, produced, consumed, acks }
 }

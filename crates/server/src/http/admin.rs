@@ -1,7 +1,8 @@
-//! The administration of the cluster: its members, its leader and its feature level.
+//! The HTTP endpoints that remove or replace a member, transfer the leadership and raise the feature level. They
+//! translate JSON for the handlers in `native/admin.rs`.
 
 use super::body::{Optional, json};
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::response;
 use crate::service::Service;
 use axum::response::Response;
@@ -10,9 +11,9 @@ use seedlog_api::v1::{RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServ
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-const REMOVE: &str = r#"{"id":"<16 hex digits>"}"#;
-const REPLACE: &str = r#"{"old_id":"<16 hex digits>","new_id":"<16 hex digits>"}"#;
-const TRANSFER: &str = r#"{"id":"<16 hex digits>"} or {}"#;
+const REMOVE_SYNTAX: &str = r#"{"id":"<16 hex digits>"}"#;
+const REPLACE_SYNTAX: &str = r#"{"old_id":"<16 hex digits>","new_id":"<16 hex digits>"}"#;
+const TRANSFER_SYNTAX: &str = r#"{"id":"<16 hex digits>"} or {}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -35,20 +36,20 @@ struct TransferJson {
     id: Optional<String>,
 }
 
-pub async fn remove_server(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let RemoveJson { id } = json(body, REMOVE)?;
+pub async fn remove_server(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+    let RemoveJson { id } = json(body, REMOVE_SYNTAX)?;
     service.remove_server(RemoveServerRequest { id: id.clone() }).await?;
     Ok(response::json(&json!({"id": id})))
 }
 
-pub async fn replace_server(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let ReplaceJson { old_id, new_id } = json(body, REPLACE)?;
+pub async fn replace_server(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+    let ReplaceJson { old_id, new_id } = json(body, REPLACE_SYNTAX)?;
     service.replace_server(ReplaceServerRequest { old_id: old_id.clone(), new_id: new_id.clone() }).await?;
     Ok(response::json(&ReplaceJson { old_id, new_id }))
 }
 
-pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let TransferJson { id: Optional(id) } = json(body, TRANSFER)?;
+pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+    let TransferJson { id: Optional(id) } = json(body, TRANSFER_SYNTAX)?;
     // In gRPC an empty id means "any voter". In JSON the field is left out for that, so an empty id is an error.
     if let Some(id) = id.as_ref().filter(|id| id.is_empty()) {
         return Err(ApiError::BadServerId { id: id.clone() }.into());
@@ -60,18 +61,18 @@ pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response,
     Ok(response::json(&json!({"id": id})))
 }
 
-pub async fn raise_level(service: &Service) -> Result<Response, Failure> {
+pub async fn raise_level(service: &Service) -> Result<Response, HttpError> {
     let raised = service.raise_feature_level(RaiseFeatureLevelRequest {}).await?;
     Ok(response::json(&json!({"feature_level": raised.feature_level})))
 }
 
-/// Parses a body as each of the requests.
+/// Runs every body parser of this module on `body`, for fuzzing.
 #[cfg(any(test, fuzzing))]
 pub(super) fn parse_all(body: &[u8]) -> [Result<(), super::failure::BadBody>; 3] {
     [
-        json::<RemoveJson>(body, REMOVE).map(drop),
-        json::<ReplaceJson>(body, REPLACE).map(drop),
-        json::<TransferJson>(body, TRANSFER).map(drop),
+        json::<RemoveJson>(body, REMOVE_SYNTAX).map(drop),
+        json::<ReplaceJson>(body, REPLACE_SYNTAX).map(drop),
+        json::<TransferJson>(body, TRANSFER_SYNTAX).map(drop),
     ]
 }
 
@@ -83,9 +84,9 @@ mod tests {
 
     #[test]
     fn a_field_that_is_missing_or_unknown_is_named() {
-        let remove = |body: &str| json::<RemoveJson>(body.as_bytes(), REMOVE).err().unwrap().to_string();
-        let replace = |body: &str| json::<ReplaceJson>(body.as_bytes(), REPLACE).err().unwrap().to_string();
-        let transfer = |body: &str| json::<TransferJson>(body.as_bytes(), TRANSFER).err().unwrap().to_string();
+        let remove = |body: &str| json::<RemoveJson>(body.as_bytes(), REMOVE_SYNTAX).err().unwrap().to_string();
+        let replace = |body: &str| json::<ReplaceJson>(body.as_bytes(), REPLACE_SYNTAX).err().unwrap().to_string();
+        let transfer = |body: &str| json::<TransferJson>(body.as_bytes(), TRANSFER_SYNTAX).err().unwrap().to_string();
         let cases = [
             (remove("{}"), "missing field `id`"),
             (remove(r#"{"id":1}"#), "invalid type: integer `1`, expected a string"),

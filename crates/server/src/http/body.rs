@@ -1,6 +1,6 @@
 //! Request bodies: reads them within limits, parses their JSON, and says where exactly an invalid body is wrong.
 
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::service::Service;
@@ -22,35 +22,35 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 /// The body must arrive within this time.
-const BODY_DEADLINE: Duration = Duration::from_secs(30);
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub const NO_BODY: Bytes = Bytes::new();
 
 /// Reads the whole body. A large one holds a memory reservation until its bytes are dropped. A stopping node does not
 /// wait for the rest of a body.
-pub async fn read(body: Body, headers: &HeaderMap, service: &Service) -> Result<Bytes, Failure> {
+pub async fn read(body: Body, headers: &HeaderMap, service: &Service) -> Result<Bytes, HttpError> {
     let content_length = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
     if let Some(bytes) = content_length.filter(|bytes: &u64| *bytes > MESSAGE_BYTES_MAX as u64) {
-        return Err(Failure::BodyTooLarge { bytes });
+        return Err(HttpError::BodyTooLarge { bytes });
     }
 
-    let arrived = clock::timeout(BODY_DEADLINE, async {
+    let arrived = clock::timeout(BODY_TIMEOUT, async {
         seedlog_runtime::select! {
             arrived = collect(body, content_length, service) => arrived,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown.into()),
         }
     });
-    arrived.await.unwrap_or(Err(Failure::BodyLate { after: BODY_DEADLINE }))
+    arrived.await.unwrap_or(Err(HttpError::BodyTimeout { after: BODY_TIMEOUT }))
 }
 
-async fn collect(body: Body, content_length: Option<u64>, service: &Service) -> Result<Bytes, Failure> {
+async fn collect(body: Body, content_length: Option<u64>, service: &Service) -> Result<Bytes, HttpError> {
     let mut chunks = body.into_data_stream();
-    let mut buffer = Reserved { bytes: BytesMut::new(), reservation: None };
+    let mut buffer = BodyBuffer { bytes: BytesMut::new(), reservation: None };
     while let Some(chunk) = chunks.next().await {
-        let chunk = chunk.map_err(|error| Failure::BodyBroken { error: error.to_string() })?;
+        let chunk = chunk.map_err(|error| HttpError::IncompleteBody { error: error.to_string() })?;
         let bytes = buffer.bytes.len() + chunk.len();
         if bytes > MESSAGE_BYTES_MAX {
-            return Err(Failure::BodyTooLarge { bytes: bytes as u64 });
+            return Err(HttpError::BodyTooLarge { bytes: bytes as u64 });
         }
 
         if bytes >= RESERVED_FROM_BYTES && buffer.reservation.is_none() {
@@ -71,17 +71,18 @@ async fn collect(body: Body, content_length: Option<u64>, service: &Service) -> 
     }
 
     if let Some(reservation) = &buffer.reservation {
-        reservation.arrived();
+        reservation.mark_request_received();
     }
     Ok(Bytes::from_owner(buffer))
 }
 
-struct Reserved {
+/// The bytes of a body, together with the memory reservation that must live as long as they do.
+struct BodyBuffer {
     bytes: BytesMut,
     reservation: Option<Reservation>,
 }
 
-impl AsRef<[u8]> for Reserved {
+impl AsRef<[u8]> for BodyBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -97,8 +98,8 @@ pub struct Object<T>(pub T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Fields<T>(PhantomData<T>);
-        impl<'de, T: Deserialize<'de>> Visitor<'de> for Fields<T> {
+        struct ObjectVisitor<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
             type Value = T;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("an object")
@@ -107,7 +108,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {
                 T::deserialize(MapAccessDeserializer::new(fields))
             }
         }
-        deserializer.deserialize_map(Fields(PhantomData)).map(Object)
+        deserializer.deserialize_map(ObjectVisitor(PhantomData)).map(Object)
     }
 }
 
@@ -132,7 +133,7 @@ impl<N> Optional<Integer<N>> {
     }
 }
 
-/// Parses the body, which must be one JSON object.
+/// Parses the body, which must be one JSON object. `expected` shows the correct syntax in error messages.
 ///
 /// # Errors
 /// What is wrong, and at which line and column.

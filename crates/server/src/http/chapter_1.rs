@@ -2,7 +2,7 @@
 //! reads one. The content type does not matter.
 
 use super::body::{Object, decode_base64, json};
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::response;
 use crate::service::Service;
@@ -14,8 +14,8 @@ use seedlog_api::v1::{ConsumeRequest, ProduceRequest, Record};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-const PRODUCE: &str = r#"{"record":{"value":"<base64>"}}"#;
-const CONSUME: &str = r#"{"offset":<number>}"#;
+const PRODUCE_SYNTAX: &str = r#"{"record":{"value":"<base64>"}}"#;
+const CONSUME_SYNTAX: &str = r#"{"offset":<number>}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -39,12 +39,12 @@ struct ConsumeIn {
 }
 
 #[derive(Serialize)]
-struct Produced {
+struct ProduceOut {
     offset: u64,
 }
 
 #[derive(Serialize)]
-struct Consumed {
+struct ConsumeOut {
     record: RecordOut,
 }
 
@@ -54,31 +54,31 @@ struct RecordOut {
     offset: u64,
 }
 
-pub async fn produce(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let record = Some(Record { value: value(body)?, ..Record::default() });
+pub async fn produce(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+    let record = Some(Record { value: parse_value(body)?, ..Record::default() });
     let produced = service.produce(ProduceRequest { record, ..ProduceRequest::default() }).await?;
-    Ok(response::json(&Produced { offset: produced.offset }))
+    Ok(response::json(&ProduceOut { offset: produced.offset }))
 }
 
-pub async fn consume(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    let offset = offset(body)?;
+pub async fn consume(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+    let offset = parse_offset(body)?;
     let consumed = service.consume(ConsumeRequest { offset, ..ConsumeRequest::default() }).await?;
-    Ok(response::json(&shown(&consumed.record.unwrap_or_default())))
+    Ok(response::json(&record_json(&consumed.record.unwrap_or_default())))
 }
 
-fn shown(record: &Record) -> Consumed {
-    Consumed { record: RecordOut { value: STANDARD.encode(&record.value), offset: record.offset } }
+fn record_json(record: &Record) -> ConsumeOut {
+    ConsumeOut { record: RecordOut { value: STANDARD.encode(&record.value), offset: record.offset } }
 }
 
 /// The record's value in the body of `POST /`.
-pub(super) fn value(body: &[u8]) -> Result<Bytes, BadBody> {
-    let ProduceIn { record: Object(record) } = json(body, PRODUCE)?;
+pub(super) fn parse_value(body: &[u8]) -> Result<Bytes, BadBody> {
+    let ProduceIn { record: Object(record) } = json(body, PRODUCE_SYNTAX)?;
     decode_base64(&record.value, || "record.value".to_owned())
 }
 
 /// The offset in the body of `GET /`.
-pub(super) fn offset(body: &[u8]) -> Result<u64, BadBody> {
-    let ConsumeIn { offset: Integer(offset) } = json(body, CONSUME)?;
+pub(super) fn parse_offset(body: &[u8]) -> Result<u64, BadBody> {
+    let ConsumeIn { offset: Integer(offset) } = json(body, CONSUME_SYNTAX)?;
     Ok(offset)
 }
 
@@ -92,36 +92,36 @@ mod tests {
     #[tokio::test]
     async fn responses_equal_those_of_the_books_server() {
         let record = Record { value: "Let's Go #1\n".into(), offset: 7, term: 3, ..Record::default() };
-        assert_eq!(text(response::json(&Produced { offset: 7 })).await, (200, "{\"offset\":7}\n".into()));
+        assert_eq!(text(response::json(&ProduceOut { offset: 7 })).await, (200, "{\"offset\":7}\n".into()));
         let wanted = "{\"record\":{\"value\":\"TGV0J3MgR28gIzEK\",\"offset\":7}}\n";
-        assert_eq!(text(response::json(&shown(&record))).await, (200, wanted.into()));
+        assert_eq!(text(response::json(&record_json(&record))).await, (200, wanted.into()));
     }
 
     #[test]
     fn an_array_or_null_is_no_object() {
         for body in ["[0]", r#"[["aGk="]]"#, r#"{"record":["aGk="]}"#, r#"{"record":null}"#] {
-            let BadBody::Json { what, .. } = value(body.as_bytes()).unwrap_err() else { panic!("{body}") };
+            let BadBody::Json { what, .. } = parse_value(body.as_bytes()).unwrap_err() else { panic!("{body}") };
             assert!(what.ends_with("expected an object"), "{body}: {what}");
         }
-        assert!(offset(b"[0]").is_err());
+        assert!(parse_offset(b"[0]").is_err());
     }
 
     #[test]
     fn chapter_1_bodies_are_read() {
         let body = br#"{"record":{"value":"TGV0J3MgR28gIzEK"}}"#;
-        assert_eq!(value(body).as_deref(), Ok(&b"Let's Go #1\n"[..]));
-        assert_eq!(offset(br#"{"offset":0}"#), Ok(0));
+        assert_eq!(parse_value(body).as_deref(), Ok(&b"Let's Go #1\n"[..]));
+        assert_eq!(parse_offset(br#"{"offset":0}"#), Ok(0));
     }
 
     #[test]
     fn a_consumed_record_can_be_sent_back() {
-        assert_eq!(value(br#"{"record":{"value":"","offset":7}}"#).as_deref(), Ok(&b""[..]));
+        assert_eq!(parse_value(br#"{"record":{"value":"","offset":7}}"#).as_deref(), Ok(&b""[..]));
     }
 
     #[test]
     fn invalid_input_is_rejected_with_the_mistake_and_its_place() {
-        let produce = |body: &str| value(body.as_bytes()).unwrap_err().to_string();
-        let consume = |body: &str| offset(body.as_bytes()).unwrap_err().to_string();
+        let produce = |body: &str| parse_value(body.as_bytes()).unwrap_err().to_string();
+        let consume = |body: &str| parse_offset(body.as_bytes()).unwrap_err().to_string();
         let cases = [
             (produce(""), "the body is empty, expected {\"record\":{\"value\":\"<base64>\"}}"),
             (produce("hello"), "expected value at line 1, column 1"),
@@ -153,15 +153,15 @@ mod tests {
     proptest! {
         #[test]
         fn arbitrary_bytes_are_refused(body in proptest::collection::vec(any::<u8>(), 0..200)) {
-            prop_assert!(names_the_position(&value(&body).unwrap_err()));
-            prop_assert!(names_the_position(&offset(&body).unwrap_err()));
+            prop_assert!(names_the_position(&parse_value(&body).unwrap_err()));
+            prop_assert!(names_the_position(&parse_offset(&body).unwrap_err()));
         }
 
         #[test]
         fn an_error_in_a_body_has_a_position(
             record in edited(r#"{"record":{"value":"TGV0J3MgR28gIzEK","offset":7}}"#), at in edited(r#"{"offset":17}"#)
         ) {
-            for error in [value(&record).err(), offset(&at).err()].into_iter().flatten() {
+            for error in [parse_value(&record).err(), parse_offset(&at).err()].into_iter().flatten() {
                 prop_assert!(names_the_position(&error), "{error}");
             }
         }

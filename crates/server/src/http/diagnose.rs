@@ -1,7 +1,7 @@
-//! `/v1/doctor` and `/v1/log-level`: what is wrong with this node, and what it writes to its log.
+//! `/v1/doctor`, which reports this node's problems, and `/v1/log-level`, which reads and changes its logging levels.
 
 use super::body::json;
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::response;
 use crate::service::Service;
 use axum::response::Response;
@@ -9,16 +9,16 @@ use seedlog_api::v1::{DiagnoseRequest, Finding, SetLogLevelsRequest};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-const LEVELS: &str = r#"{"levels":["<module>=<level>"]}"#;
+const LEVELS_SYNTAX: &str = r#"{"levels":["<module>=<level>"]}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Levels {
+struct LogLevelsJson {
     levels: Vec<String>,
 }
 
 #[derive(Serialize)]
-struct Diagnosis {
+struct DiagnosisJson {
     findings: Vec<FindingJson>,
     clock_ms: u64,
 }
@@ -31,31 +31,32 @@ struct FindingJson {
     advice: String,
 }
 
-pub async fn diagnose(service: &Service) -> Result<Response, Failure> {
+pub async fn diagnose(service: &Service) -> Result<Response, HttpError> {
     let found = service.diagnose(DiagnoseRequest::default()).await?;
-    let findings = found.findings.into_iter().map(finding).collect();
-    Ok(response::json(&Diagnosis { findings, clock_ms: found.clock_ms }))
+    let findings = found.findings.into_iter().map(finding_json).collect();
+    Ok(response::json(&DiagnosisJson { findings, clock_ms: found.clock_ms }))
 }
 
-fn finding(found: Finding) -> FindingJson {
+fn finding_json(found: Finding) -> FindingJson {
     let certainty = found.certainty().as_str_name().trim_start_matches("CERTAINTY_").to_lowercase();
     FindingJson { reason: found.reason, certainty, what: found.what, advice: found.advice }
 }
 
-pub fn log_levels(service: &Service) -> Result<Response, Failure> {
-    set(service, Vec::new())
+/// Returns the current log filter, by applying an empty list of changes.
+pub fn log_levels(service: &Service) -> Result<Response, HttpError> {
+    apply_levels(service, Vec::new())
 }
 
-pub fn set_log_levels(service: &Service, body: &[u8]) -> Result<Response, Failure> {
-    set(service, parse_levels(body)?)
+pub fn set_log_levels(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+    apply_levels(service, parse_levels(body)?)
 }
 
 pub(super) fn parse_levels(body: &[u8]) -> Result<Vec<String>, BadBody> {
-    let Levels { levels } = json(body, LEVELS)?;
+    let LogLevelsJson { levels } = json(body, LEVELS_SYNTAX)?;
     Ok(levels)
 }
 
-fn set(service: &Service, levels: Vec<String>) -> Result<Response, Failure> {
+fn apply_levels(service: &Service, levels: Vec<String>) -> Result<Response, HttpError> {
     let filter = service.set_log_levels(SetLogLevelsRequest { levels })?.filter;
     Ok(response::json(&json!({"filter": filter})))
 }

@@ -1,17 +1,18 @@
-//! `/v1/topics/NAME/tail`: a consume stream as server-sent events. Each record is one event with the id
-//! `NEXT_OFFSET@CLUSTER/TOPIC_ID/BOOKMARK`. A client that reconnects with Last-Event-ID, as browsers do, continues after
-//! the last record it received. It gets an error from another cluster, from a new topic with the same name, and after a
-//! rollback. A tail that must wait for its first record sends an id without data, so that a client that reconnects early
-//! misses no record.
+//! `/v1/topics/NAME/tail`: a consume stream as server-sent events, with one event for each record.
+//!
+//! An event's id is `NEXT_OFFSET@CLUSTER/TOPIC_ID/BOOKMARK`. A client that reconnects with `Last-Event-ID`, as browsers
+//! do, continues after the last record it received. It gets an error if it has reached another cluster, if the topic
+//! was recreated, or after a rollback. A tail that must wait for its first record sends an id without data, so that a
+//! client that reconnects early misses no record.
 //!
 //! The stream reads more records only when the socket has accepted the previous ones.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::query::{Query, number};
 use super::records::RecordOut;
 use crate::call::{Call, CallStream};
 use crate::native::consume_stream::consume_stream;
-use crate::native::servers::shown_cluster_id;
+use crate::native::servers::format_cluster_id;
 use crate::read::Reader;
 use crate::service::Service;
 use axum::http::HeaderMap;
@@ -29,25 +30,25 @@ use std::time::Duration;
 pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values"];
 
 /// The time after which a silent stream sends a comment, so that proxies do not close the connection.
-const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 fn at_offset(request: ConsumeRequest, offset: u64) -> ConsumeRequest {
     ConsumeRequest { start: Start::Offset.into(), offset, start_time_ms: 0, ..request }
 }
 
-/// The `call` ends with the stream of events.
+/// Starts a tail. On success, the event stream takes over `call` and ends it when the stream ends.
 pub async fn tail(
     mut service: Service,
     topic: String,
     query: &Query,
     headers: &HeaderMap,
     call: &mut Option<Call>,
-) -> Result<Response, Failure> {
+) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
     let mut request = ConsumeRequest { topic, ..query.start()? };
     let last_id = last_event_id(headers)?;
     if let Some(id) = &last_id {
-        service = service.expecting(Some(&id.cluster));
+        service = service.expecting_cluster(Some(&id.cluster));
         request = at_offset(request, id.next_offset);
         request.topic_id = Some(id.topic_id);
         request.bookmarks.extend(id.bookmark);
@@ -55,21 +56,21 @@ pub async fn tail(
     let reader = Reader::open(&service, &request).await?;
 
     let (first, next) = reader.partition.range();
-    // A tail that may wait needs an offset, so that its client can resume there.
+    // If the tail may have to wait, resolve its start to an offset now, so that a client can reconnect there.
     let is_latest = request.start() == Start::Latest;
     let is_past = request.start() == Start::Time && request.start_time_ms <= clock::wall_ms().cast_signed();
     if is_latest || is_past || (request.start() == Start::Earliest && first == next) {
         let offset = reader.start(&request).await?;
         request = at_offset(request, offset);
     }
-    // A browser gives up after an error status. After an error event it would reconnect again and again.
+    // Report a trimmed offset as an HTTP status. After an error event, a browser would reconnect forever.
     if request.start() == Start::Offset && request.offset < first {
         return Err(service.out_of_range(request.offset, first..next).into());
     }
 
     let mut id = EventId {
         next_offset: request.offset,
-        cluster: shown_cluster_id(service.cluster_id()),
+        cluster: format_cluster_id(service.cluster_id()),
         topic_id: reader.topic_id,
         bookmark: service.bookmark(),
     };
@@ -79,7 +80,7 @@ pub async fn tail(
     let responses = CallStream::new(consume_stream(reader, request).await?, call.take());
     let events = stream::iter(start_event).chain(responses.map(move |response| event(response, &mut id, as_text)));
     let events = events.map(Ok::<_, Infallible>);
-    let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_EVERY));
+    let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL));
     // Without this header, nginx holds the events back until its buffer is full.
     Ok(([("x-accel-buffering", "no")], events).into_response())
 }
@@ -91,16 +92,16 @@ fn event(response: Result<ConsumeResponse, ApiError>, id: &mut EventId, as_text:
             let record = consumed.record.unwrap_or_default();
             id.next_offset = consumed.next_offset;
             id.bookmark = consumed.bookmark;
-            // The event copies the JSON, so the record must be dropped by then.
+            // Free the record before the event copies its JSON, so that there are never three copies in memory.
             let data = json(&RecordOut::of(record, as_text));
             Event::default().id(id.to_string()).data(data)
         }
-        Err(error) => Event::default().event("error").data(json(&Failure::from(error).shown())),
+        Err(error) => Event::default().event("error").data(json(&HttpError::from(error).to_json())),
     }
 }
 
-fn json(shown: &impl Serialize) -> String {
-    serde_json::to_string(shown).expect("strings and numbers always encode")
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("strings and numbers always encode")
 }
 
 /// Where a client continues after an event.
@@ -134,11 +135,11 @@ impl EventId {
     }
 }
 
-/// A client that received no event sends an empty header.
-pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<EventId>, Failure> {
+/// Parses the `Last-Event-ID` header. A client that has received no event may send an empty one, which is ignored.
+pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Option<EventId>, HttpError> {
     let Some(given) = headers.get("last-event-id").filter(|given| !given.is_empty()) else { return Ok(None) };
     let given = String::from_utf8_lossy(given.as_bytes()).into_owned();
-    EventId::parse(&given).map(Some).ok_or(Failure::LastEventId { given })
+    EventId::parse(&given).map(Some).ok_or(HttpError::LastEventId { given })
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::query::BadQuery;
 use super::response;
-use crate::call::{Failed, code_name};
+use crate::call::{CallError, code_name};
 use crate::limits::MESSAGE_BYTES_MAX;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -26,8 +26,9 @@ pub enum BadBody {
     Field { field: String, what: &'static str },
 }
 
+/// Why an HTTP request failed: an error of the API, or one that exists only in HTTP.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum HttpError {
     #[error(transparent)]
     Api(#[from] ApiError),
     #[error(transparent)]
@@ -41,13 +42,13 @@ pub enum Failure {
     #[error("the body has {bytes} bytes or more, the limit is {MESSAGE_BYTES_MAX}")]
     BodyTooLarge { bytes: u64 },
     #[error("the body did not arrive within {after:?}")]
-    BodyLate { after: Duration },
+    BodyTimeout { after: Duration },
     #[error("the body is incomplete: {error}")]
-    BodyBroken { error: String },
+    IncompleteBody { error: String },
     #[error("this request takes no body: put any parameters into the query, such as {path}?name=value")]
-    BodyUnasked { path: String },
+    UnexpectedBody { path: String },
     #[error("no response within {after:?}{}", if *writes { "; the request may or may not have been written" } else { "" })]
-    NotAnswered { after: Duration, writes: bool },
+    ResponseTimeout { after: Duration, writes: bool },
     #[error("there is no path {path:?}; the paths are {known}")]
     NoSuchPath { path: String, known: String },
     #[error("{path} does not support {method}: {}", usage_hint(path, allow))]
@@ -83,21 +84,21 @@ fn usage_hint(path: &str, allow: &str) -> String {
     }
 }
 
-impl Failure {
+impl HttpError {
     pub fn status(&self) -> StatusCode {
         match self {
-            Failure::Api(error) => StatusCode::from_u16(error.http_status()).expect("a test checks all"),
-            Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => StatusCode::BAD_REQUEST,
-            Failure::BodyBroken { .. } | Failure::BodyUnasked { .. } => StatusCode::BAD_REQUEST,
-            Failure::BodyTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            Failure::BodyLate { .. } => StatusCode::REQUEST_TIMEOUT,
-            Failure::NotAnswered { .. } => StatusCode::GATEWAY_TIMEOUT,
-            Failure::NoSuchPath { .. } => StatusCode::NOT_FOUND,
-            Failure::NoSuchMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
-            Failure::ForeignHost { .. } | Failure::ForeignOrigin { .. } | Failure::OnlyWithTls { .. } => {
+            HttpError::Api(error) => StatusCode::from_u16(error.http_status()).expect("a test checks all"),
+            HttpError::Body(_) | HttpError::Query(_) | HttpError::LastEventId { .. } => StatusCode::BAD_REQUEST,
+            HttpError::IncompleteBody { .. } | HttpError::UnexpectedBody { .. } => StatusCode::BAD_REQUEST,
+            HttpError::BodyTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+            HttpError::BodyTimeout { .. } => StatusCode::REQUEST_TIMEOUT,
+            HttpError::ResponseTimeout { .. } => StatusCode::GATEWAY_TIMEOUT,
+            HttpError::NoSuchPath { .. } => StatusCode::NOT_FOUND,
+            HttpError::NoSuchMethod { .. } => StatusCode::METHOD_NOT_ALLOWED,
+            HttpError::ForeignHost { .. } | HttpError::ForeignOrigin { .. } | HttpError::OnlyWithTls { .. } => {
                 StatusCode::FORBIDDEN
             }
-            Failure::NotLive { .. } | Failure::NotReady { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            HttpError::NotLive { .. } | HttpError::NotReady { .. } => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
@@ -105,49 +106,49 @@ impl Failure {
     fn code_and_facts(&self) -> (Code, Map<String, Value>) {
         const INVALID: Code = Code::InvalidArgument;
         let (code, facts) = match self {
-            Failure::Api(error) => return (error.code(), facts_of(error)),
-            Failure::Body(BadBody::Empty { .. }) => (INVALID, json!({"reason": "EMPTY_BODY"})),
-            Failure::Body(BadBody::Json { line, column, .. }) => {
+            HttpError::Api(error) => return (error.code(), facts_of(error)),
+            HttpError::Body(BadBody::Empty { .. }) => (INVALID, json!({"reason": "EMPTY_BODY"})),
+            HttpError::Body(BadBody::Json { line, column, .. }) => {
                 (INVALID, json!({"reason": "BAD_JSON", "line": line, "column": column}))
             }
-            Failure::Body(BadBody::Base64 { field, position, .. }) => {
+            HttpError::Body(BadBody::Base64 { field, position, .. }) => {
                 (INVALID, json!({"reason": "BAD_BASE64", "field": field, "position": position}))
             }
-            Failure::Body(BadBody::Field { field, .. }) => (INVALID, json!({"reason": "BAD_FIELD", "field": field})),
-            Failure::Query(BadQuery::Unknown { name, .. }) => {
+            HttpError::Body(BadBody::Field { field, .. }) => (INVALID, json!({"reason": "BAD_FIELD", "field": field})),
+            HttpError::Query(BadQuery::Unknown { name, .. }) => {
                 (INVALID, json!({"reason": "UNKNOWN_PARAMETER", "name": name}))
             }
-            Failure::Query(BadQuery::Value { name, given, .. }) => {
+            HttpError::Query(BadQuery::Value { name, given, .. }) => {
                 (INVALID, json!({"reason": "BAD_PARAMETER", "name": name, "given": given}))
             }
-            Failure::Query(BadQuery::Repeated { name } | BadQuery::Combination { name, .. }) => {
+            HttpError::Query(BadQuery::Repeated { name } | BadQuery::Combination { name, .. }) => {
                 (INVALID, json!({"reason": "BAD_PARAMETER", "name": name}))
             }
-            Failure::LastEventId { given } => {
+            HttpError::LastEventId { given } => {
                 (INVALID, json!({"reason": "BAD_HEADER", "name": "Last-Event-ID", "given": given}))
             }
-            Failure::BodyTooLarge { bytes } => {
+            HttpError::BodyTooLarge { bytes } => {
                 (INVALID, json!({"reason": "BODY_TOO_LARGE", "bytes": bytes, "max": MESSAGE_BYTES_MAX}))
             }
-            Failure::BodyBroken { .. } => (INVALID, json!({"reason": "BODY_BROKEN"})),
-            Failure::BodyUnasked { .. } => (INVALID, json!({"reason": "BODY_UNASKED"})),
-            Failure::BodyLate { .. } => (Code::DeadlineExceeded, json!({"reason": "BODY_LATE"})),
-            Failure::NotAnswered { .. } => (Code::DeadlineExceeded, json!({"reason": "NOT_ANSWERED"})),
-            Failure::NoSuchPath { path, .. } => (Code::NotFound, json!({"reason": "NO_SUCH_PATH", "path": path})),
-            Failure::NoSuchMethod { method, path, .. } => {
+            HttpError::IncompleteBody { .. } => (INVALID, json!({"reason": "BODY_BROKEN"})),
+            HttpError::UnexpectedBody { .. } => (INVALID, json!({"reason": "BODY_UNASKED"})),
+            HttpError::BodyTimeout { .. } => (Code::DeadlineExceeded, json!({"reason": "BODY_LATE"})),
+            HttpError::ResponseTimeout { .. } => (Code::DeadlineExceeded, json!({"reason": "NOT_ANSWERED"})),
+            HttpError::NoSuchPath { path, .. } => (Code::NotFound, json!({"reason": "NO_SUCH_PATH", "path": path})),
+            HttpError::NoSuchMethod { method, path, .. } => {
                 (Code::Unimplemented, json!({"reason": "NO_SUCH_METHOD", "method": method, "path": path}))
             }
-            Failure::ForeignHost { given, .. } => {
+            HttpError::ForeignHost { given, .. } => {
                 (Code::PermissionDenied, json!({"reason": "FOREIGN_HOST", "given": given}))
             }
-            Failure::ForeignOrigin { given } => {
+            HttpError::ForeignOrigin { given } => {
                 (Code::PermissionDenied, json!({"reason": "FOREIGN_ORIGIN", "given": given}))
             }
-            Failure::OnlyWithTls { rpc_addr } => {
+            HttpError::OnlyWithTls { rpc_addr } => {
                 (Code::Unauthenticated, json!({"reason": "ONLY_WITH_TLS", "rpc_addr": rpc_addr}))
             }
-            Failure::NotLive { .. } => (Code::Unavailable, json!({"reason": "NODE_FAILED"})),
-            Failure::NotReady { reasons, .. } => {
+            HttpError::NotLive { .. } => (Code::Unavailable, json!({"reason": "NODE_FAILED"})),
+            HttpError::NotReady { reasons, .. } => {
                 (Code::Unavailable, json!({"reason": "NOT_READY", "reasons": reasons}))
             }
         };
@@ -156,7 +157,7 @@ impl Failure {
     }
 
     /// The error as JSON, for the body of a response or an event of a tail.
-    pub fn shown(&self) -> impl Serialize {
+    pub fn to_json(&self) -> impl Serialize {
         #[derive(Serialize)]
         struct Body {
             error: Error,
@@ -173,8 +174,8 @@ impl Failure {
     }
 
     pub fn into_response(self) -> Response {
-        let mut response = response::json_with(self.status(), &self.shown());
-        if let Failure::NoSuchMethod { allow, .. } = &self {
+        let mut response = response::json_with(self.status(), &self.to_json());
+        if let HttpError::NoSuchMethod { allow, .. } = &self {
             let allow = HeaderValue::try_from(allow).expect("methods are plain text");
             response.headers_mut().insert(header::ALLOW, allow);
         }
@@ -183,7 +184,7 @@ impl Failure {
             let challenge = HeaderValue::from_static(r#"Basic realm="seedlog", charset="UTF-8""#);
             response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
         }
-        if let Failure::Api(error) = &self
+        if let HttpError::Api(error) = &self
             && error.code() == Code::Unavailable
             && !matches!(error, ApiError::OutcomeUnknown)
         {
@@ -193,9 +194,9 @@ impl Failure {
     }
 }
 
-impl Failed for Failure {
+impl CallError for HttpError {
     fn code_and_reason(&self) -> (Code, Cow<'static, str>) {
-        if let Failure::Api(error) = self {
+        if let HttpError::Api(error) = self {
             return error.code_and_reason();
         }
         let (code, facts) = self.code_and_facts();
@@ -222,42 +223,42 @@ mod tests {
     async fn a_failure_carries_its_facts() {
         let cases = [
             (
-                Failure::from(ApiError::OffsetOutOfRange { asked: 3, first: 0, next: 3, bookmark: None }),
+                HttpError::from(ApiError::OffsetOutOfRange { asked: 3, first: 0, next: 3, bookmark: None }),
                 (
                     404,
                     r#"{"error":{"code":"OUT_OF_RANGE","message":"offset 3 is out of range: valid offsets are 0..3","asked":3,"first":0,"next":3,"reason":"OFFSET_OUT_OF_RANGE"}}"#,
                 ),
             ),
             (
-                Failure::from(ApiError::UnknownTopic { name: "7".into(), similar: Some("77".into()) }),
+                HttpError::from(ApiError::UnknownTopic { name: "7".into(), similar: Some("77".into()) }),
                 (
                     404,
                     r#"{"error":{"code":"NOT_FOUND","message":"there is no topic \"7\"; did you mean \"77\"?","name":"7","reason":"UNKNOWN_TOPIC","similar":"77"}}"#,
                 ),
             ),
             (
-                Failure::from(ApiError::LastVoter { id: "0000000000000001".into() }),
+                HttpError::from(ApiError::LastVoter { id: "0000000000000001".into() }),
                 (
                     412,
                     r#"{"error":{"code":"FAILED_PRECONDITION","message":"node 0000000000000001 is the only voter; add another voter first","id":"0000000000000001","reason":"LAST_VOTER"}}"#,
                 ),
             ),
             (
-                Failure::from(ApiError::DiskFull { wanted_bytes: 9, free_bytes: 7, reserve_bytes: 64 }),
+                HttpError::from(ApiError::DiskFull { wanted_bytes: 9, free_bytes: 7, reserve_bytes: 64 }),
                 (
                     507,
                     r#"{"error":{"code":"RESOURCE_EXHAUSTED","message":"the disk is full: the request needs 9 bytes, 7 are free, and 64 must stay free","free_bytes":7,"reason":"DISK_FULL","reserve_bytes":64,"wanted_bytes":9}}"#,
                 ),
             ),
             (
-                Failure::BodyTooLarge { bytes: 9_000_000 },
+                HttpError::BodyTooLarge { bytes: 9_000_000 },
                 (
                     413,
                     r#"{"error":{"code":"INVALID_ARGUMENT","message":"the body has 9000000 bytes or more, the limit is 8388608","bytes":9000000,"max":8388608,"reason":"BODY_TOO_LARGE"}}"#,
                 ),
             ),
             (
-                Failure::NotReady { reasons: vec!["NO_LEADER", "SHUTTING_DOWN"], what: None },
+                HttpError::NotReady { reasons: vec!["NO_LEADER", "SHUTTING_DOWN"], what: None },
                 (
                     503,
                     r#"{"error":{"code":"UNAVAILABLE","message":"not ready: NO_LEADER, SHUTTING_DOWN","reason":"NOT_READY","reasons":["NO_LEADER","SHUTTING_DOWN"]}}"#,
@@ -271,7 +272,7 @@ mod tests {
 
     #[test]
     fn no_leader_says_when_to_try_again_and_an_unknown_outcome_does_not() {
-        let retry = |error: ApiError| Failure::from(error).into_response().headers().contains_key("retry-after");
+        let retry = |error: ApiError| HttpError::from(error).into_response().headers().contains_key("retry-after");
         assert!(retry(ApiError::NoLeader));
         assert!(retry(ApiError::Starting { what: String::new() }));
         assert!(!retry(ApiError::OutcomeUnknown));

@@ -1,7 +1,7 @@
-//! Properties that hold for any request; the functions panic if one does not. The fuzz target in `crates/fuzz` and a
-//! property test call them.
+//! Fuzzing of the HTTP parsers. Each function checks a property that must hold for any input, and panics otherwise. The
+//! fuzz target in `crates/fuzz` and a property test call [`http`].
 
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::query::Query;
 use super::routes::ROUTES;
 use super::{admin, chapter_1, diagnose, events, groups, records, search, topics};
@@ -50,7 +50,7 @@ fn check_query(query: &str) {
         match Query::parse(Some(query), endpoint.parameters()) {
             Ok(query) => {
                 let limits = Limits::default();
-                assert!(records::wait(&query, &limits).as_millis() <= u128::from(limits.wait_ms_max), "{path}");
+                assert!(records::wait_time(&query, &limits).as_millis() <= u128::from(limits.wait_ms_max), "{path}");
                 if let Err(error) = query.values_as_text() {
                     check_error(error.into(), &[]);
                 }
@@ -67,7 +67,7 @@ fn check_query(query: &str) {
     }
 }
 
-/// A header that is passed on keeps its meaning.
+/// Checks that a bookmark or a trace context is unchanged after it is formatted and parsed again.
 fn check_header(header: &str) {
     match header.parse::<Bookmark>() {
         Ok(bookmark) => assert_eq!(bookmark.to_string().parse().ok(), Some(bookmark)),
@@ -84,12 +84,12 @@ fn check_body(body: &[u8]) {
         Ok(request) => check_round_trip(request),
         Err(failure) => check_error(failure, body),
     }
-    match chapter_1::value(body) {
+    match chapter_1::parse_value(body) {
         // `/v1/topics/NAME/records` accepts every body that chapter 1 accepts.
         Ok(value) => assert_eq!(records::produce_request(body).unwrap().record.unwrap().value, value),
         Err(error) => check_error(error.into(), body),
     }
-    if let Err(error) = chapter_1::offset(body) {
+    if let Err(error) = chapter_1::parse_offset(body) {
         check_error(error.into(), body);
     }
     match search::parse(body) {
@@ -105,7 +105,7 @@ fn check_body(body: &[u8]) {
     }
 }
 
-/// A search finds a record with its key, text and start time, whatever characters the text has.
+/// Checks that a search matches a record built from its own key, text and start time, whatever the text contains.
 fn check_search(request: &SearchRequest) {
     let filter = match Filter::new(request) {
         Ok(filter) => filter,
@@ -122,31 +122,32 @@ fn check_search(request: &SearchRequest) {
     assert_eq!(examined.matches.len(), usize::from(is_in_time));
 }
 
-/// A client can send a consumed record back as it received it, with the value as base64 or as text.
+/// Checks that the JSON of a consumed record is accepted in a produce request, both as base64 and as text.
 fn check_round_trip(request: ProduceRequest) {
     for record in request.record.into_iter().chain(request.records) {
         assert!(record.offset == 0 && record.term == 0 && record.append_time_ms == 0);
         let kept = Record { offset: 8, term: 2, append_time_ms: 77, ..record.clone() };
         for as_text in [false, true] {
-            let shown = serde_json::to_string(&records::RecordOut::of(kept.clone(), as_text)).unwrap();
-            let again = records::produce_request(format!(r#"{{"record":{shown}}}"#).as_bytes()).unwrap();
-            assert_eq!(again.record.as_ref(), Some(&record), "{shown}");
+            let json = serde_json::to_string(&records::RecordOut::of(kept.clone(), as_text)).unwrap();
+            let reparsed = records::produce_request(format!(r#"{{"record":{json}}}"#).as_bytes()).unwrap();
+            assert_eq!(reparsed.record.as_ref(), Some(&record), "{json}");
         }
     }
 }
 
-fn check_error(failure: Failure, body: &[u8]) {
-    if let Failure::Body(BadBody::Json { line, column, .. }) = &failure {
+/// Checks that an error has status 400, a code, a message and a reason, and that its position lies within `body`.
+fn check_error(failure: HttpError, body: &[u8]) {
+    if let HttpError::Body(BadBody::Json { line, column, .. }) = &failure {
         let lines: Vec<_> = body.split(|byte| *byte == b'\n').collect();
         // For an empty input, serde_json reports line 1 and column 0.
         assert!((1..=lines.len()).contains(line), "line {line} of {}", lines.len());
         assert!(*column <= lines[line - 1].len() + 1, "column {column} of {:?}", lines[line - 1]);
     }
-    let shown = serde_json::to_string(&failure.shown()).unwrap();
-    let shown: Value = serde_json::from_str(&shown).unwrap();
-    let text = |name: &str| shown["error"][name].as_str().map(str::len).unwrap_or_default();
-    assert!(text("code") > 0 && text("message") > 0 && text("reason") > 0, "{shown}");
-    assert_eq!(failure.into_response().status(), 400, "{shown}");
+    let json = serde_json::to_string(&failure.to_json()).unwrap();
+    let json: Value = serde_json::from_str(&json).unwrap();
+    let text = |name: &str| json["error"][name].as_str().map(str::len).unwrap_or_default();
+    assert!(text("code") > 0 && text("message") > 0 && text("reason") > 0, "{json}");
+    assert_eq!(failure.into_response().status(), 400, "{json}");
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `/v1/groups`: lists, describes and deletes consumer groups, and reads and commits their offsets.
 
 use super::body::{Object, Optional, json};
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::Query;
 use super::{access, response};
@@ -15,7 +15,7 @@ use seedlog_api::v1::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-const COMMIT: &str = r#"{"offsets":[{"topic":"orders","partition":<number>,"offset":<number>}]}"#;
+const COMMIT_SYNTAX: &str = r#"{"offsets":[{"topic":"orders","partition":<number>,"offset":<number>}]}"#;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -36,13 +36,13 @@ struct OffsetIn {
 }
 
 #[derive(Serialize)]
-struct List<'a> {
-    groups: Vec<Summary<'a>>,
+struct GroupListOut<'a> {
+    groups: Vec<GroupSummaryOut<'a>>,
     has_more: bool,
 }
 
 #[derive(Serialize)]
-struct Summary<'a> {
+struct GroupSummaryOut<'a> {
     name: &'a str,
     generation: u32,
     is_rebalancing: bool,
@@ -54,9 +54,9 @@ struct Summary<'a> {
 }
 
 #[derive(Serialize)]
-struct Described<'a> {
+struct GroupDescriptionOut<'a> {
     #[serde(flatten)]
-    summary: Summary<'a>,
+    summary: GroupSummaryOut<'a>,
     members: Vec<Value>,
     partitions: Vec<PartitionOut<'a>>,
     allowed: Vec<&'static str>,
@@ -74,7 +74,7 @@ struct PartitionOut<'a> {
 }
 
 #[derive(Serialize)]
-struct Offsets<'a> {
+struct OffsetListOut<'a> {
     offsets: Vec<OffsetOut<'a>>,
 }
 
@@ -87,15 +87,15 @@ struct OffsetOut<'a> {
     metadata: &'a str,
 }
 
-pub async fn list(service: &Service, query: &Query) -> Result<Response, Failure> {
+pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let after = query.text("after").unwrap_or_default().to_owned();
     let topic = query.text("topic").map(str::to_owned);
     let list = service.list_groups(ListGroupsRequest { after, topic }).await?;
     let groups: Vec<_> = list.groups.iter().map(summary).collect();
-    Ok(response::json(&List { groups, has_more: list.has_more }))
+    Ok(response::json(&GroupListOut { groups, has_more: list.has_more }))
 }
 
-pub async fn describe(service: &Service, name: &str) -> Result<Response, Failure> {
+pub async fn describe(service: &Service, name: &str) -> Result<Response, HttpError> {
     let described = service.describe_group(DescribeGroupRequest { group: decode_name(name)? }).await?;
     let group = described.group.unwrap_or_default();
 
@@ -110,16 +110,21 @@ pub async fn describe(service: &Service, name: &str) -> Result<Response, Failure
     });
     let members = group.members.iter().map(member).collect();
     let allowed = access::allowed_on_group(service, &group.name);
-    Ok(response::json(&Described { summary: summary(&group), members, partitions: partitions.collect(), allowed }))
+    Ok(response::json(&GroupDescriptionOut {
+        summary: summary(&group),
+        members,
+        partitions: partitions.collect(),
+        allowed,
+    }))
 }
 
-pub async fn delete(service: &Service, name: &str) -> Result<Response, Failure> {
+pub async fn delete(service: &Service, name: &str) -> Result<Response, HttpError> {
     service.delete_group(DeleteGroupRequest { group: decode_name(name)?, topic: None }).await?;
     Ok(response::json(&json!({})))
 }
 
-/// The response is a valid body for [`commit`].
-pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Response, Failure> {
+/// Returns the committed offsets of a group, in a form that [`commit`] accepts as its body.
+pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Response, HttpError> {
     let group = decode_name(name)?;
     let topic = query.text("topic").map(str::to_owned);
     let found = service.get_offsets(GetOffsetsRequest { group, topic, ..GetOffsetsRequest::default() }).await?;
@@ -129,10 +134,10 @@ pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Res
         let metadata = &*it.metadata;
         Some(OffsetOut { topic: &topic.name, topic_id: topic.id, partition, offset: it.offset?, metadata })
     });
-    Ok(response::json(&Offsets { offsets: offsets.collect() }))
+    Ok(response::json(&OffsetListOut { offsets: offsets.collect() }))
 }
 
-pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Response, Failure> {
+pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Response, HttpError> {
     let request =
         CommitOffsetsRequest { group: decode_name(name)?, topics: parse_offsets(body)?, ..Default::default() };
     service.commit_offsets(request).await?;
@@ -140,7 +145,7 @@ pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Respon
 }
 
 pub(super) fn parse_offsets(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
-    let CommitIn { offsets } = json(body, COMMIT)?;
+    let CommitIn { offsets } = json(body, COMMIT_SYNTAX)?;
     let mut topics = Vec::with_capacity(offsets.len());
     for Object(given) in offsets {
         let offset = PartitionOffset { partition: given.partition.0, offset: given.offset.0, metadata: given.metadata };
@@ -169,8 +174,8 @@ fn member(member: &GroupMember) -> Value {
     json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host })
 }
 
-fn summary(group: &Group) -> Summary<'_> {
-    Summary {
+fn summary(group: &Group) -> GroupSummaryOut<'_> {
+    GroupSummaryOut {
         name: &group.name,
         generation: group.generation,
         is_rebalancing: group.is_rebalancing,

@@ -1,29 +1,29 @@
 //! `/livez` and `/readyz`: whether the node must be restarted, and whether clients can use it.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::response;
 use crate::service::Service;
 use axum::response::Response;
-use seedlog_raft::{StopReason, Unready};
+use seedlog_raft::{NotReadyReason, StopReason};
 use serde_json::json;
 
-/// Only a node that has failed is not live. A restart may repair a failed disk, but does not help against a full disk
-/// or a lost leader.
-pub fn live(service: &Service) -> Result<Response, Failure> {
+/// Answers `/livez`, which reports an error only if the node has failed. A restart may help after a disk error, but not
+/// when the disk is full or there is no leader.
+pub fn live(service: &Service) -> Result<Response, HttpError> {
     match service.monitor().stop_reason() {
-        Some(failed @ StopReason::Failed(_)) => Err(Failure::NotLive { what: failed.to_string() }),
+        Some(failed @ StopReason::Failed(_)) => Err(HttpError::NotLive { what: failed.to_string() }),
         Some(StopReason::Shutdown) | None => Ok(response::json(&json!({"status": "live"}))),
     }
 }
 
-/// Ready means the same as serving in `grpc.health.v1`. The response lists the reasons if the node is not ready.
-pub fn ready(service: &Service) -> Result<Response, Failure> {
+/// Answers `/readyz`, by the same rule as `grpc.health.v1`. If the node is not ready, the response lists the reasons.
+pub fn ready(service: &Service) -> Result<Response, HttpError> {
     let reasons = service.unready_reasons();
     if reasons.is_empty() {
         return Ok(response::json(&json!({"status": "ready"})));
     }
-    let what = service.monitor().why_not_ready().filter(Unready::is_lasting).map(|why| why.to_string());
-    Err(Failure::NotReady { reasons, what })
+    let what = service.monitor().why_not_ready().filter(NotReadyReason::is_lasting).map(|why| why.to_string());
+    Err(HttpError::NotReady { reasons, what })
 }
 
 /// A starting node is live: startup may take a long time, for example while the node waits for a cluster to join, and a
@@ -33,6 +33,6 @@ pub fn live_while_starting() -> Response {
 }
 
 /// A starting node is not ready. `reason` says which step of startup it is in.
-pub fn ready_while_starting(reason: String) -> Failure {
-    Failure::NotReady { reasons: vec!["STARTING"], what: Some(reason) }
+pub fn ready_while_starting(reason: String) -> HttpError {
+    HttpError::NotReady { reasons: vec!["STARTING"], what: Some(reason) }
 }

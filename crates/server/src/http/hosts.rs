@@ -1,10 +1,10 @@
 //! Refuses requests that a web page of another site sends through a user's browser.
 //!
-//! Such a page can reach a node in two ways. It sends a request to the node's address: then the browser puts the
-//! address of the page into the `Origin` header. Or the name of the page's own site suddenly resolves to the node's
-//! address (DNS rebinding): then the `Host` header has this name. A page can change neither header.
+//! Such a page can reach a node in two ways. If it sends a request to the node's address, the browser puts the page's
+//! site into the `Origin` header. If it makes its own host name resolve to the node (DNS rebinding), that name appears
+//! in the `Host` header. A page cannot forge either header, so checking both is sufficient.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, header};
@@ -13,25 +13,25 @@ use std::net::{IpAddr, SocketAddr};
 
 /// The hosts that a request may name.
 #[derive(Debug)]
-pub struct Hosts {
+pub struct AllowedHosts {
     /// With TLS, the browser itself checks the host, by the node's certificate.
     checked_by_tls: bool,
     /// Whether only programs on this machine reach the listener.
     loopback: bool,
-    /// In lower case, without a trailing dot.
+    /// The node's host names, in lower case and without a trailing dot.
     names: Vec<String>,
 }
 
-impl Hosts {
+impl AllowedHosts {
     /// `names` are the names of this node, besides `localhost`.
-    pub fn new(listen_addr: SocketAddr, names: &[String]) -> Hosts {
+    pub fn new(listen_addr: SocketAddr, names: &[String]) -> AllowedHosts {
         let names = names.iter().map(|name| normalize(name)).collect();
-        Hosts { checked_by_tls: false, loopback: listen_addr.ip().to_canonical().is_loopback(), names }
+        AllowedHosts { checked_by_tls: false, loopback: listen_addr.ip().to_canonical().is_loopback(), names }
     }
 
     /// For a listener with TLS.
-    pub fn with_tls() -> Hosts {
-        Hosts { checked_by_tls: true, loopback: false, names: Vec::new() }
+    pub fn with_tls() -> AllowedHosts {
+        AllowedHosts { checked_by_tls: true, loopback: false, names: Vec::new() }
     }
 
     pub fn has_tls(&self) -> bool {
@@ -40,7 +40,7 @@ impl Hosts {
 
     /// # Errors
     /// If the request names another host, or comes from a web page of another site.
-    pub fn check(&self, parts: &Parts) -> Result<(), Failure> {
+    pub fn check(&self, parts: &Parts) -> Result<(), HttpError> {
         let header_values = |name: HeaderName| {
             let given = parts.headers.get_all(name).into_iter();
             given.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -50,7 +50,7 @@ impl Hosts {
         let in_uri = parts.uri.authority().map(Authority::to_string);
         let hosts: Vec<String> = header_values(header::HOST).chain(in_uri).filter(|host| !host.is_empty()).collect();
         if let Some(given) = hosts.iter().find(|host| !self.accepts(host)) {
-            return Err(Failure::ForeignHost { given: given.clone(), accepted: self.to_string() });
+            return Err(HttpError::ForeignHost { given: given.clone(), accepted: self.to_string() });
         }
 
         let is_own = |origin: &str| {
@@ -58,14 +58,14 @@ impl Hosts {
             let Some((scheme, site)) = origin.split_once("://") else { return false };
             let is_requested_host = hosts.iter().any(|host| host.eq_ignore_ascii_case(site));
             if self.checked_by_tls {
-                // The browser adds the user's password or certificate to the requests of any page, including those that
-                // another port of this machine has served, or that came without TLS.
+                // Require the exact origin. The browser attaches the user's credentials to requests from any page, even
+                // one served by another port of this machine or without TLS.
                 return scheme == "https" && is_requested_host;
             }
             is_requested_host || host_of(site).is_some_and(|host| self.names.contains(&host))
         };
         match header_values(header::ORIGIN).find(|origin| !is_own(origin)) {
-            Some(given) => Err(Failure::ForeignOrigin { given }),
+            Some(given) => Err(HttpError::ForeignOrigin { given }),
             None => Ok(()),
         }
     }
@@ -87,7 +87,7 @@ impl Hosts {
 }
 
 /// What the node accepts, for an error message.
-impl fmt::Display for Hosts {
+impl fmt::Display for AllowedHosts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.loopback { "localhost, loopback addresses" } else { "localhost, IP addresses" })?;
         for name in &self.names {
@@ -117,7 +117,7 @@ mod tests {
     const OPEN: &str = "0.0.0.0:8080";
 
     fn check(listen_addr: &str, uri: &str, headers: &[(&str, &str)]) -> Result<(), String> {
-        let hosts = Hosts::new(listen_addr.parse().unwrap(), &["Seedlog-1".to_owned()]);
+        let hosts = AllowedHosts::new(listen_addr.parse().unwrap(), &["Seedlog-1".to_owned()]);
         let request = headers.iter().fold(Request::get(uri), |request, (name, value)| request.header(*name, *value));
         hosts.check(&request.body(()).unwrap().into_parts().0).map_err(|failure| failure.to_string())
     }

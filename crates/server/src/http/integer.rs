@@ -1,5 +1,5 @@
-//! Integers in JSON. JSON has one type for all numbers, so `7.0` and `7e0` are accepted too. Written like this, a
-//! number beyond 2^53 may have been rounded by its sender, and is refused.
+//! Deserializes integers from JSON. JSON has only one number type, so `7.0` and `7e0` are accepted too. In these
+//! floating-point notations, a number beyond 2^53 is refused because it may have been rounded.
 
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -10,23 +10,23 @@ use std::marker::PhantomData;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
 pub struct Integer<N>(pub N);
 
-const EXACT_MAX: f64 = (1_u64 << 53) as f64;
+const EXACT_FLOAT_MAX: f64 = (1_u64 << 53) as f64;
 
 impl<'de, N: TryFrom<i128>> Deserialize<'de> for Integer<N> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_u64(Number(PhantomData)).map(Integer)
+        deserializer.deserialize_u64(IntegerVisitor(PhantomData)).map(Integer)
     }
 }
 
-struct Number<N>(PhantomData<N>);
+struct IntegerVisitor<N>(PhantomData<N>);
 
-impl<N: TryFrom<i128>> Number<N> {
+impl<N: TryFrom<i128>> IntegerVisitor<N> {
     fn convert<E: Error>(self, number: i128, given: Unexpected<'_>) -> Result<N, E> {
         N::try_from(number).map_err(|_| E::invalid_value(given, &self))
     }
 }
 
-impl<N: TryFrom<i128>> Visitor<'_> for Number<N> {
+impl<N: TryFrom<i128>> Visitor<'_> for IntegerVisitor<N> {
     type Value = N;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -42,7 +42,7 @@ impl<N: TryFrom<i128>> Visitor<'_> for Number<N> {
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<N, E> {
-        if number.fract() != 0.0 || number.abs() > EXACT_MAX {
+        if number.fract() != 0.0 || number.abs() > EXACT_FLOAT_MAX {
             return Err(E::invalid_type(Unexpected::Float(number), &self));
         }
         self.convert(number as i128, Unexpected::Float(number))

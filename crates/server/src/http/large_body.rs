@@ -1,23 +1,24 @@
 //! Refuses a JSON body whose parsing would take much more memory than its bytes: one with very many objects, or with a
 //! long string in an unexpected field, which the parser would repeat in its error.
 
-use crate::limits::SMALL_REQUEST_BYTES_MAX as SMALL;
+use crate::limits::SMALL_REQUEST_BYTES_MAX as LIMIT;
 use seedlog_api::ELEMENTS_MAX;
 
 /// The fields whose strings may be long.
-const LONG: [&[u8]; 5] = [b"value", b"value_text", b"key", b"key_text", b"name"];
+const LONG_STRING_FIELDS: [&[u8]; 5] = [b"value", b"value_text", b"key", b"key_text", b"name"];
 
-/// Only a request with a long list, of records or of partitions, may be large.
+/// Checks a body without parsing it. `has_long_list` says whether the endpoint takes a list of records or partitions;
+/// other endpoints accept only small bodies.
 ///
 /// # Errors
 /// A message with the value and its limit.
 pub fn check(json: &[u8], has_long_list: bool) -> Result<(), String> {
     let bytes = json.len();
-    if bytes <= SMALL {
+    if bytes <= LIMIT {
         return Ok(());
     }
     if !has_long_list {
-        return Err(format!("the body has {bytes} bytes, the limit for this path is {SMALL}"));
+        return Err(format!("the body has {bytes} bytes, the limit for this path is {LIMIT}"));
     }
 
     let mut objects = 0_usize;
@@ -29,10 +30,10 @@ pub fn check(json: &[u8], has_long_list: bool) -> Result<(), String> {
             objects += 1;
         }
         if *byte == b'"' {
-            let string = string(&json[at..]);
+            let string = string_content(&json[at..]);
             let bytes = string.len();
-            if bytes > SMALL && !LONG.iter().any(|long| long.eq_ignore_ascii_case(field)) {
-                return Err(format!("the string at byte {at} has {bytes} bytes, the limit for this field is {SMALL}"));
+            if bytes > LIMIT && !LONG_STRING_FIELDS.iter().any(|long| long.eq_ignore_ascii_case(field)) {
+                return Err(format!("the string at byte {at} has {bytes} bytes, the limit for this field is {LIMIT}"));
             }
             at += bytes + 1;
             field = string;
@@ -42,6 +43,7 @@ pub fn check(json: &[u8], has_long_list: bool) -> Result<(), String> {
         }
     }
 
+    // The outermost object is the request itself.
     let elements = objects.saturating_sub(1);
     if elements > ELEMENTS_MAX {
         return Err(format!("the request has {elements} records and headers, the limit is {ELEMENTS_MAX}"));
@@ -50,7 +52,7 @@ pub fn check(json: &[u8], has_long_list: bool) -> Result<(), String> {
 }
 
 /// The bytes before the quote that ends a string.
-fn string(json: &[u8]) -> &[u8] {
+fn string_content(json: &[u8]) -> &[u8] {
     let mut end = 0;
     while end < json.len() && json[end] != b'"' {
         end += if json[end] == b'\\' { 2 } else { 1 };
@@ -64,7 +66,7 @@ mod tests {
 
     #[test]
     fn only_the_bytes_of_records_may_be_long() {
-        let long = r#"{\"{\\"#.repeat(SMALL);
+        let long = r#"{\"{\\"#.repeat(LIMIT);
         let record = format!(r#"{{"record":{{"value_text" : "{long}"}}}}"#);
         assert_eq!(check(record.as_bytes(), true), Ok(()));
         let cases = [

@@ -4,10 +4,10 @@
 //! for partly sent requests. The listener also speaks HTTP/2 without TLS, so that a gRPC client that uses the wrong
 //! port gets a helpful error.
 
-use super::hosts::Hosts;
+use super::hosts::AllowedHosts;
 use super::routes;
-use crate::endpoints::Stage;
-use crate::stopping::Stopping;
+use crate::endpoints::NodeStage;
+use crate::stopping::StopSignal;
 use axum::body::Body;
 use axum::extract::Request;
 use futures_util::future::BoxFuture;
@@ -15,7 +15,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept};
-use seedlog_runtime::memory::{self, Counted, ResponseBody, call_bytes};
+use seedlog_runtime::memory::{self, ChargedSocket, ResponseBody, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
 use std::future::{pending, poll_fn};
@@ -30,12 +30,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 /// An idle HTTP/2 connection is not closed but pinged.
-const KEEPALIVE_EVERY: Duration = Duration::from_secs(20);
-const KEEPALIVE_MAX: Duration = Duration::from_secs(10);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 const STREAMS_PER_CONNECTION_MAX: u32 = 64;
 /// How long a stopping node keeps a connection without an open request: long enough to send the rest of a response, but
 /// not to receive the rest of a request.
-const IDLE_MAX_AT_STOP: Duration = Duration::from_millis(500);
+const SHUTDOWN_IDLE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The buffers of one connection: limits the head of a request, and the response bytes that the socket has not taken.
 const CONNECTION_BYTES_MAX: usize = 16 << 10;
 /// How many bytes of a request HTTP/2 may buffer.
@@ -45,7 +45,7 @@ const WINDOW_BYTES: u32 = 64 << 10;
 pub struct HttpListener {
     listener: TcpListener,
     local_addr: SocketAddr,
-    hosts: Arc<Hosts>,
+    hosts: Arc<AllowedHosts>,
 }
 
 impl HttpListener {
@@ -56,7 +56,7 @@ impl HttpListener {
     pub async fn bind(addr: SocketAddr, names: &[String]) -> io::Result<HttpListener> {
         let listener = TcpListener::bind(addr).await?;
         let local_addr = listener.local_addr()?;
-        Ok(HttpListener { listener, local_addr, hosts: Arc::new(Hosts::new(local_addr, names)) })
+        Ok(HttpListener { listener, local_addr, hosts: Arc::new(AllowedHosts::new(local_addr, names)) })
     }
 
     pub fn local_addr(&self) -> SocketAddr {
@@ -65,11 +65,11 @@ impl HttpListener {
 
     /// Serves until `stopping` is set and every open request has completed. Dropping the future closes the connections.
     /// Each request sees the current stage, also on a connection that began in an earlier one.
-    pub fn serve(self, stage: watch::Receiver<Stage>, stopping: Stopping) -> BoxFuture<'static, ()> {
+    pub fn serve(self, stage: watch::Receiver<NodeStage>, stopping: StopSignal) -> BoxFuture<'static, ()> {
         Box::pin(self.accept_connections(stage, stopping))
     }
 
-    async fn accept_connections(self, stage: watch::Receiver<Stage>, stopping: Stopping) {
+    async fn accept_connections(self, stage: watch::Receiver<NodeStage>, stopping: StopSignal) {
         let mut connections = JoinSet::new();
         loop {
             let (socket, connection) = seedlog_runtime::select! {
@@ -94,27 +94,27 @@ impl HttpListener {
 async fn serve_connection(
     socket: TcpStream,
     connection: OpenConnection,
-    stage: watch::Receiver<Stage>,
-    hosts: Arc<Hosts>,
-    stopping: Stopping,
+    stage: watch::Receiver<NodeStage>,
+    hosts: Arc<AllowedHosts>,
+    stopping: StopSignal,
 ) {
-    let requests = Arc::new(Requests::default());
-    let counted = requests.clone();
+    let requests = Arc::new(RequestCounters::default());
+    let counters = requests.clone();
     let account = connection.account().clone();
     let caller = Caller { address: socket.peer_addr().ok(), account, ..Caller::default() };
     memory::socket::limit_unread_bytes(&socket);
-    let socket = Counted::new(socket, connection.account());
+    let socket = ChargedSocket::new(socket, connection.account());
     let transport = socket.transport().clone();
 
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
-        transport.call_began();
+        transport.record_call_start();
         let call = caller.account.charge(call_bytes(&request));
         request.extensions_mut().insert(Caller { received_at: Some(clock::now()), ..caller.clone() });
-        let request = request.map(|body| memory::Request::new(tonic::body::Body::new(body), transport.clone()));
+        let request = request.map(|body| memory::RequestBody::new(tonic::body::Body::new(body), transport.clone()));
         let request = if caller.account.is_closed() { None } else { Some(request) };
         let stage = stage.borrow().clone();
         let hosts = hosts.clone();
-        let in_flight = InFlight::new(counted.clone());
+        let in_flight = InFlightGuard::new(counters.clone());
 
         async move {
             let closing = "the node is closing this connection";
@@ -122,28 +122,29 @@ async fn serve_connection(
             let handler = routes::handle(stage, &hosts, request);
             let mut response = call.account().while_open(handler).await.ok_or(closing)?;
             drop(in_flight);
-            memory::count_head(response.headers_mut(), call.account());
+            memory::charge_headers(response.headers_mut(), call.account());
             Ok::<_, &str>(response.map(|body| ResponseBody::new(body, call, false)))
         }
     });
 
     let builder = builder();
     let mut served = pin!(builder.serve_connection(TokioIo::new(socket), handler));
-    let in_turn = poll_fn(|context| {
-        ready!(connection.account().poll_turn(context));
+    // Poll the connection only when its memory account allows it to proceed.
+    let throttled = poll_fn(|context| {
+        ready!(connection.account().poll_memory_available(context));
         served.as_mut().poll(context)
     });
     let ended = seedlog_runtime::select! {
         () = connection.account().closed() => return,
-        ended = in_turn => Some(ended),
+        ended = throttled => Some(ended),
         () = stopping.wait() => None,
-        () = requests.first_request_timeout() => return connection.was_silent(),
+        () = requests.first_request_timeout() => return connection.count_as_silent(),
     };
     if let Some(ended) = ended {
         if let Err(error) = ended {
             // The code with which HTTP/2 closes the connection of a client that floods it.
             if format!("{error:?}").contains("ENHANCE_YOUR_CALM") {
-                connection.was_flooding();
+                connection.count_as_flooding();
             }
             tracing::debug!(error, "an HTTP connection failed");
         }
@@ -151,7 +152,7 @@ async fn serve_connection(
     }
 
     served.as_mut().graceful_shutdown();
-    while clock::timeout(IDLE_MAX_AT_STOP, served.as_mut()).await.is_err() {
+    while clock::timeout(SHUTDOWN_IDLE_TIMEOUT, served.as_mut()).await.is_err() {
         if requests.in_flight.load(Ordering::Relaxed) == 0 {
             tracing::debug!("dropped a half-sent HTTP request, because the node is stopping");
             return;
@@ -170,8 +171,8 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .half_close(true)
         .http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(KEEPALIVE_EVERY)
-        .keep_alive_timeout(KEEPALIVE_MAX)
+        .keep_alive_interval(KEEPALIVE_INTERVAL)
+        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES * STREAMS_PER_CONNECTION_MAX)
@@ -181,14 +182,14 @@ fn builder() -> auto::Builder<TokioExecutor> {
 
 /// The requests of one connection.
 #[derive(Default)]
-struct Requests {
+struct RequestCounters {
     received: AtomicUsize,
     in_flight: AtomicUsize,
 }
 
-impl Requests {
-    /// Returns if no request has arrived in time. hyper has no deadline while it does not know whether the connection
-    /// speaks HTTP/2.
+impl RequestCounters {
+    /// Completes only if the first request does not arrive in time. hyper applies no timeout of its own until it has
+    /// detected the HTTP version.
     async fn first_request_timeout(&self) {
         clock::sleep(FIRST_REQUEST_DEADLINE).await;
         if self.received.load(Ordering::Relaxed) > 0 {
@@ -198,17 +199,17 @@ impl Requests {
 }
 
 /// Counts a request as open until it is dropped.
-struct InFlight(Arc<Requests>);
+struct InFlightGuard(Arc<RequestCounters>);
 
-impl InFlight {
-    fn new(requests: Arc<Requests>) -> InFlight {
+impl InFlightGuard {
+    fn new(requests: Arc<RequestCounters>) -> InFlightGuard {
         requests.received.fetch_add(1, Ordering::Relaxed);
         requests.in_flight.fetch_add(1, Ordering::Relaxed);
-        InFlight(requests)
+        InFlightGuard(requests)
     }
 }
 
-impl Drop for InFlight {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }

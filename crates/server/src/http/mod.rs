@@ -1,5 +1,8 @@
-//! The HTTP/JSON API: chapter 1 of the book at `/`, the calls of `log.v1` under `/v1/`, health checks, metrics, and the
-//! web UI. [`routes`] is the table of all paths. `proto/log/v1/openapi.json` describes them.
+//! The HTTP/JSON API: the calls of `log.v1` under `/v1/`, health checks, metrics, the web UI, and at `/` the API from
+//! chapter 1 of *Distributed Services with Go*.
+//!
+//! Start at [`routes`], which has the table of all paths; `proto/log/v1/openapi.json` documents them. Types named
+//! `...In` and `...Out` are the JSON bodies of requests and responses.
 //!
 //! The simulation does not include HTTP: every route ends at the same method of `Service` as its gRPC call.
 

@@ -14,7 +14,7 @@ pub fn document() -> Response {
 mod tests {
     use super::DOCUMENT;
     use crate::http::failure::BadBody;
-    use crate::http::failure::Failure;
+    use crate::http::failure::HttpError;
     use crate::http::metrics::Format;
     use crate::http::query::BadQuery;
     use crate::http::routes::ROUTES;
@@ -69,36 +69,36 @@ mod tests {
 
     /// One failure of each kind that an operation can return. A new variant does not compile until it is added
     /// here.
-    fn failures() -> Vec<Failure> {
+    fn failures() -> Vec<HttpError> {
         let text = String::new;
         let all = vec![
-            Failure::Body(BadBody::Empty { expected: "" }),
-            Failure::Query(BadQuery::Repeated { name: "" }),
-            Failure::LastEventId { given: text() },
-            Failure::BodyTooLarge { bytes: 0 },
-            Failure::BodyLate { after: Duration::ZERO },
-            Failure::BodyBroken { error: text() },
-            Failure::BodyUnasked { path: text() },
-            Failure::NotAnswered { after: Duration::ZERO, writes: true },
-            Failure::ForeignHost { given: text(), accepted: text() },
-            Failure::ForeignOrigin { given: text() },
-            Failure::OnlyWithTls { rpc_addr: text() },
-            Failure::NotLive { what: text() },
-            Failure::NotReady { reasons: Vec::new(), what: None },
+            HttpError::Body(BadBody::Empty { expected: "" }),
+            HttpError::Query(BadQuery::Repeated { name: "" }),
+            HttpError::LastEventId { given: text() },
+            HttpError::BodyTooLarge { bytes: 0 },
+            HttpError::BodyTimeout { after: Duration::ZERO },
+            HttpError::IncompleteBody { error: text() },
+            HttpError::UnexpectedBody { path: text() },
+            HttpError::ResponseTimeout { after: Duration::ZERO, writes: true },
+            HttpError::ForeignHost { given: text(), accepted: text() },
+            HttpError::ForeignOrigin { given: text() },
+            HttpError::OnlyWithTls { rpc_addr: text() },
+            HttpError::NotLive { what: text() },
+            HttpError::NotReady { reasons: Vec::new(), what: None },
         ];
         for failure in &all {
             match failure {
-                Failure::Body(_) | Failure::Query(_) | Failure::LastEventId { .. } => {}
-                Failure::BodyTooLarge { .. } | Failure::BodyLate { .. } | Failure::BodyBroken { .. } => {}
-                Failure::BodyUnasked { .. } | Failure::NotAnswered { .. } => {}
-                Failure::ForeignHost { .. } | Failure::ForeignOrigin { .. } => {}
-                Failure::OnlyWithTls { .. } | Failure::NotLive { .. } | Failure::NotReady { .. } => {}
+                HttpError::Body(_) | HttpError::Query(_) | HttpError::LastEventId { .. } => {}
+                HttpError::BodyTooLarge { .. } | HttpError::BodyTimeout { .. } | HttpError::IncompleteBody { .. } => {}
+                HttpError::UnexpectedBody { .. } | HttpError::ResponseTimeout { .. } => {}
+                HttpError::ForeignHost { .. } | HttpError::ForeignOrigin { .. } => {}
+                HttpError::OnlyWithTls { .. } | HttpError::NotLive { .. } | HttpError::NotReady { .. } => {}
                 // These two are for requests that match no operation.
-                Failure::NoSuchPath { .. } | Failure::NoSuchMethod { .. } => {}
-                Failure::Api(_) => {}
+                HttpError::NoSuchPath { .. } | HttpError::NoSuchMethod { .. } => {}
+                HttpError::Api(_) => {}
             }
         }
-        all.into_iter().chain(ApiError::examples().into_iter().map(Failure::Api)).collect()
+        all.into_iter().chain(ApiError::examples().into_iter().map(HttpError::Api)).collect()
     }
 
     #[test]

@@ -1,6 +1,7 @@
-//! `/v1/producers`. An id is a string in JSON, because JavaScript and jq would round a 63-bit number.
+//! `POST /v1/producers` registers an idempotent producer. Its id is a string in JSON, because JavaScript and jq would
+//! round a 63-bit number.
 
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::query::number;
 use super::response;
 use crate::service::Service;
@@ -10,15 +11,17 @@ use serde_json::json;
 use std::ops::RangeInclusive;
 
 /// The ids that a producer can have.
-pub const IDS: RangeInclusive<u64> = 1..=i64::MAX as u64;
+pub const ID_RANGE: RangeInclusive<u64> = 1..=i64::MAX as u64;
 
-pub async fn register(service: &Service) -> Result<Response, Failure> {
+pub async fn register(service: &Service) -> Result<Response, HttpError> {
     let registered = service.register_producer(RegisterProducerRequest {}).await?;
     Ok(response::json(&json!({"producer_id": registered.producer_id.to_string()})))
 }
 
 /// Reads the field `producer_id` of a body.
-pub fn id(given: &str) -> Result<u64, BadBody> {
+pub fn parse_id(given: &str) -> Result<u64, BadBody> {
     let what = "is not an id from POST /v1/producers: expected a number from 1 to 9223372036854775807 in a string";
-    number(given).filter(|id| IDS.contains(id)).ok_or_else(|| BadBody::Field { field: "producer_id".to_owned(), what })
+    number(given)
+        .filter(|id| ID_RANGE.contains(id))
+        .ok_or_else(|| BadBody::Field { field: "producer_id".to_owned(), what })
 }

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadQuery {
-    #[error("there is no query parameter {name:?}{}", known_ones(known))]
+    #[error("there is no query parameter {name:?}{}", known_parameters_hint(known))]
     Unknown { name: String, known: &'static [&'static str] },
     #[error("the query parameter {name} is given more than once")]
     Repeated { name: &'static str },
@@ -17,7 +17,7 @@ pub enum BadQuery {
     Combination { name: &'static str, what: &'static str },
 }
 
-fn known_ones(known: &[&str]) -> String {
+fn known_parameters_hint(known: &[&str]) -> String {
     if known.is_empty() {
         ": this path takes none".to_owned()
     } else {
@@ -79,7 +79,8 @@ impl Query {
         self.number("topic_id", 0..=u32::MAX)
     }
 
-    /// Where to start: in `partition`, at `offset`, or as `start` says. The default is the earliest record.
+    /// Builds a consume request from the parameters that select the partition and the start position. By default, it
+    /// starts at the earliest record.
     pub fn start(&self) -> Result<ConsumeRequest, BadQuery> {
         let wrong = |name, what| Err(BadQuery::Combination { name, what });
         let offset = self.number("offset", 0..=u64::MAX)?;
@@ -121,7 +122,7 @@ impl Query {
     }
 }
 
-/// Parses a number. Rust accepts a leading plus sign, JSON does not.
+/// Parses a number. As in JSON, a leading plus sign is rejected.
 pub fn number<N: FromStr>(given: &str) -> Option<N> {
     if given.starts_with('+') {
         return None;

@@ -1,7 +1,7 @@
 //! `/v1/topics/NAME/records`: produce and consume, with the same options as in gRPC.
 
 use super::body::{Object, Optional, decode_base64, json};
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::{BadQuery, Query};
 use super::{producers, response};
@@ -22,9 +22,9 @@ pub const PARAMETERS: &[&str] =
     &["topic_id", "partition", "offset", "start", "start_time_ms", "max_records", "max_bytes", "wait_ms", "values"];
 
 /// The maximum number of records in a response if the request sets no limit.
-const MAX_RECORDS: u32 = 100;
+const DEFAULT_RECORDS_MAX: u32 = 100;
 
-const PRODUCE: &str = r#"{"record":{"value":"<base64>"}} or {"records":[{"value_text":"<text>"}, ..]}"#;
+const PRODUCE_SYNTAX: &str = r#"{"record":{"value":"<base64>"}} or {"records":[{"value_text":"<text>"}, ..]}"#;
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -47,7 +47,7 @@ struct RecordIn {
     value_text: Optional<String>,
     key: Option<String>,
     key_text: Optional<String>,
-    /// A `Vec` with one header would keep room for four.
+    /// A boxed slice saves memory: a `Vec` would allocate room for at least four headers.
     headers: Box<[Object<HeaderIn>]>,
     timestamp_ms: Optional<Integer<i64>>,
     #[serde(rename = "type")]
@@ -74,7 +74,7 @@ struct HeaderIn {
 }
 
 #[derive(Serialize)]
-struct Produced {
+struct ProduceOut {
     offset: u64,
     count: u32,
     repeated: bool,
@@ -83,7 +83,7 @@ struct Produced {
 }
 
 #[derive(Serialize)]
-struct Consumed {
+struct ConsumeOut {
     records: Vec<RecordOut>,
     next_offset: u64,
     topic_id: u32,
@@ -126,40 +126,40 @@ fn is_zero(kind: &u32) -> bool {
     *kind == 0
 }
 
-/// JSON needs six bytes for a control character other than a tab or the end of a line. A record with more of them is
-/// shown as base64, so that the JSON of a large record is not six times as long as the record.
-const CONTROLS_MAX: usize = 64 << 10;
+/// A record with more control characters than this is returned as base64 even if the client asked for text. JSON
+/// escapes each of them in six bytes; tabs and line ends are shorter and do not count.
+const CONTROL_CHARS_MAX: usize = 64 << 10;
 
-fn has_many_controls(record: &Record) -> bool {
+fn has_many_control_chars(record: &Record) -> bool {
     let fields = record.headers.iter().map(|header| &header.value).chain(&record.key).chain([&record.value]);
     let mut controls = fields.flatten().filter(|byte| **byte < b' ' && !b"\t\n\r".contains(byte));
-    controls.nth(CONTROLS_MAX).is_some()
+    controls.nth(CONTROL_CHARS_MAX).is_some()
 }
 
 /// A key or a value in JSON. At most one of the two forms is set.
 #[derive(Default)]
-struct Encoded {
+struct EncodedField {
     base64: Option<String>,
     text: Option<String>,
 }
 
-impl Encoded {
-    fn new(bytes: &[u8], as_text: bool) -> Encoded {
+impl EncodedField {
+    fn new(bytes: &[u8], as_text: bool) -> EncodedField {
         match std::str::from_utf8(bytes) {
-            Ok(text) if as_text => Encoded { base64: None, text: Some(text.to_owned()) },
-            _ => Encoded { base64: Some(STANDARD.encode(bytes)), text: None },
+            Ok(text) if as_text => EncodedField { base64: None, text: Some(text.to_owned()) },
+            _ => EncodedField { base64: Some(STANDARD.encode(bytes)), text: None },
         }
     }
 }
 
 impl RecordOut {
-    /// With `as_text`, bytes that are UTF-8 are shown as text instead of base64, within [`CONTROLS_MAX`].
+    /// With `as_text`, bytes that are UTF-8 are shown as text instead of base64, within [`CONTROL_CHARS_MAX`].
     pub fn of(record: Record, as_text: bool) -> RecordOut {
-        let as_text = as_text && !has_many_controls(&record);
-        let value = Encoded::new(&record.value, as_text);
-        let key = record.key.map(|key| Encoded::new(&key, as_text)).unwrap_or_default();
+        let as_text = as_text && !has_many_control_chars(&record);
+        let value = EncodedField::new(&record.value, as_text);
+        let key = record.key.map(|key| EncodedField::new(&key, as_text)).unwrap_or_default();
         let header = |Header { name, value }| {
-            let value = Encoded::new(&value, as_text);
+            let value = EncodedField::new(&value, as_text);
             HeaderOut { name, value: value.base64, value_text: value.text }
         };
 
@@ -179,13 +179,13 @@ impl RecordOut {
     }
 }
 
-pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
+pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
     let request = ProduceRequest { topic, topic_id: query.topic_id()?, ..produce_request(body)? };
     let ProduceResponse { offset, count, repeated, partition, topic_id, .. } = service.produce(request).await?;
-    Ok(response::json(&Produced { offset, count, repeated, partition, topic_id }))
+    Ok(response::json(&ProduceOut { offset, count, repeated, partition, topic_id }))
 }
 
-pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
+pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
     let request = ConsumeRequest { topic, ..consume_request(query)? };
     let reader = Reader::open(service, &request).await?;
@@ -193,21 +193,21 @@ pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<
     let topic_id = reader.topic_id;
 
     let ConsumeResponse { records, next_offset, .. } = match reader.consume(request).await {
-        // A client that follows the partition asks again.
+        // A long poll that times out at the end of the partition is not an error: the client just polls again.
         Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
-            return Ok(response::json(&Consumed { records: Vec::new(), next_offset: next, topic_id }));
+            return Ok(response::json(&ConsumeOut { records: Vec::new(), next_offset: next, topic_id }));
         }
         consumed => consumed?,
     };
 
     let records = records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
-    Ok(response::json(&Consumed { records, next_offset, topic_id }))
+    Ok(response::json(&ConsumeOut { records, next_offset, topic_id }))
 }
 
 /// The consume request that the query describes.
 pub(super) fn consume_request(query: &Query) -> Result<ConsumeRequest, BadQuery> {
     Ok(ConsumeRequest {
-        max_records: query.number("max_records", 1..=u32::MAX)?.unwrap_or(MAX_RECORDS),
+        max_records: query.number("max_records", 1..=u32::MAX)?.unwrap_or(DEFAULT_RECORDS_MAX),
         max_bytes: query.number("max_bytes", 1..=u32::MAX)?.unwrap_or_default(),
         wait_ms: query.number("wait_ms", 0..=u32::MAX)?.unwrap_or_default(),
         ..query.start()?
@@ -215,13 +215,13 @@ pub(super) fn consume_request(query: &Query) -> Result<ConsumeRequest, BadQuery>
 }
 
 /// How long the request may wait for new records. This time extends the deadline of its response.
-pub fn wait(query: &Query, limits: &Limits) -> Duration {
+pub fn wait_time(query: &Query, limits: &Limits) -> Duration {
     let wait_ms = query.number("wait_ms", 0..=u32::MAX).ok().flatten().unwrap_or_default();
     Duration::from_millis(wait_ms.min(limits.wait_ms_max).into())
 }
 
-pub(super) fn produce_request(body: &[u8]) -> Result<ProduceRequest, Failure> {
-    let parsed: ProduceIn = json(body, PRODUCE)?;
+pub(super) fn produce_request(body: &[u8]) -> Result<ProduceRequest, HttpError> {
+    let parsed: ProduceIn = json(body, PRODUCE_SYNTAX)?;
     if parsed.record.0.is_some() && parsed.records.0.is_some() {
         return Err(ApiError::RecordAndRecords.into());
     }
@@ -238,7 +238,7 @@ pub(super) fn produce_request(body: &[u8]) -> Result<ProduceRequest, Failure> {
         .enumerate()
         .map(|(index, Object(given))| decode_record(given, || format!("records[{index}]")))
         .collect::<Result<_, _>>()?;
-    let producer_id = parsed.producer_id.0.as_deref().map_or(Ok(0), producers::id)?;
+    let producer_id = parsed.producer_id.0.as_deref().map_or(Ok(0), producers::parse_id)?;
 
     Ok(ProduceRequest {
         record,
@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn a_record_with_very_many_control_characters_is_not_shown_as_text() {
         for (byte, in_key, is_text) in [(1, 0, true), (1, 1, false), (b'\n', 1, true)] {
-            let value = vec![byte; CONTROLS_MAX].into();
+            let value = vec![byte; CONTROL_CHARS_MAX].into();
             let key = Some(vec![byte; in_key].into());
             let shown = RecordOut::of(Record { value, key, ..Record::default() }, true);
             assert_eq!((shown.value_text.is_some(), shown.value.is_none()), (is_text, is_text), "{byte}, {in_key}");
@@ -411,14 +411,14 @@ mod tests {
         #[test]
         fn arbitrary_bytes_are_refused(body in proptest::collection::vec(any::<u8>(), 0..200)) {
             let failure = produce_request(&body).unwrap_err();
-            prop_assert!(matches!(failure, Failure::Body(BadBody::Empty { .. } | BadBody::Json { .. })), "{failure}");
+            prop_assert!(matches!(failure, HttpError::Body(BadBody::Empty { .. } | BadBody::Json { .. })), "{failure}");
         }
 
         #[test]
         fn a_body_with_mistakes_is_refused_by_place_or_understood(body in edited(ALL_FIELDS)) {
             match produce_request(&body) {
                 Ok(understood) => prop_assert!(understood.record.is_none()),
-                Err(Failure::Body(error)) => prop_assert!(names_the_position(&error), "{error}"),
+                Err(HttpError::Body(error)) => prop_assert!(names_the_position(&error), "{error}"),
                 Err(other) => prop_assert!(false, "{other}"),
             }
         }

@@ -1,4 +1,4 @@
-//! JSON responses: one object and a newline, as Go's encoder writes them.
+//! Builds HTTP responses. A JSON body is one object followed by a newline.
 
 use axum::body::Body;
 use axum::http::{StatusCode, header};

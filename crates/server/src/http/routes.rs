@@ -1,8 +1,8 @@
 //! The table of all paths and methods, and the dispatch of a request to its endpoint.
 
 use super::body::{self, NO_BODY};
-use super::failure::Failure;
-use super::hosts::Hosts;
+use super::failure::HttpError;
+use super::hosts::AllowedHosts;
 use super::large_body;
 use super::query::Query;
 use super::{
@@ -10,7 +10,7 @@ use super::{
     response, search, servers, topics, transactions, web_ui,
 };
 use crate::call::{self, Call};
-use crate::endpoints::Stage;
+use crate::endpoints::NodeStage;
 use crate::service::Service;
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
@@ -27,11 +27,13 @@ use std::time::Duration;
 use tracing::Instrument as _;
 
 /// A request must complete within this time after its body has arrived. Its own `wait_ms` is added.
-pub const RESPONSE_DEADLINE: Duration = Duration::from_secs(30);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoint {
+    /// `POST /`; see `chapter_1.rs`.
     ProduceOne,
+    /// `GET /`; see `chapter_1.rs`.
     ConsumeOne,
     Produce,
     Consume,
@@ -169,6 +171,7 @@ impl Endpoint {
         matches!(self, Endpoint::Live | Endpoint::Ready | Endpoint::Metrics)
     }
 
+    /// Whether the endpoint changes anything, so that its outcome is unknown after a timeout.
     fn writes(self) -> bool {
         match self {
             Endpoint::ConsumeOne | Endpoint::Search => false,
@@ -178,8 +181,8 @@ impl Endpoint {
     }
 }
 
-/// HEAD gets the response of GET without its body.
-pub fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> BoxFuture<'_, Response> {
+/// Handles one HTTP request, from either port. A HEAD request gets the response to GET without its body.
+pub fn handle(stage: NodeStage, hosts: &AllowedHosts, mut request: Request) -> BoxFuture<'_, Response> {
     Box::pin(async move {
         let is_head = request.method() == Method::HEAD;
         if is_head {
@@ -188,11 +191,12 @@ pub fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> BoxFuture<'_
 
         let may_be_pipelined = request.version() < Version::HTTP_2;
         let received_at = request.extensions().get::<Caller>().and_then(|caller| caller.received_at);
-        let mut response = route(&stage, hosts, request).await.unwrap_or_else(Failure::into_response);
+        let mut response = route(&stage, hosts, request).await.unwrap_or_else(HttpError::into_response);
 
-        // The requests that were pipelined behind this one may have waited through the same pause, but would look new.
+        // If the process was paused, this request may be stale. So may those pipelined behind it, but they would get a
+        // fresh arrival time. Closing the connection discards them.
         if may_be_pipelined
-            && let Stage::Serving(service) = &stage
+            && let NodeStage::Serving(service) = &stage
             && received_at.is_some_and(|at| service.monitor().may_be_stale(at))
         {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
@@ -208,7 +212,8 @@ pub fn handle(stage: Stage, hosts: &Hosts, mut request: Request) -> BoxFuture<'_
     })
 }
 
-async fn route(stage: &Stage, hosts: &Hosts, request: Request) -> Result<Response, Failure> {
+/// Checks the host and the login, finds the endpoint, and serves the request as a [`Call`].
+async fn route(stage: &NodeStage, hosts: &AllowedHosts, request: Request) -> Result<Response, HttpError> {
     let (mut parts, body) = request.into_parts();
     let content_type = parts.headers.get(header::CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     if content_type.starts_with(b"application/grpc") {
@@ -223,10 +228,12 @@ async fn route(stage: &Stage, hosts: &Hosts, request: Request) -> Result<Respons
         return Ok(file.response());
     }
 
-    let endpoint = find(parts.uri.path(), &parts.method)?;
+    let endpoint = find_endpoint(parts.uri.path(), &parts.method)?;
     let mut service = match stage {
-        Stage::Serving(service) => service.called_by(parts.extensions.get()),
-        Stage::Starting { reason, counters, .. } => return starting(endpoint, reason.clone(), counters, &parts),
+        NodeStage::Serving(service) => service.called_by(parts.extensions.get()),
+        NodeStage::Starting { reason, counters, .. } => {
+            return respond_while_starting(endpoint, reason.clone(), counters, &parts);
+        }
     };
 
     let header = |name| parts.headers.get(name)?.to_str().ok();
@@ -234,7 +241,7 @@ async fn route(stage: &Stage, hosts: &Hosts, request: Request) -> Result<Respons
     if let Some(call) = &call {
         service = service.in_call(call);
     }
-    let service = service.expecting(header(seedlog_api::CLUSTER));
+    let service = service.expecting_cluster(header(seedlog_api::CLUSTER));
 
     let span = call.as_ref().map_or_else(tracing::Span::none, Call::log_span);
     let response = serve(endpoint, service, &parts, body, &mut call).instrument(span).await;
@@ -244,39 +251,40 @@ async fn route(stage: &Stage, hosts: &Hosts, request: Request) -> Result<Respons
     response
 }
 
-/// A stream of events takes the `call`, which ends with it.
+/// Parses the query, reads the body, and runs the endpoint with a timeout. A tail takes `call` out of its option,
+/// because that call ends only with the event stream.
 async fn serve(
     endpoint: Endpoint,
     service: Service,
     parts: &Parts,
     body: Body,
     call: &mut Option<Call>,
-) -> Result<Response, Failure> {
-    if service.is_stranger() && !endpoint.is_for_monitoring() {
-        return Err(Failure::OnlyWithTls { rpc_addr: service.rpc_addr().to_owned() });
+) -> Result<Response, HttpError> {
+    if service.needs_login() && !endpoint.is_for_monitoring() {
+        return Err(HttpError::OnlyWithTls { rpc_addr: service.rpc_addr().to_owned() });
     }
 
     let query = Query::parse(parts.uri.query(), endpoint.parameters())?;
     let body = read_body(endpoint, &service, parts, body).await?;
 
-    let wait = records::wait(&query, service.limits());
+    let wait = records::wait_time(&query, service.limits());
     if !wait.is_zero()
         && let Some(call) = call
     {
-        call.waits();
+        call.mark_as_waiting();
     }
 
-    let timeout = RESPONSE_DEADLINE + wait;
+    let timeout = RESPONSE_TIMEOUT + wait;
     match clock::timeout(timeout, dispatch(endpoint, service, parts, &query, body, call)).await {
         Ok(response) => response,
-        Err(_) => Err(Failure::NotAnswered { after: timeout, writes: endpoint.writes() }),
+        Err(_) => Err(HttpError::ResponseTimeout { after: timeout, writes: endpoint.writes() }),
     }
 }
 
-async fn read_body(endpoint: Endpoint, service: &Service, parts: &Parts, body: Body) -> Result<Bytes, Failure> {
+async fn read_body(endpoint: Endpoint, service: &Service, parts: &Parts, body: Body) -> Result<Bytes, HttpError> {
     if !endpoint.takes_body() {
         if !body::is_empty(&body) {
-            return Err(Failure::BodyUnasked { path: parts.uri.path().to_owned() });
+            return Err(HttpError::UnexpectedBody { path: parts.uri.path().to_owned() });
         }
         return Ok(NO_BODY);
     }
@@ -292,7 +300,12 @@ async fn read_body(endpoint: Endpoint, service: &Service, parts: &Parts, body: B
 }
 
 /// Responds to a request while the log is not open yet.
-fn starting(endpoint: Endpoint, reason: String, counters: &RepairCounters, parts: &Parts) -> Result<Response, Failure> {
+fn respond_while_starting(
+    endpoint: Endpoint,
+    reason: String,
+    counters: &RepairCounters,
+    parts: &Parts,
+) -> Result<Response, HttpError> {
     match endpoint {
         Endpoint::Live => Ok(health::live_while_starting()),
         Endpoint::Ready => Err(health::ready_while_starting(reason)),
@@ -309,7 +322,7 @@ async fn dispatch(
     query: &Query,
     body: Bytes,
     call: &mut Option<Call>,
-) -> Result<Response, Failure> {
+) -> Result<Response, HttpError> {
     let name = split_at_name(parts.uri.path()).name;
     let topic = name.to_owned();
     match endpoint {
@@ -374,7 +387,7 @@ fn split_at_name(path: &str) -> SplitPath<'_> {
     SplitPath { pattern: "", name: "", rest: path }
 }
 
-fn find(path: &str, method: &Method) -> Result<Endpoint, Failure> {
+fn find_endpoint(path: &str, method: &Method) -> Result<Endpoint, HttpError> {
     let SplitPath { pattern, rest, .. } = split_at_name(path);
     let mut allowed = Vec::new();
     for (route_path, route_method, endpoint) in ROUTES {
@@ -390,9 +403,9 @@ fn find(path: &str, method: &Method) -> Result<Endpoint, Failure> {
     if allowed.is_empty() {
         let mut known: Vec<&str> = ROUTES.iter().map(|(route_path, _, _)| *route_path).collect();
         known.dedup();
-        return Err(Failure::NoSuchPath { path: path.to_owned(), known: known.join(", ") });
+        return Err(HttpError::NoSuchPath { path: path.to_owned(), known: known.join(", ") });
     }
-    Err(Failure::NoSuchMethod { method: method.to_string(), path: path.to_owned(), allow: allowed.join(", ") })
+    Err(HttpError::NoSuchMethod { method: method.to_string(), path: path.to_owned(), allow: allowed.join(", ") })
 }
 
 #[cfg(test)]
@@ -402,20 +415,20 @@ mod tests {
     #[test]
     fn only_paths_in_the_table_are_found() {
         for (path, method, endpoint) in ROUTES {
-            assert_eq!(find(path, method).ok(), Some(*endpoint), "{method} {path}");
+            assert_eq!(find_endpoint(path, method).ok(), Some(*endpoint), "{method} {path}");
         }
         for path in
             ["", "//", "/v1", "/v1/", "/v1/topics/", "/V1/topics", "/v1/topics//tail", "/v1/topics/a/", "/v1%2Ftopics"]
         {
-            let message = find(path, &Method::GET).unwrap_err().to_string();
+            let message = find_endpoint(path, &Method::GET).unwrap_err().to_string();
             assert!(message.contains(&format!("{path:?}")) && message.contains("/v1/topics, /v1/topics/"), "{message}");
         }
     }
 
     #[test]
     fn an_unsupported_method_gets_the_list_of_allowed_ones() {
-        let allowed = |path: &str| match find(path, &Method::TRACE) {
-            Err(Failure::NoSuchMethod { allow, .. }) => allow,
+        let allowed = |path: &str| match find_endpoint(path, &Method::TRACE) {
+            Err(HttpError::NoSuchMethod { allow, .. }) => allow,
             other => panic!("{path}: {other:?}"),
         };
         assert_eq!(allowed("/"), "GET, HEAD, POST");

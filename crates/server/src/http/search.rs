@@ -1,8 +1,8 @@
-//! `/v1/topics/NAME/search`: one step of a search. It is a POST because the ranges of many partitions do not fit into
-//! a URL.
+//! `POST /v1/topics/NAME/search` runs one step of a search (see `native/search/`). To continue, the client sends the
+//! `remaining` ranges of the response back as `ranges`. The method is POST because these may not fit into a URL.
 
 use super::body::{Object, Optional, json};
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::Query;
 use super::records::{RecordOut, decode_field};
@@ -12,8 +12,8 @@ use axum::response::Response;
 use seedlog_api::v1::{SearchOrigin, SearchRange, SearchRequest};
 use serde::{Deserialize, Serialize};
 
-const SEARCH: &str = r#"{"key_text":"<text>","text":"<text>","since_ms":<number>,"ranges":[..], ..}"#;
-/// JavaScript rounds larger numbers, so that a client could send back one that is out of range.
+const SEARCH_SYNTAX: &str = r#"{"key_text":"<text>","text":"<text>","since_ms":<number>,"ranges":[..], ..}"#;
+/// `reached_ms` is clamped to this, because JavaScript would round a larger number and might send back an invalid one.
 const REACHED_MS_MAX: i64 = (1 << 53) - 1;
 
 #[derive(Default, Deserialize)]
@@ -40,18 +40,18 @@ struct RangeIn {
     #[serde(default)]
     reached_ms: Optional<Integer<i64>>,
     #[serde(default)]
-    origin: Optional<Object<Origin<Integer<u64>>>>,
+    origin: Optional<Object<OriginJson<Integer<u64>>>>,
 }
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Origin<N> {
+struct OriginJson<N> {
     end_offset: N,
     compaction_revision: N,
 }
 
 #[derive(Serialize)]
-struct Searched {
+struct SearchOut {
     records: Vec<RecordOut>,
     remaining: Vec<RangeOut>,
     searched_offsets: u64,
@@ -68,10 +68,10 @@ struct RangeOut {
     #[serde(skip_serializing_if = "Option::is_none")]
     reached_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    origin: Option<Origin<u64>>,
+    origin: Option<OriginJson<u64>>,
 }
 
-pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
+pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
     let request = SearchRequest { topic, topic_id: query.topic_id()?, ..parse(body)? };
     let step = service.search(request).await?;
@@ -84,9 +84,9 @@ pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]
         reached_ms: range.reached_ms.map(|time_ms| time_ms.clamp(-REACHED_MS_MAX, REACHED_MS_MAX)),
         origin: range
             .origin
-            .map(|it| Origin { end_offset: it.end_offset, compaction_revision: it.compaction_revision }),
+            .map(|it| OriginJson { end_offset: it.end_offset, compaction_revision: it.compaction_revision }),
     });
-    Ok(response::json(&Searched {
+    Ok(response::json(&SearchOut {
         records,
         remaining: remaining.collect(),
         searched_offsets: step.searched_offsets,
@@ -97,7 +97,7 @@ pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]
 }
 
 pub(super) fn parse(body: &[u8]) -> Result<SearchRequest, BadBody> {
-    let given: SearchIn = json(body, SEARCH)?;
+    let given: SearchIn = json(body, SEARCH_SYNTAX)?;
     let ranges = given.ranges.into_iter().map(|Object(range)| SearchRange {
         partition: range.partition.0,
         first_offset: range.first_offset.0,

@@ -1,6 +1,6 @@
 //! `/v1/servers`: the members of the cluster, and the other nodes that gossip knows.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::response;
 use crate::service::Service;
 use axum::response::Response;
@@ -8,13 +8,13 @@ use seedlog_api::v1::{GetServersResponse, Gossip, Liveness, Role, Server};
 use serde::Serialize;
 
 #[derive(Serialize)]
-struct Servers {
+struct ServerListJson {
     servers: Vec<ServerJson>,
     /// Servers that gossip knows and that are not members.
     non_members: Vec<ServerJson>,
 }
 
-/// A node knows only its own status. The leader also knows the `matched_index` of each member.
+/// One node in the list. Only the responding node has `own`, and only the leader reports `matched_index`.
 #[derive(Serialize)]
 struct ServerJson {
     id: String,
@@ -74,18 +74,18 @@ struct GossipJson {
     gone_ms: u64,
 }
 
-pub async fn servers(service: &Service) -> Result<Response, Failure> {
+pub async fn servers(service: &Service) -> Result<Response, HttpError> {
     let GetServersResponse { servers, non_members } = service.get_servers().await?;
-    let servers = servers.into_iter().map(server).collect();
-    let non_members = non_members.into_iter().map(non_member).collect();
-    Ok(response::json(&Servers { servers, non_members }))
+    let servers = servers.into_iter().map(server_json).collect();
+    let non_members = non_members.into_iter().map(non_member_json).collect();
+    Ok(response::json(&ServerListJson { servers, non_members }))
 }
 
-fn non_member(non_member: Server) -> ServerJson {
-    ServerJson { role: "non_member", ..server(non_member) }
+fn non_member_json(non_member: Server) -> ServerJson {
+    ServerJson { role: "non_member", ..server_json(non_member) }
 }
 
-fn gossip(gossip: Gossip) -> GossipJson {
+fn gossip_json(gossip: Gossip) -> GossipJson {
     let liveness = match gossip.liveness() {
         Liveness::Alive => "alive",
         Liveness::Left => "left",
@@ -95,7 +95,8 @@ fn gossip(gossip: Gossip) -> GossipJson {
     GossipJson { addr: gossip.addr, liveness, gone_ms: gossip.gone_ms }
 }
 
-fn server(server: Server) -> ServerJson {
+fn server_json(server: Server) -> ServerJson {
+    // Only the entry of the responding node has a version.
     let is_this_node = !server.version.is_empty();
     let role = match server.role() {
         Role::Leader => "leader",
@@ -130,7 +131,7 @@ fn server(server: Server) -> ServerJson {
         accepts_passwords: access_control.accepts_passwords,
     });
 
-    let gossip = server.gossip.map(gossip);
+    let gossip = server.gossip.map(gossip_json);
     let level = |level: u32| Some(level).filter(|level| *level > 0);
     ServerJson {
         id: server.id,

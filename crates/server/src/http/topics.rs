@@ -1,7 +1,7 @@
 //! `/v1/topics`: lists, creates, describes, changes, trims and deletes topics.
 
 use super::body::{Optional, json};
-use super::failure::{BadBody, Failure};
+use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::Query;
 use super::{access, producers, response};
@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-const SETTINGS: &str = r#"{"partitions":<number>,"bytes_max":<number>,"age_ms_max":<number>, ..}"#;
-const TRIM: &str = r#"{"first_offset":<number>,"partition":<number>}"#;
+const SETTINGS_SYNTAX: &str = r#"{"partitions":<number>,"bytes_max":<number>,"age_ms_max":<number>, ..}"#;
+const TRIM_SYNTAX: &str = r#"{"first_offset":<number>,"partition":<number>}"#;
 
-/// A setting that a request leaves out stays as it is.
+/// The body of a request that creates or changes a topic. Omitted settings keep their current or default value.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct SettingsIn {
@@ -42,7 +42,7 @@ struct TrimIn {
 }
 
 #[derive(Serialize)]
-struct List {
+struct TopicListOut {
     topics: Vec<TopicOut>,
     segments: u32,
     bytes: u64,
@@ -80,7 +80,7 @@ struct PartitionOut {
 }
 
 #[derive(Serialize)]
-struct Description {
+struct TopicDescriptionOut {
     #[serde(flatten)]
     topic: TopicOut,
     record_bytes_max: u64,
@@ -88,7 +88,7 @@ struct Description {
     configs: Vec<ConfigOut>,
     allowed: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    producer: Vec<PositionOut>,
+    producer: Vec<ProducerPositionOut>,
 }
 
 #[derive(Serialize)]
@@ -100,36 +100,37 @@ struct ConfigOut {
 }
 
 #[derive(Serialize)]
-struct PositionOut {
+struct ProducerPositionOut {
     epoch: u32,
     next_sequence: u32,
 }
 
-pub async fn list(service: &Service, query: &Query) -> Result<Response, Failure> {
+pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let after = query.text("after").unwrap_or_default().to_owned();
     let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes, has_more } =
         service.list_topics(ListTopicsRequest { after }).await?;
     let topics = topics.into_iter().map(topic_json).collect();
-    Ok(response::json(&List { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
+    Ok(response::json(&TopicListOut { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
 }
 
 /// Without a body, the topic gets the default settings.
-pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Response, Failure> {
+pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Response, HttpError> {
     let settings = if body.is_empty() { None } else { Some(parse_change(body)?) };
     let created = service.create_topic(CreateTopicRequest { topic, settings }).await?;
     Ok(response::json(&created.topic.map(topic_json)))
 }
 
-pub async fn describe(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
+pub async fn describe(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let topic_id = query.topic_id()?;
-    let producer_id = query.number("producer_id", producers::IDS)?.unwrap_or(0);
+    let producer_id = query.number("producer_id", producers::ID_RANGE)?.unwrap_or(0);
     let found =
         service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, ..Default::default() }).await?;
 
-    let positions = found.producer.iter().map(|it| PositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
+    let positions =
+        found.producer.iter().map(|it| ProducerPositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
     let config = |TopicConfig { name, value, has_effect, note }| ConfigOut { name, value, has_effect, note };
     let topic = found.topic.unwrap_or_default();
-    Ok(response::json(&Description {
+    Ok(response::json(&TopicDescriptionOut {
         allowed: access::allowed_on_topic(service, &topic.name),
         topic: topic_json(topic),
         record_bytes_max: found.record_bytes_max,
@@ -139,19 +140,19 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
     }))
 }
 
-pub async fn set(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
+pub async fn set(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
     let request = SetTopicRequest { topic, topic_id: query.topic_id()?, change: Some(parse_change(body)?) };
     let changed = service.set_topic(request).await?;
     Ok(response::json(&changed.topic.map(topic_json)))
 }
 
-pub async fn delete(service: &Service, topic: String, query: &Query) -> Result<Response, Failure> {
+pub async fn delete(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let deleted = service.delete_topic(DeleteTopicRequest { topic, topic_id: query.topic_id()? }).await?;
     Ok(response::json(&deleted.topic.map(topic_json)))
 }
 
-pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, Failure> {
-    let TrimIn { first_offset: Integer(first_offset), partition } = json(body, TRIM)?;
+pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
+    let TrimIn { first_offset: Integer(first_offset), partition } = json(body, TRIM_SYNTAX)?;
     let topic_id = query.topic_id()?;
     let partition = partition.number();
     let trimmed = service.trim(TrimRequest { topic, topic_id, partition, first_offset }).await?;
@@ -159,7 +160,7 @@ pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) 
 }
 
 fn parse_change(body: &[u8]) -> Result<TopicChange, BadBody> {
-    let given: SettingsIn = json(body, SETTINGS)?;
+    let given: SettingsIn = json(body, SETTINGS_SYNTAX)?;
     Ok(TopicChange {
         partitions: given.partitions.number(),
         bytes_max: given.bytes_max.number(),
@@ -196,10 +197,10 @@ fn topic_json(topic: Topic) -> TopicOut {
     TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy }
 }
 
-/// Parses a body as each of the requests.
+/// Runs every body parser of this module on `body`, for fuzzing.
 #[cfg(any(test, fuzzing))]
 pub(super) fn parse_all(body: &[u8]) -> [Result<(), BadBody>; 2] {
-    [json::<TrimIn>(body, TRIM).map(drop), parse_change(body).map(drop)]
+    [json::<TrimIn>(body, TRIM_SYNTAX).map(drop), parse_change(body).map(drop)]
 }
 
 #[cfg(test)]
@@ -210,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_field_that_is_missing_or_unknown_is_named() {
-        let trim = |body: &str| json::<TrimIn>(body.as_bytes(), TRIM).err().unwrap().to_string();
+        let trim = |body: &str| json::<TrimIn>(body.as_bytes(), TRIM_SYNTAX).err().unwrap().to_string();
         let set = |body: &str| parse_change(body.as_bytes()).unwrap_err().to_string();
         for (error, wanted) in [
             (trim(""), "the body is empty, expected {\"first_offset\":<number>"),

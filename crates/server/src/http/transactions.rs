@@ -1,6 +1,6 @@
 //! `GET /v1/transactions`: the open transactions of Kafka producers.
 
-use super::failure::Failure;
+use super::failure::HttpError;
 use super::query::Query;
 use super::response;
 use crate::service::Service;
@@ -9,7 +9,7 @@ use seedlog_api::v1::{ListTransactionsRequest, Transaction, TransactionTopic};
 use serde::Serialize;
 
 #[derive(Serialize)]
-struct List {
+struct TransactionListOut {
     transactions: Vec<TransactionOut>,
     has_more: bool,
 }
@@ -30,11 +30,11 @@ struct TopicOut {
     partitions: Vec<u32>,
 }
 
-pub async fn list(service: &Service, query: &Query) -> Result<Response, Failure> {
+pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let after = query.text("after").unwrap_or_default().to_owned();
     let list = service.list_transactions(ListTransactionsRequest { after }).await?;
     let transactions = list.transactions.into_iter().map(transaction_json).collect();
-    Ok(response::json(&List { transactions, has_more: list.has_more }))
+    Ok(response::json(&TransactionListOut { transactions, has_more: list.has_more }))
 }
 
 fn transaction_json(transaction: Transaction) -> TransactionOut {

@@ -1,5 +1,5 @@
-//! The web UI. A browser gets its page at `/`, and the other files of the directory `web_ui` under `/ui/`. They are
-//! served as they are written, and use only the API under `/v1/`.
+//! Serves the web UI: its page at `/`, and the other files of the directory `web_ui` under `/ui/`. The files are
+//! embedded without a build step, and use only the API under `/v1/`.
 
 use super::body;
 use axum::body::Body;
@@ -12,18 +12,18 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 
 /// A file of the web UI, which is embedded in the program.
-pub struct File {
+pub struct EmbeddedFile {
     path: &'static str,
     content: &'static str,
 }
 
 macro_rules! embed {
     ($($path:literal,)*) => {
-        &[$(File { path: $path, content: include_str!(concat!("web_ui/", $path)) }),*]
+        &[$(EmbeddedFile { path: $path, content: include_str!(concat!("web_ui/", $path)) }),*]
     };
 }
 
-static FILES: &[File] = embed![
+static FILES: &[EmbeddedFile] = embed![
     "cluster/access.js",
     "cluster/nodes.js",
     "cluster/overview.js",
@@ -70,8 +70,9 @@ static FILES: &[File] = embed![
     "widgets/table.js",
 ];
 
-/// The file that a request asks for. `GET /` with a body, or one that does not accept HTML, is the API of chapter 1.
-pub fn requested_file(parts: &Parts, body: &Body) -> Option<&'static File> {
+/// Returns the file that a request asks for, if any. A `GET /` that has a body or does not accept HTML is not for the
+/// web UI but for the API in `chapter_1.rs`.
+pub fn requested_file(parts: &Parts, body: &Body) -> Option<&'static EmbeddedFile> {
     if parts.method != Method::GET || !body::is_empty(body) {
         return None;
     }
@@ -83,7 +84,7 @@ pub fn requested_file(parts: &Parts, body: &Body) -> Option<&'static File> {
     FILES.iter().find(|file| file.path == path)
 }
 
-impl File {
+impl EmbeddedFile {
     /// The response is not cached, so that a browser does not mix the files of two versions after an upgrade.
     pub fn response(&self) -> Response {
         let headers = [

@@ -14,12 +14,15 @@ use seedlog_state::access::{Access, AccessChange, BINDINGS_MAX, Binding, Operati
 use std::collections::BTreeSet;
 
 const ALL_HOSTS: &str = "*";
-/// Each filter lists its matches, so overlapping filters could make a response of any size.
+const KAFKA_RESOURCE_TYPE_MAX: i8 = 7;
+const KAFKA_OPERATION_MAX: i8 = 15;
+/// The limit on the matches of all filters of a DeleteAcls request. The response lists the matches of each filter
+/// separately, so overlapping filters could otherwise make it arbitrarily large.
 const MATCHES_MAX: usize = 2 * BINDINGS_MAX;
 
 pub async fn describe(handler: &mut Handler, filter: AclFilter) -> DescribeAclsResponse {
-    let found = find(handler, &filter).await;
-    let AclResult { error, error_message } = result(handler, found.as_ref().err());
+    let found = find_bindings(handler, &filter).await;
+    let AclResult { error, error_message } = acl_result(handler, found.as_ref().err());
     let mut bindings = found.unwrap_or_default();
     handler.charge_memory(bindings.len() * ELEMENT_BYTES).await;
 
@@ -31,16 +34,16 @@ pub async fn describe(handler: &mut Handler, filter: AclFilter) -> DescribeAclsR
     DescribeAclsResponse { throttle_time_ms: 0, error, error_message, resources: resources.collect() }
 }
 
-async fn find(handler: &Handler, filter: &AclFilter) -> Result<Vec<AclBinding>, KafkaError> {
+async fn find_bindings(handler: &Handler, filter: &AclFilter) -> Result<Vec<AclBinding>, KafkaError> {
     handler.service.required_acl()?;
     let access = handler.service.read_access(Permission::DESCRIBE_ACCESS).await?;
-    Ok(selected(&access, filter)?.into_iter().map(shown).collect())
+    Ok(matching_bindings(&access, filter)?.into_iter().map(to_kafka_binding).collect())
 }
 
-/// The valid bindings of a request are added together.
+/// Adds all valid bindings of the request in one atomic change. Each invalid binding gets its own error.
 pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAclsResponse {
     let service = &handler.service;
-    let parsed: Vec<_> = request.bindings.into_iter().map(|binding| parse(binding).map_err(invalid)).collect();
+    let parsed: Vec<_> = request.bindings.into_iter().map(|binding| parse_binding(binding).map_err(invalid)).collect();
     let created = service.change_access(|access, changes| {
         service.check_bindings_apply()?;
         let new = parsed.iter().flatten().filter(|binding| !access.has_binding(binding));
@@ -49,22 +52,23 @@ pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAcls
     });
 
     let failure = created.await.err().map(KafkaError::from);
-    let results = parsed.iter().map(|binding| result(handler, failure.as_ref().or(binding.as_ref().err())));
+    let results = parsed.iter().map(|binding| acl_result(handler, failure.as_ref().or(binding.as_ref().err())));
     CreateAclsResponse { throttle_time_ms: 0, results: results.collect() }
 }
 
+/// Removes every binding that matches one of the filters, and reports the matches of each filter.
 pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let service = &handler.service;
     let deleted = service.change_access(|access, changes| {
         let mut by_filter = Vec::new();
         let mut matches = Vec::new();
         for filter in &request.filters {
-            let found = selected(access, filter);
+            let found = matching_bindings(access, filter);
             matches.extend(found.iter().flatten().copied());
             if matches.len() > MATCHES_MAX {
                 return Err(invalid(format!("the filters have more than {MATCHES_MAX} matches together")).cause);
             }
-            by_filter.push(found.map(|bindings| Vec::from_iter(bindings.into_iter().map(shown))));
+            by_filter.push(found.map(|bindings| Vec::from_iter(bindings.into_iter().map(to_kafka_binding))));
         }
         changes.extend(BTreeSet::from_iter(matches).into_iter().cloned().map(AccessChange::RemoveBinding));
         Ok(by_filter)
@@ -74,15 +78,16 @@ pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> Delete
 
     let deleted = |binding| DeletedAcl { result: AclResult::default(), binding };
     let results = by_filter.into_iter().map(|found| DeletedAcls {
-        result: result(handler, found.as_ref().err()),
+        result: acl_result(handler, found.as_ref().err()),
         acls: found.into_iter().flatten().map(deleted).collect(),
     });
     DeleteAclsResponse { throttle_time_ms: 0, results: results.collect() }
 }
 
 /// The bindings that the filter selects, by the rules of Kafka's `AclBindingFilter`.
-fn selected<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<&'a Binding>, KafkaError> {
+fn matching_bindings<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<&'a Binding>, KafkaError> {
     check_filter(filter)?;
+    // seedlog stores neither DENY bindings nor bindings for a single host.
     if filter.permission_type == PERMISSION_DENY || filter.host.as_ref().is_some_and(|host| host != ALL_HOSTS) {
         return Ok(Vec::new());
     }
@@ -105,12 +110,13 @@ fn selected<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<&'a Bindin
     })
 }
 
-/// A filter may name the resource types and operations that only Kafka has.
+/// Checks that each field of the filter has a value that Kafka defines. This includes resource types and operations
+/// that seedlog does not support, which simply match nothing.
 fn check_filter(filter: &AclFilter) -> Result<(), KafkaError> {
     for (field, value, max) in [
-        ("resource type", filter.resource_type, 7),
+        ("resource type", filter.resource_type, KAFKA_RESOURCE_TYPE_MAX),
         ("pattern type", filter.pattern_type, PATTERN_PREFIXED),
-        ("operation", filter.operation, 15),
+        ("operation", filter.operation, KAFKA_OPERATION_MAX),
         ("permission type", filter.permission_type, PERMISSION_ALLOW),
     ] {
         if !(ACL_ANY..=max).contains(&value) {
@@ -120,7 +126,7 @@ fn check_filter(filter: &AclFilter) -> Result<(), KafkaError> {
     Ok(())
 }
 
-fn parse(AclBinding { resource, entry }: AclBinding) -> Result<Binding, String> {
+fn parse_binding(AclBinding { resource, entry }: AclBinding) -> Result<Binding, String> {
     match entry.permission_type {
         PERMISSION_ALLOW => {}
         PERMISSION_DENY => return Err("seedlog has no DENY ACLs: everything that no ACL allows is denied".to_owned()),
@@ -149,7 +155,7 @@ fn parse(AclBinding { resource, entry }: AclBinding) -> Result<Binding, String> 
     Ok(binding)
 }
 
-fn shown(binding: &Binding) -> AclBinding {
+fn to_kafka_binding(binding: &Binding) -> AclBinding {
     AclBinding {
         resource: AclResource {
             resource_type: binding.resource_type as i8,
@@ -173,7 +179,7 @@ fn invalid(what: String) -> KafkaError {
     KafkaError::new(ErrorCode::INVALID_REQUEST, what)
 }
 
-fn result(handler: &Handler, error: Option<&KafkaError>) -> AclResult {
-    let (error, error_message) = handler.report(error.map(|error| error.clone().of_cluster().of_controller()));
+fn acl_result(handler: &Handler, error: Option<&KafkaError>) -> AclResult {
+    let (error, error_message) = handler.report(error.map(|error| error.clone().for_cluster().for_controller_api()));
     AclResult { error, error_message }
 }

@@ -1,7 +1,7 @@
 //! AlterConfigs and IncrementalAlterConfigs. The changes of one topic apply together or not at all.
 
-use super::describe_configs::result;
-use super::duplicates::Duplicates;
+use super::describe_configs::resource_result;
+use super::duplicates::DuplicateKeys;
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topics;
@@ -14,7 +14,7 @@ use seedlog_kafka::messages::{
 };
 use seedlog_state::settings::{self, ConfigKey, TopicChange};
 
-/// The settings that the request does not name return to their defaults.
+/// Handles AlterConfigs. The settings that the request does not name return to their defaults.
 pub async fn replace(handler: &Handler, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let set = |Config { name, value }| ConfigChange { name, operation: ConfigChange::SET, value };
     let resources = request.resources.into_iter().map(|ByResource { resource, configs }| ByResource {
@@ -27,21 +27,22 @@ pub async fn replace(handler: &Handler, request: AlterConfigsRequest) -> AlterCo
     alter(handler, request, TopicChange { configs: resets, ..TopicChange::default() }).await
 }
 
+/// Handles IncrementalAlterConfigs, which changes only the settings that the request names.
 pub async fn change(handler: &Handler, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
     alter(handler, request, TopicChange::default()).await
 }
 
-/// `base` applies to the settings that the request does not name.
+/// Alters each resource of the request. `base` holds the changes for the settings that the request does not name.
 async fn alter(handler: &Handler, request: IncrementalAlterConfigsRequest, base: TopicChange) -> AlterConfigsResponse {
-    let duplicates = Duplicates::among(request.resources.iter().map(|it| (it.resource.kind, &it.resource.name)));
+    let duplicates = DuplicateKeys::among(request.resources.iter().map(|it| (it.resource.kind, &it.resource.name)));
     let mut response = AlterConfigsResponse::default();
     for ByResource { resource, configs } in &request.resources {
         let altered = match duplicates.check((resource.kind, &resource.name), "resource") {
             Ok(()) => alter_one(handler, resource, configs, &base, request.validate_only).await,
             Err(duplicate) => Err(duplicate),
         };
-        let error = altered.err().map(KafkaError::of_controller);
-        response.resources.push(result(handler, resource.clone(), error));
+        let error = altered.err().map(KafkaError::for_controller_api);
+        response.resources.push(resource_result(handler, resource.clone(), error));
     }
     response
 }
@@ -58,18 +59,19 @@ async fn alter_one(
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
     }
     let change = |_: &_| topic_change(handler, base.clone(), configs);
-    topics::set(handler, Permission::ALTER_CONFIGS, &resource.name, validate_only, change).await
+    topics::alter_topic(handler, Permission::ALTER_CONFIGS, &resource.name, validate_only, change).await
 }
 
+/// Validates `configs` and adds them to `change`.
 fn topic_change(
     handler: &Handler,
     mut change: TopicChange,
     configs: &[ConfigChange],
 ) -> Result<TopicChange, KafkaError> {
-    let duplicates = Duplicates::among(configs.iter().map(|config| &config.name));
+    let duplicates = DuplicateKeys::among(configs.iter().map(|config| &config.name));
     for config in configs {
         duplicates.check(&config.name, "setting")?;
-        let operation = operation(config)?;
+        let operation = parse_operation(config)?;
         // MirrorMaker resets all settings of its source, also those that newer versions of Kafka have dropped.
         if operation == settings::ConfigChange::Reset && ConfigKey::named(&config.name).is_none() {
             continue;
@@ -80,7 +82,9 @@ fn topic_change(
     Ok(change)
 }
 
-fn operation(ConfigChange { name, operation, value }: &ConfigChange) -> Result<settings::ConfigChange, KafkaError> {
+fn parse_operation(
+    ConfigChange { name, operation, value }: &ConfigChange,
+) -> Result<settings::ConfigChange, KafkaError> {
     let invalid = |what| KafkaError::new(ErrorCode::INVALID_REQUEST, what);
     let value = || value.clone().ok_or_else(|| invalid(format!("the value of {name:.64} is null")));
     match *operation {

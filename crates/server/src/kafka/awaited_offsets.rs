@@ -1,4 +1,4 @@
-//! Wakes a librdkafka producer that waits for a dead group coordinator.
+//! Works around a librdkafka bug that leaves a transactional producer waiting for a dead group coordinator.
 //!
 //! After AddOffsetsToTxn, librdkafka sends its offsets to the coordinator that it has cached. If the metadata no longer
 //! lists this node, versions from 2.10 on wait without a timeout until any other connection opens or closes
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The offsets that the last request of a connection has announced.
+/// The offsets that a producer has announced with AddOffsetsToTxn, and should send next with TxnOffsetCommit.
 pub struct AwaitedOffsets {
     transactional_id: String,
     group: String,
@@ -24,8 +24,9 @@ impl AwaitedOffsets {
         AwaitedOffsets { transactional_id: request.transactional_id.clone(), group: request.group.clone() }
     }
 
-    /// Returns only if the connection must close.
-    pub async fn overdue(awaited: Option<AwaitedOffsets>, service: &Service) {
+    /// Returns if the announced offsets are still missing after [`WAIT_MAX`], in which case the connection must be
+    /// closed. Otherwise it never returns.
+    pub async fn wait_until_overdue(awaited: Option<AwaitedOffsets>, service: &Service) {
         if let Some(awaited) = awaited {
             clock::sleep(WAIT_MAX).await;
             if awaited.are_missing(service) {

@@ -1,17 +1,19 @@
-//! OffsetCommit and OffsetFetch. The log checks member and generation, so a commit does not pass the coordinator.
+//! OffsetCommit and OffsetFetch, which store and read the committed offsets of a consumer group.
+//!
+//! The state machine checks the member and the generation of a commit, so commits bypass the group coordinator.
 
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::native::groups::{by_topic, committed};
+use crate::native::groups::{by_topic, partition_progress};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
     OffsetFetchResponse, OffsetToCommit,
 };
-use seedlog_raft::ProduceError;
-use seedlog_state::groups::{Committed, Committer, METADATA_BYTES_MAX};
+use seedlog_raft::ProposeError;
+use seedlog_state::groups::{Committer, GroupOffset, METADATA_BYTES_MAX};
 use seedlog_state::refusal::BadGroup;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
@@ -19,11 +21,11 @@ use std::collections::BTreeMap;
 /// From this version on, an OffsetFetch response has an error code for the whole group.
 const GROUP_ERROR_FROM_VERSION: i16 = 2;
 
-/// The log takes the offsets of all valid partitions together, or none.
+/// Handles OffsetCommit. The offsets of all valid partitions are committed atomically.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
     let group = handler.open_group(Permission::READ, &name).await;
-    let Accepted { offsets, mut results } = accept(handler, group.as_ref().err(), topics).await;
+    let CheckedOffsets { offsets, mut results } = check_offsets(handler, group.as_ref().err(), topics).await;
     let offsets: BTreeMap<_, _> = offsets.into_iter().map(|(id, committed)| (id, Some(committed))).collect();
 
     let by = match u32::try_from(generation) {
@@ -34,21 +36,25 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
         && !offsets.is_empty()
         && let Err(error) = group.commit(by, offsets).await
     {
-        complete(&mut results, handler.code(commit_error(handler, error, &name)));
+        set_remaining_codes(&mut results, handler.report_code(commit_error(handler, error, &name)));
     }
     OffsetCommitResponse { topics: results, ..OffsetCommitResponse::default() }
 }
 
-/// The offsets of a request after their checks.
-pub struct Accepted {
-    /// Those of the valid partitions.
-    pub offsets: BTreeMap<PartitionId, Committed>,
-    /// For the response. A valid partition has no error yet.
+/// The result of [`check_offsets`].
+pub struct CheckedOffsets {
+    /// The offsets of the valid partitions.
+    pub offsets: BTreeMap<PartitionId, GroupOffset>,
+    /// One result for each partition of the request. Valid partitions have the code NONE so far.
     pub results: Vec<ByTopic<CommitResult>>,
 }
 
-/// Checks each partition. With a `refusal` of the whole request, none is valid.
-pub async fn accept(handler: &Handler, refusal: Option<&KafkaError>, topics: Vec<ByTopic<OffsetToCommit>>) -> Accepted {
+/// Validates each partition of a commit. If the whole request was refused, every partition fails with `refusal`.
+pub async fn check_offsets(
+    handler: &Handler,
+    refusal: Option<&KafkaError>,
+    topics: Vec<ByTopic<OffsetToCommit>>,
+) -> CheckedOffsets {
     let mut offsets = BTreeMap::new();
     let mut results = Vec::new();
     for ByTopic { name, partitions: given } in topics {
@@ -60,19 +66,19 @@ pub async fn accept(handler: &Handler, refusal: Option<&KafkaError>, topics: Vec
                 Some(refusal) => Err(refusal.clone()),
             };
             let accepted = target.and_then(|target| {
-                offsets.insert(target.partition.id(), to_store(&given)?);
+                offsets.insert(target.partition.id(), to_stored_offset(&given)?);
                 Ok(())
             });
-            let error = handler.coordinator_code(accepted);
+            let error = handler.report_coordinator_code(accepted);
             partitions.push(CommitResult { partition: given.partition, error });
         }
         results.push(ByTopic { name, partitions });
     }
-    Accepted { offsets, results }
+    CheckedOffsets { offsets, results }
 }
 
 /// Gives `code` to the partitions that have no error of their own.
-pub fn complete(results: &mut [ByTopic<CommitResult>], code: ErrorCode) {
+pub fn set_remaining_codes(results: &mut [ByTopic<CommitResult>], code: ErrorCode) {
     for result in results.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if result.error == ErrorCode::NONE {
             result.error = code;
@@ -80,42 +86,44 @@ pub fn complete(results: &mut [ByTopic<CommitResult>], code: ErrorCode) {
     }
 }
 
-pub fn commit_error(handler: &Handler, error: ProduceError, group: &str) -> KafkaError {
+/// Translates a failed commit into the error code that Kafka returns in the same situation.
+pub fn commit_error(handler: &Handler, error: ProposeError, group: &str) -> KafkaError {
     let mut error = KafkaError::of_group(&handler.service, error, group)
-        .replacing(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
-        .replacing(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+        .replace_code(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
+        .replace_code(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
     let (groups, _) = handler.service.monitor().groups();
     if groups.get(group).is_none() {
-        error = error.replacing(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
+        error = error.replace_code(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
     }
     if error.code == ErrorCode::INVALID_COMMIT_OFFSET_SIZE {
-        // The response has no message.
+        // The response has no field for a message, so the reason is logged.
         tracing::warn!("refused a commit: {}", error.cause);
     }
     error
 }
 
-fn to_store(given: &OffsetToCommit) -> Result<Committed, KafkaError> {
+fn to_stored_offset(given: &OffsetToCommit) -> Result<GroupOffset, KafkaError> {
     let metadata = given.metadata.as_deref().unwrap_or_default();
     if metadata.len() > METADATA_BYTES_MAX {
         let refusal = BadGroup::Metadata { bytes: metadata.len(), max: METADATA_BYTES_MAX };
         return Err(KafkaError::new(ErrorCode::OFFSET_METADATA_TOO_LARGE, refusal));
     }
-    Ok(Committed { offset: given.offset, metadata: metadata.into(), is_copied: false })
+    Ok(GroupOffset { offset: given.offset, metadata: metadata.into(), is_copied: false })
 }
 
-/// The leader confirms each request, so that a new owner of a partition sees the last commit of the old one.
+/// Handles OffsetFetch. The leader confirms each request, so that a new owner of a partition sees the last commit of
+/// the old one.
 pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let confirmed = match handler.open_group(Permission::DESCRIBE_OFFSETS, &request.group).await {
         Ok(_) => handler.confirm().await,
         Err(refused) => Err(refused),
     };
-    let error = handler.coordinator_code(confirmed);
+    let error = handler.report_coordinator_code(confirmed);
 
     let asked = match request.topics {
         None if error == ErrorCode::NONE => {
             let all = all_partitions(handler, &request.group);
-            // The request has no elements that were counted for these topics.
+            // The request did not list these topics, so their memory has not been charged yet.
             handler
                 .charge_memory(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum())
                 .await;
@@ -132,7 +140,9 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
         let mut partitions = Vec::new();
         for partition in numbers {
             let found = match error {
-                ErrorCode::NONE => offset(handler, &request.group, &name, partition, request.require_stable).await,
+                ErrorCode::NONE => {
+                    committed_offset(handler, &request.group, &name, partition, request.require_stable).await
+                }
                 error => CommittedOffset { error, ..CommittedOffset::default() },
             };
             handler.charge_memory(ELEMENT_BYTES / 4 + 2 * found.metadata.as_ref().map_or(0, String::len)).await;
@@ -151,19 +161,30 @@ fn all_partitions(handler: &Handler, group: &str) -> Vec<ByTopic<i32>> {
         &topics,
         ids,
         |name| handler.service.may(Permission::DESCRIBE_OFFSETS, name),
-        |it| committed(None, it),
+        |it| partition_progress(None, it),
     );
     let numbers = |topic: &seedlog_api::v1::GroupTopic| topic.partitions.iter().map(|it| it.partition as i32).collect();
     found.into_iter().map(|topic| ByTopic { partitions: numbers(&topic), name: topic.name }).collect()
 }
 
-async fn offset(handler: &Handler, group: &str, topic: &str, number: i32, must_be_stable: bool) -> CommittedOffset {
+/// Looks up the committed offset of one partition. With `must_be_stable`, the lookup fails while an open transaction
+/// has a pending offset for the partition.
+async fn committed_offset(
+    handler: &Handler,
+    group: &str,
+    topic: &str,
+    number: i32,
+    must_be_stable: bool,
+) -> CommittedOffset {
     let id = match handler.partition(Permission::DESCRIBE_OFFSETS, topic, number).await {
         Ok(target) => target.partition.id(),
         // Kafka reports that nothing is committed.
         Err(error) if error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => return CommittedOffset::default(),
         Err(error) => {
-            return CommittedOffset { error: handler.coordinator_code(Err(error)), ..CommittedOffset::default() };
+            return CommittedOffset {
+                error: handler.report_coordinator_code(Err(error)),
+                ..CommittedOffset::default()
+            };
         }
     };
     let (groups, _) = handler.service.monitor().groups();

@@ -4,24 +4,24 @@
 //! have their responses. A malformed request closes the connection, because the protocol has no response for it.
 
 use super::awaited_offsets::AwaitedOffsets;
-use super::fetch::Fetches;
-use super::frame::{Frame, invalid};
+use super::fetch::{self, FetchState};
+use super::frame::{Frame, protocol_error};
 use super::handler::Handler;
-use super::produce::Writes;
-use super::responses::{Response, Responses};
-use super::sasl::Sasl;
-use super::succession::Succession;
-use super::turns::Seen;
-use super::versions::{self, Software};
+use super::leader_change::LeaderChangeNotice;
+use super::produce::{self, ProducePipeline};
+use super::responses::{Response, ResponseQueue};
+use super::sasl::SaslState;
+use super::turns::ConnectionTurns;
+use super::versions::{self, ClientSoftware};
 use super::{
-    acls, alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, fetch,
-    groups, members, metadata, offsets, produce, topics, transactions, users,
+    acls, alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, groups,
+    members, metadata, offsets, topics, transactions, users,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
 use futures_util::future::join;
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
-use seedlog_runtime::rpc::{ByteReader, ByteWriter, Kafka};
+use seedlog_runtime::rpc::{ByteReader, ByteWriter, KafkaHandler};
 use seedlog_runtime::{clock, select};
 use std::future::ready;
 use std::io;
@@ -29,26 +29,28 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A socket that is closed with unread bytes drops its unsent ones. So the node keeps reading for this time.
+/// How long the node keeps reading from a connection that it is closing. Closing a socket that has unread input would
+/// discard responses that have not been sent yet.
 const LINGER_MAX: Duration = Duration::from_secs(1);
 /// How long a client without a certificate may take to log in.
 const LOGIN_MAX: Duration = Duration::from_secs(30);
 
-pub fn server(service: Service) -> Kafka {
+/// Returns the callback that the listener runs for each Kafka connection.
+pub fn server(service: Service) -> KafkaHandler {
     Arc::new(move |caller, reader, writer| serve(service.called_by(Some(&caller)), reader, writer).boxed())
 }
 
 async fn serve(mut service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
     service.set_received_at(clock::now());
-    let (responses, sending) = Responses::new(writer, service.limits().in_flight_max);
+    let (responses, sending) = ResponseQueue::new(writer, service.limits().in_flight_max);
     let connection = Connection {
-        seen: Seen::new(service.monitor().applied_index()),
+        turns: ConnectionTurns::new(service.monitor().applied_index()),
         service,
         responses,
-        writes: Writes::default(),
-        fetches: Fetches::default(),
-        software: Software::default(),
-        sasl: Sasl::default(),
+        writes: ProducePipeline::default(),
+        fetches: FetchState::default(),
+        software: ClientSoftware::default(),
+        sasl: SaslState::default(),
         awaited_offsets: None,
     };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
@@ -60,53 +62,58 @@ async fn discard_input(reader: &mut ByteReader) {
     while reader.read(4 << 10).await.is_ok() {}
 }
 
+/// The state that a connection keeps between requests.
 struct Connection {
     service: Service,
-    responses: Responses,
-    writes: Writes,
-    fetches: Fetches,
-    software: Software,
-    sasl: Sasl,
-    seen: Seen,
+    responses: ResponseQueue,
+    writes: ProducePipeline,
+    fetches: FetchState,
+    software: ClientSoftware,
+    sasl: SaslState,
+    turns: ConnectionTurns,
     awaited_offsets: Option<AwaitedOffsets>,
 }
 
 impl Connection {
+    /// Serves the client under its initial identity and then, if it logs in with SASL, as that user.
     async fn read_requests(mut self, reader: &mut ByteReader) -> io::Result<()> {
-        if self.service.is_stranger() {
-            let late = |_| invalid(format!("the client has no certificate, and did not log in within {LOGIN_MAX:?}"));
+        if self.service.needs_login() {
+            let late =
+                |_| protocol_error(format!("the client has no certificate, and did not log in within {LOGIN_MAX:?}"));
             clock::timeout(LOGIN_MAX, self.serve_caller(reader)).await.map_err(late)??;
         } else {
             self.serve_caller(reader).await?;
         }
 
-        if matches!(self.sasl, Sasl::Failed) {
+        if matches!(self.sasl, SaslState::Failed) {
             // kafka-python discards a response that arrives together with the end of the connection.
             let _ = clock::timeout(LINGER_MAX, reader.readable()).await;
         }
-        let Sasl::Succeeded(user) = std::mem::replace(&mut self.sasl, Sasl::Over) else { return Ok(()) };
+        let SaslState::Succeeded(user) = std::mem::replace(&mut self.sasl, SaslState::IdentityFinal) else {
+            return Ok(());
+        };
         self.service = self.service.called_by(Some(&user));
         self.serve_caller(reader).await
     }
 
-    /// Returns when the connection must end, or when a login has replaced the caller.
+    /// Serves requests until the connection must end, or until a login succeeds or fails.
     async fn serve_caller(&mut self, reader: &mut ByteReader) -> io::Result<()> {
         let service = self.service.clone();
         let closing = self.writes.closing();
-        let succession = Succession::default();
-        // A client takes a closed connection as the reason to ask another node.
+        let leader_change = LeaderChangeNotice::default();
+        // Each of these events closes the connection, which makes the client try another node.
         let mut ended = pin!(async {
             select! {
                 () = service.stopping().wait() => {}
                 _ = service.monitor().out_of_service() => {}
                 _ = service.revoked() => {}
                 () = closing.wait() => {}
-                () = succession.ended(&service) => {}
+                () = leader_change.wait_until_must_close(&service) => {}
             }
         });
 
-        while !matches!(self.sasl, Sasl::Succeeded(_) | Sasl::Failed) {
-            if matches!(self.sasl, Sasl::InProgress { is_unwrapped: true, .. }) {
+        while !matches!(self.sasl, SaslState::Succeeded(_) | SaslState::Failed) {
+            if matches!(self.sasl, SaslState::InProgress { is_unwrapped: true, .. }) {
                 select! {
                     () = &mut ended => return Ok(()),
                     exchanged = Box::pin(self.exchange_unwrapped(reader)) => exchanged?,
@@ -118,34 +125,36 @@ impl Connection {
             let frame = select! {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
-                () = AwaitedOffsets::overdue(self.awaited_offsets.take(), &service) => return Ok(()),
+                () = AwaitedOffsets::wait_until_overdue(self.awaited_offsets.take(), &service) => return Ok(()),
             };
-            // A request that waited behind another one may be just as old.
+            // A request that was queued behind another one may have arrived with it, so it keeps the earlier time.
             if !was_queued {
                 self.service.set_received_at(clock::now());
             }
-            self.handle(frame, &succession).await?;
+            self.handle(frame, &leader_change).await?;
         }
         Ok(())
     }
 
-    /// This form has no error message: a failed login only ends the connection.
+    /// Answers a bare SASL message, as sent after version 0 of SaslHandshake. Such an exchange cannot carry an error,
+    /// so a failed login just closes the connection.
     async fn exchange_unwrapped(&mut self, reader: &mut ByteReader) -> io::Result<()> {
-        let message = Frame::unwrapped(reader).await?;
+        let message = Frame::read_unwrapped(reader).await?;
         let reply = self.sasl.exchange(&self.service, &message).await.map_err(|error| io::Error::other(error.cause))?;
         self.responses.push(ready(Response::unwrapped(&reply, &self.service.caller().account))).await;
         Ok(())
     }
 
-    async fn handle(&mut self, mut frame: Frame<'_>, succession: &Succession) -> io::Result<()> {
-        let Connection { service, responses, writes, fetches, software, sasl, seen, awaited_offsets } = self;
+    /// Dispatches one request, and queues its response.
+    async fn handle(&mut self, mut frame: Frame<'_>, leader_change: &LeaderChangeNotice) -> io::Result<()> {
+        let Connection { service, responses, writes, fetches, software, sasl, turns, awaited_offsets } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
             Some(api) if api.versions().contains(&version) => api,
             // Clients begin with their newest version, and learn the supported ones from a response of version 0.
             Some(Api::ApiVersions) => {
-                frame.skip(frame.left()).await?;
+                frame.skip(frame.bytes_left()).await?;
                 let supported = versions::supported(ErrorCode::UNSUPPORTED_VERSION);
                 responses.push(ready(Response::new(Api::ApiVersions, &supported, 0, correlation_id, account))).await;
                 return Ok(());
@@ -153,22 +162,24 @@ impl Connection {
             _ => return Err(versions::unsupported(&frame.header, software)),
         };
         if !matches!(api, Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate) {
-            if service.is_stranger() || matches!(sasl, Sasl::InProgress { .. }) {
-                return Err(invalid(format!("the client sent {api:?} before it logged in; it must use SASL_SSL")));
+            if service.needs_login() || matches!(sasl, SaslState::InProgress { .. }) {
+                return Err(protocol_error(format!(
+                    "the client sent {api:?} before it logged in; it must use SASL_SSL"
+                )));
             }
-            *sasl = Sasl::Over;
+            *sasl = SaslState::IdentityFinal;
         }
         frame.finish_header(api.version(version)).await?;
         if matches!(api, Api::Heartbeat | Api::OffsetCommit | Api::EndTxn) {
-            succession.note(service);
+            leader_change.record_leader_request(service);
         }
 
         // Waits for all earlier responses, decodes the request, runs its handler, and encodes the response.
         macro_rules! respond {
             (|$handler:ident, $request:pat_param| $response:expr) => {{
-                responses.drained().await?;
+                responses.wait_until_drained().await?;
                 let mut handler = Handler::begin(service, api, version);
-                let ($request, _charge) = frame.message(service).await?;
+                let ($request, _charge) = frame.read_message(service).await?;
                 let $handler = &mut handler;
                 let response = Response::new(api, &$response, version, correlation_id, account);
                 handler.end();
@@ -185,7 +196,7 @@ impl Connection {
         let response = match api {
             Api::Produce => {
                 let handler = Handler::begin(service, api, version);
-                return writes.produce(handler, frame, responses, succession).await;
+                return writes.produce(handler, frame, responses, leader_change).await;
             }
             Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
             Api::SaslHandshake => respond!(|handler, request| sasl.handshake(handler, request)),
@@ -195,20 +206,20 @@ impl Connection {
             Api::DescribeCluster => {
                 respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request)).await?)
             }
-            Api::InitProducerId => respond!(produce::init_producer_id, seen),
-            Api::AddPartitionsToTxn => respond!(transactions::add_partitions, seen),
+            Api::InitProducerId => respond!(produce::init_producer_id, turns),
+            Api::AddPartitionsToTxn => respond!(transactions::add_partitions, turns),
             Api::AddOffsetsToTxn => respond!(|handler, request| {
                 *awaited_offsets = software.is_librdkafka().then(|| AwaitedOffsets::of(&request));
-                Box::pin(transactions::add_offsets(handler, request, seen)).await
+                Box::pin(transactions::add_offsets(handler, request, turns)).await
             }),
-            Api::TxnOffsetCommit => respond!(transactions::commit_offsets, seen),
-            Api::EndTxn => respond!(transactions::end, seen),
+            Api::TxnOffsetCommit => respond!(transactions::commit_offsets, turns),
+            Api::EndTxn => respond!(transactions::end, turns),
             Api::ListTransactions => respond!(describe_transactions::list),
             Api::DescribeTransactions => respond!(describe_transactions::describe),
             Api::DescribeProducers => respond!(describe_transactions::describe_producers),
             Api::Fetch => {
                 respond!(|handler, request| {
-                    fetch::fetch(handler, request, fetches, succession, software, frame.followed()).await
+                    fetch::fetch(handler, request, fetches, leader_change, software, frame.wait_for_input()).await
                 })
             }
             Api::ListOffsets => respond!(offsets::list_offsets),
@@ -222,10 +233,14 @@ impl Connection {
             Api::AlterConfigs => respond!(alter_configs::replace),
             Api::IncrementalAlterConfigs => respond!(alter_configs::change),
             Api::JoinGroup => {
-                respond!(|handler, request| Box::pin(members::join(handler, request, client_id, frame.closed())).await)
+                respond!(|handler, request| {
+                    Box::pin(members::join(handler, request, client_id, frame.wait_until_closed())).await
+                })
             }
             Api::SyncGroup => {
-                respond!(|handler, request| Box::pin(members::sync(handler, request, frame.closed())).await)
+                respond!(|handler, request| {
+                    Box::pin(members::sync(handler, request, frame.wait_until_closed())).await
+                })
             }
             Api::Heartbeat => respond!(members::heartbeat),
             Api::LeaveGroup => respond!(members::leave),

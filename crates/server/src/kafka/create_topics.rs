@@ -1,7 +1,7 @@
-//! CreateTopics and CreatePartitions. Each topic waits for its commit, whatever the timeout of the request.
+//! CreateTopics and CreatePartitions. The node waits until each change is committed, and ignores the request's timeout.
 
 use super::describe_configs::{self, CONFIG_BYTES};
-use super::duplicates::{Duplicates, distinct};
+use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::uuid;
@@ -19,7 +19,7 @@ use seedlog_state::settings::{ConfigChange, TopicChange};
 use seedlog_state::topics::TopicInfo;
 
 pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let duplicates = Duplicates::among(request.topics.iter().map(|topic| &topic.name));
+    let duplicates = DuplicateKeys::among(request.topics.iter().map(|topic| &topic.name));
     let mut response = CreateTopicsResponse::default();
     for topic in distinct(&request.topics, |topic| &topic.name) {
         let created = match duplicates.check(&topic.name, "topic") {
@@ -27,7 +27,7 @@ pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> Crea
             Err(duplicate) => Err(duplicate),
         };
         let result = created.unwrap_or_else(|error| {
-            let (error, error_message) = handler.report(Some(error.of_controller()));
+            let (error, error_message) = handler.report(Some(error.for_controller_api()));
             CreatedTopic { name: topic.name.clone(), error, error_message, ..CreatedTopic::default() }
         });
         handler.charge_memory(result.configs.as_ref().map_or(0, Vec::len) * CONFIG_BYTES).await;
@@ -39,16 +39,17 @@ pub async fn create(handler: &mut Handler, request: CreateTopicsRequest) -> Crea
 async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) -> Result<CreatedTopic, KafkaError> {
     let opened = handler.open(Permission::CREATE, &topic.name).await?;
     handler.confirm().await?;
-    // Applications create their topics at each start, and ignore only this error.
+    // Applications create their topics at every start and tolerate only this error, so it takes precedence over invalid
+    // settings.
     if opened.local(None).is_some() {
         return Err(ApiError::TopicExists { name: topic.name.clone() }.into());
     }
 
     let change = initial_settings(handler, topic)?;
     if validate_only {
-        return Ok(CreatedTopic { id: NO_UUID, ..created(handler, opened.dry_run(None, change)?) });
+        return Ok(CreatedTopic { id: NO_UUID, ..describe_new_topic(handler, opened.dry_run(None, change)?) });
     }
-    Ok(created(handler, opened.create(change).await?))
+    Ok(describe_new_topic(handler, opened.create(change).await?))
 }
 
 fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, KafkaError> {
@@ -57,16 +58,16 @@ fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, 
         let what = "with assigned replicas, the number of partitions and the replication factor must be -1";
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
     }
-    check_unassigned(&topic.assignments)?;
+    check_no_replica_assignments(&topic.assignments)?;
     let factor = topic.replication_factor;
-    let voters = service.voters();
+    let voters = service.voter_count();
     if factor != -1 && !(1..=voters as i16).contains(&factor) {
         let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
         return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
     }
 
     let default = service.kafka_partitions().cast_signed();
-    let mut change = growth(0, if topic.partitions == -1 { default } else { topic.partitions })?;
+    let mut change = partition_increase(0, if topic.partitions == -1 { default } else { topic.partitions })?;
     for Config { name, value } in &topic.configs {
         let key = key_named(name)?;
         let value =
@@ -76,7 +77,8 @@ fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, 
     Ok(change)
 }
 
-fn created(handler: &Handler, info: TopicInfo) -> CreatedTopic {
+/// Describes a new topic. As in Kafka, the details require the permission to describe the topic's settings.
+fn describe_new_topic(handler: &Handler, info: TopicInfo) -> CreatedTopic {
     let service = &handler.service;
     let id = uuid(service, info.id);
     if !service.may(Permission::DESCRIBE_CONFIGS, &info.name) {
@@ -88,31 +90,32 @@ fn created(handler: &Handler, info: TopicInfo) -> CreatedTopic {
         name: info.name,
         id,
         partitions: info.partitions.len() as i32,
-        replication_factor: service.voters() as i16,
+        replication_factor: service.voter_count() as i16,
         configs: Some(describe_configs::of_topic(service, &info.settings).into_iter().map(shortened).collect()),
         ..CreatedTopic::default()
     }
 }
 
 pub async fn create_partitions(handler: &Handler, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
-    let duplicates = Duplicates::among(request.topics.iter().map(|topic| &topic.name));
+    let duplicates = DuplicateKeys::among(request.topics.iter().map(|topic| &topic.name));
     let mut response = CreatePartitionsResponse::default();
     for NewPartitions { name, count, assignments } in distinct(&request.topics, |topic| &topic.name) {
         let change = |topic: &Topic| {
-            check_unassigned(assignments.as_deref().unwrap_or_default())?;
-            growth(topic.partitions(), *count)
+            check_no_replica_assignments(assignments.as_deref().unwrap_or_default())?;
+            partition_increase(topic.partitions(), *count)
         };
         let grown = match duplicates.check(name, "topic") {
-            Ok(()) => topics::set(handler, Permission::ALTER, name, request.validate_only, change).await,
+            Ok(()) => topics::alter_topic(handler, Permission::ALTER, name, request.validate_only, change).await,
             Err(duplicate) => Err(duplicate),
         };
-        let (error, error_message) = handler.report(grown.err().map(KafkaError::of_controller));
+        let (error, error_message) = handler.report(grown.err().map(KafkaError::for_controller_api));
         response.topics.push(TopicResult { name: name.clone(), error, error_message });
     }
     response
 }
 
-fn growth(existing: u32, wanted: i32) -> Result<TopicChange, KafkaError> {
+/// Returns the change that increases the number of partitions from `existing` to `wanted`.
+fn partition_increase(existing: u32, wanted: i32) -> Result<TopicChange, KafkaError> {
     if wanted <= existing.cast_signed() {
         let what = format!("the number of partitions is {wanted}, expected more than {existing}");
         return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, what));
@@ -120,7 +123,7 @@ fn growth(existing: u32, wanted: i32) -> Result<TopicChange, KafkaError> {
     Ok(TopicChange { partitions: Some(wanted.cast_unsigned()), ..TopicChange::default() })
 }
 
-fn check_unassigned<T>(assignments: &[T]) -> Result<(), KafkaError> {
+fn check_no_replica_assignments<T>(assignments: &[T]) -> Result<(), KafkaError> {
     let what = "replicas cannot be assigned, because each node has all partitions";
     if assignments.is_empty() { Ok(()) } else { Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, what)) }
 }

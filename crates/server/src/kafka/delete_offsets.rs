@@ -14,7 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub async fn delete(handler: &Handler, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     match delete_offsets(handler, request).await {
         Ok(topics) => OffsetDeleteResponse { topics, ..Default::default() },
-        Err(error) => OffsetDeleteResponse { error: handler.code(error.of_coordinator()), ..Default::default() },
+        Err(error) => {
+            OffsetDeleteResponse { error: handler.report_code(error.for_coordinator_api()), ..Default::default() }
+        }
     }
 }
 
@@ -23,7 +25,7 @@ async fn delete_offsets(
     request: OffsetDeleteRequest,
 ) -> Result<Vec<ByTopic<CommitResult>>, KafkaError> {
     let group = handler.open_group(Permission::DELETE, &request.group).await?;
-    let generation = super::groups::generation(handler, &request.group).await?;
+    let generation = super::groups::confirmed_generation(handler, &request.group).await?;
     let generation = generation.ok_or_else(|| KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::Unknown))?;
     let subscribed = subscribed_topics(&generation, &request.topics)?;
 
@@ -32,12 +34,12 @@ async fn delete_offsets(
     for ByTopic { name, partitions: numbers } in &request.topics {
         let mut partitions = Vec::new();
         for &partition in numbers {
-            let error = match removable(handler, name, partition, &subscribed).await {
+            let error = match check_removable(handler, name, partition, &subscribed).await {
                 Ok(id) => {
                     removals.insert(id, None);
                     ErrorCode::NONE
                 }
-                Err(error) => handler.code(error),
+                Err(error) => handler.report_code(error),
             };
             partitions.push(CommitResult { partition, error });
         }
@@ -49,14 +51,15 @@ async fn delete_offsets(
         // After a rebalance the subscriptions may differ, so the client must send its request again.
         removed.map_err(|error| {
             KafkaError::of_group(&handler.service, error, &request.group)
-                .replacing(ErrorCode::ILLEGAL_GENERATION, ErrorCode::COORDINATOR_NOT_AVAILABLE)
+                .replace_code(ErrorCode::ILLEGAL_GENERATION, ErrorCode::COORDINATOR_NOT_AVAILABLE)
         })?;
         tracing::info!(group = request.group, "a client has deleted offsets of a group");
     }
     Ok(results)
 }
 
-async fn removable(
+/// Returns the id of the partition if its committed offset may be deleted.
+async fn check_removable(
     handler: &Handler,
     topic: &str,
     number: i32,
@@ -72,7 +75,8 @@ async fn removable(
     Ok(target.partition.id())
 }
 
-/// Those of the `asked` topics that a member subscribes to. A subscription that does not decode may include any topic.
+/// Returns the topics in `asked` that some member subscribes to. A subscription that cannot be decoded is assumed to
+/// include all of them.
 fn subscribed_topics<'a>(generation: &Generation, asked: &'a [ByTopic<i32>]) -> Result<BTreeSet<&'a str>, KafkaError> {
     let members = generation.members.len();
     if members > 0 && generation.protocol_type != consumer::PROTOCOL_TYPE {

@@ -1,4 +1,7 @@
-//! DescribeConfigs: the settings of a topic or of a broker.
+//! DescribeConfigs: reports the settings of a topic or a broker.
+//!
+//! In Kafka's protocol, the *synonyms* of a setting are the places that its value can come from, such as the topic's
+//! own setting and the broker's default.
 
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
@@ -13,7 +16,7 @@ use seedlog_kafka::messages::{
 use seedlog_runtime::yield_now;
 use seedlog_state::settings::{ConfigKey, Settings, ValueType};
 
-/// The memory of one setting, one synonym or one text of documentation, with its encoding.
+/// The memory charged for each setting, synonym or documentation string in a response, including its encoded copy.
 pub const CONFIG_BYTES: usize = ELEMENT_BYTES / 2;
 
 /// Kafka's brokers take these defaults from settings with other units, and so list no synonym for them.
@@ -23,15 +26,15 @@ const WITHOUT_DEFAULT_SYNONYM: [ConfigKey; 4] =
 pub async fn describe(handler: &mut Handler, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let mut response = DescribeConfigsResponse::default();
     for ConfigQuery { resource, names } in request.resources {
-        let found = configs(handler, &resource).await;
-        let result = result(handler, resource, found.as_ref().err().cloned());
+        let found = resource_configs(handler, &resource).await;
+        let result = resource_result(handler, resource, found.as_ref().err().cloned());
         let mut configs = found.unwrap_or_default();
         if let Some(names) = names.filter(|names| !names.is_empty()) {
             configs.retain(|described| names.contains(&described.config.name));
         }
         configs.shrink_to_fit();
 
-        let mut parts = 0;
+        let mut element_count = 0;
         for described in &mut configs {
             if !request.include_documentation {
                 described.documentation = None;
@@ -39,25 +42,25 @@ pub async fn describe(handler: &mut Handler, request: DescribeConfigsRequest) ->
             if !request.include_synonyms {
                 described.synonyms = Vec::new();
             }
-            parts += 1 + described.synonyms.len() + usize::from(described.documentation.is_some());
+            element_count += 1 + described.synonyms.len() + usize::from(described.documentation.is_some());
         }
-        handler.charge_memory(parts * CONFIG_BYTES).await;
+        handler.charge_memory(element_count * CONFIG_BYTES).await;
         yield_now().await;
         response.resources.push(DescribedResource { result, configs });
     }
     response
 }
 
-async fn configs(handler: &Handler, resource: &Resource) -> Result<Vec<DescribedConfig>, KafkaError> {
+async fn resource_configs(handler: &Handler, resource: &Resource) -> Result<Vec<DescribedConfig>, KafkaError> {
     match resource.kind {
         Resource::TOPIC => {
             let opened = handler.open(Permission::DESCRIBE_CONFIGS, &resource.name).await?;
-            let settings = handler.topic(&opened).await?.settings().ok_or_else(|| opened.deleted())?;
+            let settings = handler.confirmed_topic(&opened).await?.settings().ok_or_else(|| opened.deleted())?;
             Ok(of_topic(&handler.service, &settings))
         }
         Resource::BROKER => {
             handler.check_cluster(Permission::DESCRIBE_CLUSTER_CONFIGS)?;
-            handler.confirm().await.map_err(KafkaError::of_cluster)?;
+            handler.confirm().await.map_err(KafkaError::for_cluster)?;
             match &*resource.name {
                 // This name asks for the defaults that were changed at run time, for all brokers.
                 "" => Ok(Vec::new()),
@@ -80,8 +83,10 @@ pub fn of_topic(service: &Service, settings: &Settings) -> Vec<DescribedConfig> 
         let definition = key.definition();
         let default = service.default_config(*key);
         let mut described = match settings.configs.get(key) {
-            Some(own) => described(definition.name, own, DescribedConfig::OF_TOPIC, definition.value_type),
-            None => described(definition.name, default.as_ref()?, DescribedConfig::DEFAULT, definition.value_type),
+            Some(own) => describe_config(definition.name, own, DescribedConfig::OF_TOPIC, definition.value_type),
+            None => {
+                describe_config(definition.name, default.as_ref()?, DescribedConfig::DEFAULT, definition.value_type)
+            }
         };
         described.documentation = definition.support.reason().map(|reason| format!("Has no effect: {reason}."));
 
@@ -96,25 +101,26 @@ pub fn of_topic(service: &Service, settings: &Settings) -> Vec<DescribedConfig> 
     ConfigKey::ALL.iter().filter_map(describe).collect()
 }
 
+/// The node's settings under Kafka's names. All of them are read-only.
 fn of_broker(service: &Service) -> Vec<DescribedConfig> {
-    let fixed = |name, value: String, value_type| DescribedConfig {
+    let read_only_config = |name, value: String, value_type| DescribedConfig {
         read_only: true,
-        ..described(name, &value, DescribedConfig::DEFAULT, value_type)
+        ..describe_config(name, &value, DescribedConfig::DEFAULT, value_type)
     };
     let count = ValueType::Int(1, i32::MAX);
     let mut configs = vec![
-        fixed("auto.create.topics.enable", service.auto_create().is_enabled.to_string(), ValueType::Boolean),
-        fixed("num.partitions", service.kafka_partitions().to_string(), count),
-        fixed("default.replication.factor", service.voters().to_string(), count),
+        read_only_config("auto.create.topics.enable", service.auto_create().is_enabled.to_string(), ValueType::Boolean),
+        read_only_config("num.partitions", service.kafka_partitions().to_string(), count),
+        read_only_config("default.replication.factor", service.voter_count().to_string(), count),
     ];
     configs.extend(ConfigKey::ALL.iter().filter_map(|key| {
         let definition = key.definition();
-        Some(fixed(definition.broker_name?, service.default_config(*key)?, definition.value_type))
+        Some(read_only_config(definition.broker_name?, service.default_config(*key)?, definition.value_type))
     }));
     configs
 }
 
-fn described(name: &str, value: &str, source: i8, value_type: ValueType) -> DescribedConfig {
+fn describe_config(name: &str, value: &str, source: i8, value_type: ValueType) -> DescribedConfig {
     let config = Config { name: name.to_owned(), value: Some(value.to_owned()) };
     DescribedConfig {
         synonyms: vec![Synonym { config: config.clone(), source }],
@@ -138,7 +144,7 @@ fn type_code(value_type: ValueType) -> i8 {
     }
 }
 
-pub fn result(handler: &Handler, resource: Resource, error: Option<KafkaError>) -> ResourceResult {
+pub fn resource_result(handler: &Handler, resource: Resource, error: Option<KafkaError>) -> ResourceResult {
     let (error, error_message) = handler.report(error);
     ResourceResult { error, error_message, resource }
 }

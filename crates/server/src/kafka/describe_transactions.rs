@@ -1,4 +1,5 @@
-//! ListTransactions, DescribeTransactions and DescribeProducers. The leader confirms each request.
+//! ListTransactions, DescribeTransactions and DescribeProducers. The node catches up with the leader before it answers
+//! them.
 
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
@@ -15,7 +16,7 @@ use seedlog_kafka::messages::{
 use seedlog_state::State;
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::topics::PartitionId;
-use seedlog_state::transactions::{Ending, Start, TransactionStatus, Transactional};
+use seedlog_state::transactions::{TransactionEnding, TransactionStart, TransactionStatus, TransactionalProducer};
 use std::collections::BTreeSet;
 
 /// All states that Kafka has. One entry ends a transaction here, so the last four never occur.
@@ -30,22 +31,23 @@ const STATES: [&str; 8] = [
     "Dead",
 ];
 
-fn state_name(transactional: &Transactional) -> &'static str {
+fn state_name(transactional: &TransactionalProducer) -> &'static str {
     match transactional.status {
         TransactionStatus::Empty => "Empty",
         TransactionStatus::Open(_) => "Ongoing",
-        TransactionStatus::Ended(Ending::Commit) => "CompleteCommit",
-        TransactionStatus::Ended(Ending::Abort) => "CompleteAbort",
+        TransactionStatus::Ended(TransactionEnding::Commit) => "CompleteCommit",
+        TransactionStatus::Ended(TransactionEnding::Abort) => "CompleteAbort",
     }
 }
 
-/// Admin clients ask each broker, and add up the lists. So only the coordinator lists the transactions.
+/// Handles ListTransactions. Admin clients ask every broker and concatenate the results, so all nodes except the
+/// coordinator return an empty list.
 pub async fn list(handler: &mut Handler, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let service = &handler.service.clone();
     if let Err(error) = handler.confirm().await
         && error.code.is_retriable()
     {
-        let error = handler.code(error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+        let error = handler.report_code(error.with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         return ListTransactionsResponse { error, ..ListTransactionsResponse::default() };
     }
 
@@ -59,7 +61,7 @@ pub async fn list(handler: &mut Handler, request: ListTransactionsRequest) -> Li
 
     let producer_ids: BTreeSet<u64> = request.producer_ids.iter().map(|id| id.cast_unsigned()).collect();
     let age_ms_min = u64::try_from(request.duration_ms).ok();
-    let is_wanted = |it: &Transactional| {
+    let is_wanted = |it: &TransactionalProducer| {
         (states.is_empty() || states.contains(state_name(it)))
             && (producer_ids.is_empty() || producer_ids.contains(&it.producer.id))
             && age_ms_min.is_none_or(|min| it.open().is_some_and(|open| age_ms(open) > min))
@@ -85,9 +87,10 @@ pub async fn describe(handler: &mut Handler, request: DescribeTransactionsReques
     for transactional_id in request.transactional_ids {
         let described = match describe_one(handler, &transactional_id).await {
             Ok(described) => described,
-            Err(error) => {
-                DescribedTransaction { error: handler.code(error.of_coordinator()), ..DescribedTransaction::default() }
-            }
+            Err(error) => DescribedTransaction {
+                error: handler.report_code(error.for_coordinator_api()),
+                ..DescribedTransaction::default()
+            },
         };
         let bytes =
             described.topics.iter().map(|topic| ELEMENT_BYTES + 2 * topic.name.len() + 8 * topic.partitions.len());
@@ -127,7 +130,7 @@ pub async fn describe_producers(handler: &mut Handler, request: DescribeProducer
     for ByTopic { name, partitions: numbers } in request.topics {
         let mut partitions = Vec::new();
         for partition in numbers {
-            let found = open_producers(handler, &name, partition).await;
+            let found = producers_in_transaction(handler, &name, partition).await;
             let (error, error_message) = handler.report(found.as_ref().err().cloned());
             let producers = found.unwrap_or_default();
             handler.charge_memory(ELEMENT_BYTES / 2 + 2 * size_of_val(&producers[..])).await;
@@ -138,16 +141,20 @@ pub async fn describe_producers(handler: &mut Handler, request: DescribeProducer
     response
 }
 
-async fn open_producers(handler: &Handler, topic: &str, number: i32) -> Result<Vec<ActiveProducer>, KafkaError> {
+async fn producers_in_transaction(
+    handler: &Handler,
+    topic: &str,
+    number: i32,
+) -> Result<Vec<ActiveProducer>, KafkaError> {
     handler.confirm().await?;
     let id = handler.partition(Permission::READ, topic, number).await?.partition.id();
 
     let state = handler.service.monitor().state();
     let open = state.topics.ranges_of(id).into_iter().flat_map(|ranges| ranges.open());
-    Ok(open.filter_map(|start| open_producer(&state, id, start)).collect())
+    Ok(open.filter_map(|start| describe_producer(&state, id, start)).collect())
 }
 
-fn open_producer(state: &State, partition: PartitionId, start: Start) -> Option<ActiveProducer> {
+fn describe_producer(state: &State, partition: PartitionId, start: TransactionStart) -> Option<ActiveProducer> {
     let transactions = &state.transactions;
     let transactional = transactions.get(transactions.name_of(start.producer_id)?)?;
     let next = transactions.sequences().position(start.producer_id, partition)?;

@@ -1,18 +1,19 @@
-//! Kafka refuses a topic, a partition or a setting that a request names more than once.
+//! Detects topics, partitions and settings that a request names more than once, which Kafka refuses.
 
 use super::error::KafkaError;
 use seedlog_kafka::ErrorCode;
 use std::collections::BTreeSet;
 
-pub struct Duplicates<K>(BTreeSet<K>);
+/// The keys that occur more than once in a request.
+pub struct DuplicateKeys<K>(BTreeSet<K>);
 
-impl<K: Ord + Copy> Duplicates<K> {
-    pub fn among(keys: impl Iterator<Item = K>) -> Duplicates<K> {
+impl<K: Ord + Copy> DuplicateKeys<K> {
+    pub fn among(keys: impl Iterator<Item = K>) -> DuplicateKeys<K> {
         let mut seen = BTreeSet::new();
-        Duplicates(keys.filter(|key| !seen.insert(*key)).collect())
+        DuplicateKeys(keys.filter(|key| !seen.insert(*key)).collect())
     }
 
-    /// `noun` says what the key names.
+    /// Fails if `key` is a duplicate. `noun`, such as "topic", is used in the error message.
     pub fn check(&self, key: K, noun: &str) -> Result<(), KafkaError> {
         if self.0.contains(&key) {
             return Err(KafkaError::new(
@@ -24,7 +25,7 @@ impl<K: Ord + Copy> Duplicates<K> {
     }
 }
 
-/// The first item with each key.
+/// Returns the items in their order, keeping only the first one with each key.
 pub fn distinct<'a, T, K: Ord>(items: &'a [T], key: impl Fn(&'a T) -> K) -> Vec<&'a T> {
     let mut seen = BTreeSet::new();
     items.iter().filter(|item| seen.insert(key(item))).collect()

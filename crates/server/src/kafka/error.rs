@@ -1,11 +1,11 @@
 //! Translates the errors of the API into Kafka's codes. The code decides what a client does next, so each uncertain
 //! outcome gets a code that clients retry.
 
-use crate::call::Failed;
+use crate::call::CallError;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
-use seedlog_raft::ProduceError;
+use seedlog_raft::ProposeError;
 use seedlog_records::BadBatch;
 use seedlog_state::refusal::Refusal;
 use std::borrow::Cow;
@@ -14,7 +14,7 @@ use std::borrow::Cow;
 #[derive(Debug, Clone)]
 pub struct KafkaError {
     pub code: ErrorCode,
-    /// Gives the message, and the reason in metrics and traces.
+    /// The underlying error, which supplies the message for the client and the reason in metrics and traces.
     pub cause: ApiError,
 }
 
@@ -24,44 +24,45 @@ impl KafkaError {
         KafkaError { code, cause: ApiError::Malformed { what: what.to_string() } }
     }
 
-    /// The error of a change of the group `name`.
-    pub fn of_group(service: &Service, error: ProduceError, name: &str) -> KafkaError {
+    /// Translates a failed proposal that concerns the group `name`.
+    pub fn of_group(service: &Service, error: ProposeError, name: &str) -> KafkaError {
         match error {
-            ProduceError::Refused(Refusal::Group(refusal)) => {
-                KafkaError { code: seedlog_groups::code_of(refusal), cause: service.produce_error(error, name) }
+            ProposeError::Refused(Refusal::Group(refusal)) => {
+                KafkaError { code: seedlog_groups::error_code_of(refusal), cause: service.propose_error(error, name) }
             }
-            error => KafkaError::from(service.produce_error(error, name)).of_coordinator(),
+            error => KafkaError::from(service.propose_error(error, name)).for_coordinator_api(),
         }
     }
 
-    /// The same error for an API of groups or transactions. After these codes, a member keeps its partitions.
-    pub fn of_coordinator(self) -> KafkaError {
+    /// Adapts the code for a group or transaction API. Temporary failures become coordinator errors, after which a
+    /// member retries without giving up its partitions.
+    pub fn for_coordinator_api(self) -> KafkaError {
         match self.code {
             ErrorCode::NOT_LEADER_OR_FOLLOWER => KafkaError { code: ErrorCode::NOT_COORDINATOR, ..self },
             ErrorCode::NOT_COORDINATOR
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => self,
-            _ => self.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+            _ => self.with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE),
         }
     }
 
-    /// The same error for an API that Kafka's controller serves.
-    pub fn of_controller(self) -> KafkaError {
-        self.replacing(ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_CONTROLLER)
+    /// Adapts the code for an API that the controller serves in Kafka.
+    pub fn for_controller_api(self) -> KafkaError {
+        self.replace_code(ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_CONTROLLER)
     }
 
-    /// The same error for a request that is about the cluster, and not about a topic.
-    pub fn of_cluster(self) -> KafkaError {
-        self.denied_as(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+    /// Adapts the code for a request that concerns the cluster rather than a topic.
+    pub fn for_cluster(self) -> KafkaError {
+        self.with_denial_code(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
     }
 
-    /// The same error for a resource that is not a topic, and has this `code` for a missing permission.
-    pub fn denied_as(self, code: ErrorCode) -> KafkaError {
-        self.replacing(ErrorCode::TOPIC_AUTHORIZATION_FAILED, code)
+    /// Reports a missing permission as `code`. The default is TOPIC_AUTHORIZATION_FAILED.
+    pub fn with_denial_code(self, code: ErrorCode) -> KafkaError {
+        self.replace_code(ErrorCode::TOPIC_AUTHORIZATION_FAILED, code)
     }
 
-    /// The same error for a request that has the id of the topic, and not its name.
-    pub fn of_topic_id(self) -> KafkaError {
+    /// Adapts the code for a request that identifies its topic by id rather than by name.
+    pub fn for_topic_id(self) -> KafkaError {
         match self.cause {
             ApiError::UnknownTopic { .. } | ApiError::TopicDeleted { .. } => {
                 KafkaError { code: ErrorCode::UNKNOWN_TOPIC_ID, ..self }
@@ -70,19 +71,19 @@ impl KafkaError {
         }
     }
 
-    /// The same error for an API that has `new` in place of the code `old`.
-    pub fn replacing(self, old: ErrorCode, new: ErrorCode) -> KafkaError {
+    /// Changes the code to `new` if it is `old`.
+    pub fn replace_code(self, old: ErrorCode, new: ErrorCode) -> KafkaError {
         KafkaError { code: if self.code == old { new } else { self.code }, ..self }
     }
 
-    /// The same error for an API whose clients know only `code` as a reason to try again.
-    pub fn retried_as(self, code: ErrorCode) -> KafkaError {
+    /// Changes any retriable code to `code`, for an API whose clients retry only after that code.
+    pub fn with_retry_code(self, code: ErrorCode) -> KafkaError {
         KafkaError { code: if self.code.is_retriable() { code } else { self.code }, ..self }
     }
 }
 
-impl Failed for KafkaError {
-    /// The reason of an error that only the Kafka protocol has is the name of its code.
+impl CallError for KafkaError {
+    /// Errors that exist only in the Kafka protocol use the name of their Kafka code as the reason.
     fn code_and_reason(&self) -> (tonic::Code, Cow<'static, str>) {
         let (code, reason) = self.cause.code_and_reason();
         (code, if matches!(self.cause, ApiError::Malformed { .. }) { self.code.name().into() } else { reason })
@@ -121,7 +122,8 @@ impl From<ApiError> for KafkaError {
             EpochTooOld { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
             UnknownTransaction { .. } => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
             TransactionRefused { .. } => ErrorCode::INVALID_TXN_STATE,
-            // This node still knew the producer when it proposed the batch. The next try may start at any sequence.
+            // The producer's state was evicted after this node proposed the batch. The client must retry: the node then
+            // sees that the producer is untracked, and accepts any sequence number.
             ProducerForgotten { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             NoLeader | NotReady { .. } | Starting { .. } | BeingRepaired { .. } | ShuttingDown => {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER

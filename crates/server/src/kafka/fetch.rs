@@ -1,18 +1,19 @@
 //! Fetch: reads the records that this node has applied, and waits for further ones.
 //!
-//! After OFFSET_OUT_OF_RANGE a client jumps to the start or the end, so the leader confirms this error. The leader also
-//! confirms the first fetch of a connection: this node may lag, and a reader may stop at the end that it sees first.
+//! This node may lag, so it catches up with the leader in two cases: before it reports OFFSET_OUT_OF_RANGE, which makes
+//! a client reset its position, and at the first fetch of a connection, because a consumer may stop at the first end
+//! offset that it sees.
 //!
 //! The node itself leaves out the batches of aborted transactions, so the list of aborted transactions is always empty.
 
 use super::error::KafkaError;
 use super::handler::Handler;
+use super::leader_change::LeaderChangeNotice;
 use super::redirects::{REDIRECT_FROM_VERSION, Redirects, bytes_behind};
-use super::succession::Succession;
-use super::topic_id::identify;
-use super::versions::Software;
+use super::topic_id::resolve_uuid;
+use super::versions::ClientSoftware;
 use crate::limits::READ_RECORDS_MAX;
-use crate::read::{ReadLimits, Reader, records_from};
+use crate::read::{ReadLimits, Reader, record_count_from};
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
@@ -28,28 +29,28 @@ use seedlog_state::topics::{Isolation, PartitionId};
 use std::pin::pin;
 use std::time::Duration;
 
-/// The memory of a batch beside its bytes.
-const BATCH_BYTES: usize = 128;
-/// The memory of the cursor of one partition, and of its wait.
-const WAIT_BYTES: usize = 768;
-/// A response of this size gains little from a few more bytes.
-const LARGE_BYTES: usize = 2 << 20;
+/// The memory charged for each batch in addition to its bytes.
+const BATCH_OVERHEAD_BYTES: usize = 128;
+/// The memory charged for each partition of a request, for its cursor and for waiting on it.
+const CURSOR_BYTES: usize = 768;
+/// A response of at least this size is not worth another read just to fill its remaining space.
+const LARGE_RESPONSE_BYTES: usize = 2 << 20;
 /// After reading for this time, the node responds with what it has. Thousands of quiet partitions on a slow disk would
 /// otherwise take longer than the client waits.
-const READING_MAX: Duration = Duration::from_millis(500);
+const READ_TIME_MAX: Duration = Duration::from_millis(500);
 
-/// The Fetch requests of one connection.
+/// The state that a connection keeps between Fetch requests.
 #[derive(Default)]
-pub struct Fetches {
-    /// Whether the leader has confirmed the state of this node for one of them.
+pub struct FetchState {
+    /// Whether this node has caught up with the leader for an earlier fetch of the connection.
     is_confirmed: bool,
     /// The first partition for which the last response had no room. The next fetch begins there, so that none starves.
-    unserved: Option<PartitionId>,
+    first_unserved: Option<PartitionId>,
     redirects: Redirects,
 }
 
 /// The progress of a request in one partition.
-struct Cursor {
+struct FetchCursor {
     reader: Reader,
     /// The next offset to read.
     next: u64,
@@ -60,8 +61,8 @@ struct Cursor {
     redirect: Option<i32>,
 }
 
-/// One partition of a request. An error replaces its cursor.
-type Part = Result<Cursor, KafkaError>;
+/// The state of one requested partition: its cursor, or the error to report for it.
+type CursorOrError = Result<FetchCursor, KafkaError>;
 
 /// The bytes of all batches in the response, and their limit. The first batch of a response may exceed all limits, so
 /// that each consumer makes progress.
@@ -84,26 +85,28 @@ impl ResponseSize {
     }
 }
 
-/// `interruption` ends the wait: a connection that its client has closed must not keep its memory, and a further
-/// request must not wait.
+/// Handles Fetch: reads until the response has `min_bytes`, or until `max_wait_ms` has passed.
+///
+/// `interruption` ends the wait early. It completes when the client sends another request, which should not be delayed,
+/// or closes the connection, whose memory should be released.
 pub async fn fetch(
     handler: &mut Handler,
     request: FetchRequest,
-    fetches: &mut Fetches,
-    succession: &Succession,
-    software: &Software,
+    fetches: &mut FetchState,
+    leader_change: &LeaderChangeNotice,
+    software: &ClientSoftware,
     interruption: impl Future<Output = ()>,
 ) -> FetchResponse {
     if request.session_epoch > 0 {
         let error = KafkaError::new(ErrorCode::FETCH_SESSION_ID_NOT_FOUND, "seedlog does not support fetch sessions");
-        return FetchResponse { error: handler.code(error), ..FetchResponse::default() };
+        return FetchResponse { error: handler.report_code(error), ..FetchResponse::default() };
     }
 
     let requested_wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0);
     let wait_ms = requested_wait_ms.min(handler.service.limits().wait_ms_max);
     let deadline = clock::now() + Duration::from_millis(wait_ms.into());
 
-    let mut parts = open_all(handler, &request, succession, &mut fetches.is_confirmed).await;
+    let mut parts = open_cursors(handler, &request, leader_change, &mut fetches.is_confirmed).await;
     redirect_backlog(handler, software, &mut parts, &mut fetches.redirects);
 
     let bytes_min = byte_limit(request.min_bytes);
@@ -111,39 +114,39 @@ pub async fn fetch(
     let mut size = ResponseSize { bytes: 0, max: bytes_max };
     let mut interruption = pin!(interruption);
     loop {
-        let must_respond = read_all(handler, &mut parts, &mut size, &mut fetches.unserved).await;
+        let must_respond = read_partitions(handler, &mut parts, &mut size, &mut fetches.first_unserved).await;
         if must_respond || size.bytes >= bytes_min {
             break;
         }
 
-        handler.call.waits();
+        handler.call.mark_as_waiting();
         let has_new_records = wait_for_records(handler, &parts, deadline, &mut interruption).await;
         if !has_new_records {
             break;
         }
     }
 
-    response(handler, &request, parts)
+    build_response(handler, &request, parts)
 }
 
-/// Returns one part for each partition, in the order of the request.
-async fn open_all(
+/// Opens a cursor for each partition, in the order of the request.
+async fn open_cursors(
     handler: &mut Handler,
     request: &FetchRequest,
-    succession: &Succession,
+    leader_change: &LeaderChangeNotice,
     is_confirmed: &mut bool,
-) -> Vec<Part> {
+) -> Vec<CursorOrError> {
     let partition_count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-    handler.charge_memory(partition_count * WAIT_BYTES).await;
+    handler.charge_memory(partition_count * CURSOR_BYTES).await;
 
     let isolation = isolation(request.isolation_level);
-    let leadership = succession.check(&handler.service);
+    let leadership = leader_change.check(&handler.service);
     let mut parts = Vec::with_capacity(partition_count);
     for topic in &request.topics {
         for asked in &topic.partitions {
             let part = match &leadership {
                 Ok(()) => {
-                    Cursor::open(handler, topic, asked, is_confirmed).await.map(|it| it.with_isolation(isolation))
+                    FetchCursor::open(handler, topic, asked, is_confirmed).await.map(|it| it.with_isolation(isolation))
                 }
                 Err(moved) => Err(moved.clone()),
             };
@@ -153,39 +156,45 @@ async fn open_all(
     parts
 }
 
-/// Sends the partitions with unread records to the followers in turn, if the client has a backlog. A client has one
-/// fetch at a time for each broker, so it can then process one response while another follower reads the next.
-fn redirect_backlog(handler: &Handler, software: &Software, parts: &mut [Part], redirects: &mut Redirects) {
+/// If the client is far behind, redirects its partitions with unread records to the followers, round-robin. A client
+/// sends one fetch at a time to each broker, so it can then process one response while another follower reads the next.
+fn redirect_backlog(
+    handler: &Handler,
+    software: &ClientSoftware,
+    parts: &mut [CursorOrError],
+    redirects: &mut Redirects,
+) {
     if handler.version < REDIRECT_FROM_VERSION || handler.service.monitor().leads().is_none() {
         return;
     }
 
     let cursors = parts.iter().flatten();
-    let backlog_bytes = cursors.map(Cursor::backlog_bytes).fold(0, u64::saturating_add);
+    let backlog_bytes = cursors.map(FetchCursor::backlog_bytes).fold(0, u64::saturating_add);
     let followers = redirects.followers(&handler.service, software, backlog_bytes);
     if followers.is_empty() {
         return;
     }
 
     for cursor in parts.iter_mut().flatten() {
-        if cursor.backlog_bytes() > 0 && redirects.add(cursor.partition_id(), cursor.next) {
+        if cursor.backlog_bytes() > 0 && redirects.try_redirect(cursor.partition_id(), cursor.next) {
             cursor.redirect = Some(followers[handler.service.next_redirect() % followers.len()]);
         }
     }
 }
 
-/// Reads what each partition has. Returns true if the client must not wait: after an error, a limit or a redirect.
-async fn read_all(
+/// Reads the available records of each partition. Returns true if the response must be sent without waiting, because of
+/// an error, a size limit or a redirect.
+async fn read_partitions(
     handler: &mut Handler,
-    parts: &mut [Part],
+    parts: &mut [CursorOrError],
     size: &mut ResponseSize,
-    unserved: &mut Option<PartitionId>,
+    first_unserved: &mut Option<PartitionId>,
 ) -> bool {
     let mut must_respond = false;
-    let ordered = in_fair_order(parts, unserved.take());
+    let ordered = in_fair_order(parts, first_unserved.take());
     let began = clock::now();
     for part in ordered {
-        if !size.is_empty() && began.elapsed() > READING_MAX {
+        if !size.is_empty() && began.elapsed() > READ_TIME_MAX {
             size.mark_full();
         }
         let Ok(cursor) = part else {
@@ -194,11 +203,11 @@ async fn read_all(
         };
 
         match cursor.read(handler, size).await {
-            Ok(Progress::AtEnd) => {}
-            Ok(Progress::RecordsLeft) => {
+            Ok(CursorPosition::AtEnd) => {}
+            Ok(CursorPosition::RecordsLeft) => {
                 must_respond = true;
-                if unserved.is_none() && cursor.is_unserved() {
-                    *unserved = Some(cursor.partition_id());
+                if first_unserved.is_none() && cursor.is_unserved() {
+                    *first_unserved = Some(cursor.partition_id());
                 }
             }
             Err(error) => {
@@ -210,10 +219,10 @@ async fn read_all(
     must_respond
 }
 
-/// Begins with the partition `first`, if there is one. Clients change the order of their partitions, so the others
-/// follow by id, wrapping around.
-fn in_fair_order(parts: &mut [Part], first: Option<PartitionId>) -> Vec<&mut Part> {
-    let mut ordered: Vec<&mut Part> = parts.iter_mut().collect();
+/// Orders the partitions by id, starting at `first` and wrapping around. The order of the request cannot be used for
+/// this, because clients change it between fetches. Without `first`, the order is unchanged.
+fn in_fair_order(parts: &mut [CursorOrError], first: Option<PartitionId>) -> Vec<&mut CursorOrError> {
+    let mut ordered: Vec<&mut CursorOrError> = parts.iter_mut().collect();
     if let Some(first) = first {
         ordered.sort_by_key(|part| match part {
             Ok(cursor) => cursor.partition_id().wrapping_sub(first),
@@ -226,7 +235,7 @@ fn in_fair_order(parts: &mut [Part], first: Option<PartitionId>) -> Vec<&mut Par
 /// Returns true if a partition should be read again, and false if the wait has ended for another reason.
 async fn wait_for_records(
     handler: &Handler,
-    parts: &[Part],
+    parts: &[CursorOrError],
     deadline: Instant,
     interruption: impl Future<Output = ()>,
 ) -> bool {
@@ -238,15 +247,15 @@ async fn wait_for_records(
     }
 }
 
-fn response(handler: &Handler, request: &FetchRequest, parts: Vec<Part>) -> FetchResponse {
+fn build_response(handler: &Handler, request: &FetchRequest, parts: Vec<CursorOrError>) -> FetchResponse {
     let mut parts = parts.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (asked, part) in topic.partitions.iter().zip(&mut parts) {
-            let mut fetched = match part.and_then(Cursor::finish) {
+            let mut fetched = match part.and_then(FetchCursor::finish) {
                 Ok(fetched) => fetched,
-                Err(error) => failed(handler, error),
+                Err(error) => failed_partition(handler, error),
             };
             fetched.partition = asked.partition;
             fetched.aborted_transactions = (request.isolation_level == READ_COMMITTED).then(Vec::new);
@@ -257,9 +266,9 @@ fn response(handler: &Handler, request: &FetchRequest, parts: Vec<Part>) -> Fetc
     FetchResponse { topics, ..FetchResponse::default() }
 }
 
-fn failed(handler: &Handler, error: KafkaError) -> FetchedPartition {
-    let error = if is_by_id(handler) { error.of_topic_id() } else { error };
-    FetchedPartition { error: handler.code(error), ..FetchedPartition::default() }
+fn failed_partition(handler: &Handler, error: KafkaError) -> FetchedPartition {
+    let error = if is_by_id(handler) { error.for_topic_id() } else { error };
+    FetchedPartition { error: handler.report_code(error), ..FetchedPartition::default() }
 }
 
 fn is_by_id(handler: &Handler) -> bool {
@@ -280,30 +289,30 @@ async fn open_reader(handler: &Handler, topic: &FetchTopic<FetchPartition>, numb
         return handler.reader(Permission::READ, &topic.name, number).await;
     }
 
-    let identified = identify(handler, topic.id).await?;
-    let reader = handler.reader(Permission::READ, &identified.name, number).await?;
-    if identified.id != reader.topic_id {
+    let resolved = resolve_uuid(handler, topic.id).await?;
+    let reader = handler.reader(Permission::READ, &resolved.name, number).await?;
+    if resolved.id != reader.topic_id {
         return Err(ApiError::TopicDeleted { name: reader.topic }.into());
     }
     Ok(reader)
 }
 
 /// Where a cursor is after a read.
-enum Progress {
+enum CursorPosition {
     AtEnd,
     /// A limit or a redirect has left records unread.
     RecordsLeft,
 }
 
-impl Cursor {
+impl FetchCursor {
     async fn open(
         handler: &Handler,
         topic: &FetchTopic<FetchPartition>,
         asked: &FetchPartition,
         is_confirmed: &mut bool,
-    ) -> Result<Cursor, KafkaError> {
+    ) -> Result<FetchCursor, KafkaError> {
         if *is_confirmed {
-            match Cursor::open_locally(handler, topic, asked).await {
+            match FetchCursor::open_locally(handler, topic, asked).await {
                 // This node may lag: try again below.
                 Err(error) if error.code == ErrorCode::OFFSET_OUT_OF_RANGE => {}
                 opened => return opened,
@@ -312,7 +321,7 @@ impl Cursor {
 
         handler.confirm().await?;
         *is_confirmed = true;
-        Cursor::open_locally(handler, topic, asked).await
+        FetchCursor::open_locally(handler, topic, asked).await
     }
 
     /// Checks the offset against the records that this node has applied.
@@ -320,7 +329,7 @@ impl Cursor {
         handler: &Handler,
         topic: &FetchTopic<FetchPartition>,
         asked: &FetchPartition,
-    ) -> Result<Cursor, KafkaError> {
+    ) -> Result<FetchCursor, KafkaError> {
         let reader = open_reader(handler, topic, asked.partition).await?;
 
         let next = asked.offset.cast_unsigned();
@@ -338,38 +347,40 @@ impl Cursor {
         }
 
         let bytes_left = byte_limit(asked.max_bytes);
-        Ok(Cursor { reader, next, bytes_left, batches: Batches::default(), redirect: None })
+        Ok(FetchCursor { reader, next, bytes_left, batches: Batches::default(), redirect: None })
     }
 
-    fn with_isolation(self, isolation: Isolation) -> Cursor {
-        Cursor { reader: self.reader.with_isolation(isolation), ..self }
+    fn with_isolation(self, isolation: Isolation) -> FetchCursor {
+        FetchCursor { reader: self.reader.with_isolation(isolation), ..self }
     }
 
     /// Adds the next batches to the response, as far as the limits allow.
-    async fn read(&mut self, handler: &mut Handler, size: &mut ResponseSize) -> Result<Progress, KafkaError> {
+    async fn read(&mut self, handler: &mut Handler, size: &mut ResponseSize) -> Result<CursorPosition, KafkaError> {
         let end = self.reader.offsets()?.end;
         if self.next >= end {
-            return Ok(Progress::AtEnd);
+            return Ok(CursorPosition::AtEnd);
         }
         let bytes_max = self.bytes_left.min(size.bytes_left());
         // A read for the last bytes of a large response often finds only a batch that does not fit.
-        let is_nearly_full = size.bytes >= LARGE_BYTES && bytes_max < self.bytes_left.min(size.bytes / 4);
+        let is_nearly_full = size.bytes >= LARGE_RESPONSE_BYTES && bytes_max < self.bytes_left.min(size.bytes / 4);
         let is_full = is_nearly_full || (bytes_max == 0 && !size.is_empty());
         if is_full || self.redirect.is_some() {
-            return Ok(Progress::RecordsLeft);
+            return Ok(CursorPosition::RecordsLeft);
         }
 
         // The encoded response can be a second copy of a batch, and setting its append time makes a third one.
         let shows_append_time = self.reader.partition.shows_append_time();
         let copies = if shows_append_time { 3 } else { 2 };
-        let memory_of = |length| copies * (length + BATCH_BYTES);
+        let memory_of = |length| copies * (length + BATCH_OVERHEAD_BYTES);
         let limits = ReadLimits::for_response(READ_RECORDS_MAX, bytes_max.max(1));
         let began = clock::now();
         let mut read = handler.batches(&self.reader, self.next, limits, memory_of).await?;
-        while read.batches.is_empty() && read.next_offset < end && began.elapsed() < READING_MAX {
+        while read.batches.is_empty() && read.next_offset < end && began.elapsed() < READ_TIME_MAX {
             read = handler.batches(&self.reader, read.next_offset, limits, memory_of).await?;
         }
-        // Only a batch moves a client past a gap. Kafka Streams, Connect and Flink wait until they reach the end.
+        // The read found only a gap, such as aborted or compacted records. A client advances only when it receives a
+        // batch, and Kafka Streams, Connect and Flink wait until they reach the end offset. So send a control batch at
+        // the last offset of the gap.
         if read.batches.is_empty() {
             let marker = Batch::commit_marker();
             size.bytes += marker.bytes().len();
@@ -381,18 +392,18 @@ impl Cursor {
             if length > size.bytes_left() && !size.is_empty() {
                 // Further partitions would probably be read for nothing.
                 size.mark_full();
-                return Ok(Progress::RecordsLeft);
+                return Ok(CursorPosition::RecordsLeft);
             }
             size.bytes += length;
             self.add(stored, shows_append_time);
         }
         self.next = read.next_offset;
-        Ok(if self.next < end { Progress::RecordsLeft } else { Progress::AtEnd })
+        Ok(if self.next < end { CursorPosition::RecordsLeft } else { CursorPosition::AtEnd })
     }
 
     fn add(&mut self, stored: StoredBatch, shows_append_time: bool) {
         let length = stored.batch.bytes().len();
-        let record_count = records_from(&stored, self.next);
+        let record_count = record_count_from(&stored, self.next);
         self.reader.service.traffic().consumed.add(record_count, (length - HEADER_BYTES) as u64);
         self.next = stored.next_offset();
         self.bytes_left = self.bytes_left.saturating_sub(length);
@@ -425,6 +436,7 @@ impl Cursor {
         self.reader.state().ok().filter(|_| has_unread).map_or(0, |state| bytes_behind(&state, self.next))
     }
 
+    /// Whether the response has neither batches nor a redirect for this partition.
     fn is_unserved(&self) -> bool {
         self.batches.0.is_empty() && self.redirect.is_none()
     }

@@ -1,5 +1,7 @@
-//! ListGroups, DescribeGroups and DeleteGroups. They show the log, so a new member shows only when all members have
-//! joined.
+//! ListGroups, DescribeGroups and DeleteGroups.
+//!
+//! Members are reported from the replicated state, not from the coordinator's memory. A new member therefore appears
+//! only after all members have joined and the new generation is committed.
 
 use super::duplicates::distinct;
 use super::error::KafkaError;
@@ -25,13 +27,14 @@ const PREPARING: &str = "PreparingRebalance";
 /// From this version on, DescribeGroups reports a missing group as an error (KIP-1043).
 const NOT_FOUND_FROM_VERSION: i16 = 6;
 
-/// Admin clients ask each broker, and some of them do not remove repeats. So only the coordinator lists the groups.
+/// Handles ListGroups. Admin clients ask every broker, and some do not remove duplicates, so all nodes except the
+/// coordinator return an empty list.
 pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGroupsResponse {
     let service = &handler.service.clone();
     if let Err(error) = handler.confirm().await
         && error.code.is_retriable()
     {
-        let error = handler.code(error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+        let error = handler.report_code(error.with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         return ListGroupsResponse { error, ..ListGroupsResponse::default() };
     }
     if !super::brokers::is_coordinator(service) {
@@ -42,26 +45,26 @@ pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGrou
     let bytes = groups.iter().map(|(name, group)| name.len() + group.generation().protocol_type.len());
     handler.charge_memory(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 2).sum()).await;
 
-    let states = Filter::new(&request.states);
-    let has_type = Filter::new(&request.group_types).matches(GROUP_TYPE);
+    let states = NameFilter::new(&request.states);
+    let has_type = NameFilter::new(&request.group_types).matches(GROUP_TYPE);
     let may_list = |name| service.may(Permission::LIST_GROUP, &seedlog_auth::group(name));
     let visible = groups.iter().filter(|(name, _)| has_type && may_list(name));
     let listed = visible.map(|(name, group)| ListedGroup {
         name: name.to_owned(),
         protocol_type: group.generation().protocol_type.clone(),
-        state: state(service, name, group.generation()).to_owned(),
+        state: state_name(service, name, group.generation()).to_owned(),
         group_type: GROUP_TYPE.to_owned(),
     });
     let listed = listed.filter(|group| states.matches(&group.state));
     ListGroupsResponse { groups: listed.collect(), ..ListGroupsResponse::default() }
 }
 
-/// A set of words in any case. The empty set matches all words.
-struct Filter(BTreeSet<String>);
+/// A case-insensitive filter for group states or group types. An empty filter matches everything.
+struct NameFilter(BTreeSet<String>);
 
-impl Filter {
-    fn new(words: &[String]) -> Filter {
-        Filter(words.iter().map(|word| word.trim().to_ascii_lowercase()).collect())
+impl NameFilter {
+    fn new(words: &[String]) -> NameFilter {
+        NameFilter(words.iter().map(|word| word.trim().to_ascii_lowercase()).collect())
     }
 
     fn matches(&self, word: &str) -> bool {
@@ -72,13 +75,15 @@ impl Filter {
 pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut response = DescribeGroupsResponse::default();
     for name in request.groups {
-        let mut group = match generation(handler, &name).await {
+        let mut group = match confirmed_generation(handler, &name).await {
             Ok(Some(generation)) => {
                 handler.charge_memory(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
-                described(&generation, state(&handler.service, &name, &generation))
+                describe_generation(&generation, state_name(&handler.service, &name, &generation))
             }
-            Ok(None) => missing(handler, &name),
-            Err(error) => DescribedGroup { error: handler.code(error.of_coordinator()), ..DescribedGroup::default() },
+            Ok(None) => describe_missing_group(handler, &name),
+            Err(error) => {
+                DescribedGroup { error: handler.report_code(error.for_coordinator_api()), ..DescribedGroup::default() }
+            }
         };
         if request.include_authorized_operations && group.error == ErrorCode::NONE {
             group.authorized_operations = operations::of_group(&handler.service, &name);
@@ -88,20 +93,21 @@ pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> 
     response
 }
 
-fn missing(handler: &Handler, name: &str) -> DescribedGroup {
+fn describe_missing_group(handler: &Handler, name: &str) -> DescribedGroup {
     let not_found = || KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {name} not found."));
     let (error, error_message) = handler.report((handler.version >= NOT_FOUND_FROM_VERSION).then(not_found));
     DescribedGroup { error, error_message, state: "Dead".to_owned(), ..DescribedGroup::default() }
 }
 
 /// The generation of a group according to the leader. `None` if there is no such group.
-pub async fn generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generation>>, KafkaError> {
+pub async fn confirmed_generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generation>>, KafkaError> {
     handler.open_group(Permission::DESCRIBE_GROUP, name).await?;
     handler.confirm().await?;
     Ok(handler.service.monitor().groups().0.get(name).map(|group| group.generation().clone()))
 }
 
-fn state(service: &Service, name: &str, generation: &Generation) -> &'static str {
+/// Kafka's name for the current state of the group.
+fn state_name(service: &Service, name: &str, generation: &Generation) -> &'static str {
     if service.broker_status().waits_for_joins(name) {
         PREPARING
     } else if generation.members.is_empty() {
@@ -115,10 +121,10 @@ fn state(service: &Service, name: &str, generation: &Generation) -> &'static str
     }
 }
 
-fn described(generation: &Generation, state: &str) -> DescribedGroup {
+fn describe_generation(generation: &Generation, state: &str) -> DescribedGroup {
     // As in Kafka, a group shows its protocol and the subscriptions only between rebalances.
     let is_stable = state == STABLE;
-    let members = generation.present().map(|member| DescribedMember {
+    let members = generation.present_members().map(|member| DescribedMember {
         member_id: member.id.clone(),
         instance_id: member.instance_id.clone(),
         client_id: member.client_id.clone(),
@@ -140,7 +146,7 @@ pub async fn delete(handler: &Handler, request: DeleteGroupsRequest) -> DeleteGr
     let mut response = DeleteGroupsResponse::default();
     for name in distinct(&request.groups, |name| name).into_iter().cloned() {
         let deleted = delete_one(handler, &name).await;
-        response.groups.push(DeletedGroup { name, error: handler.coordinator_code(deleted) });
+        response.groups.push(DeletedGroup { name, error: handler.report_coordinator_code(deleted) });
     }
     response
 }

@@ -1,16 +1,19 @@
-//! [`Handler`]: the state of one request. A request has many parts, and each part has its own outcome.
+//! [`Handler`]: the state of one Kafka request, and the permission checks and lookups that all APIs share.
 //!
-//! A small request can have 40,000 parts. So a part must cost little: the handler lets other tasks run in between, logs
-//! only the first refusal of the access control list, and gives only the first failures a message.
+//! A request consists of *parts*, such as the topics, partitions or groups that it names, and each part succeeds or
+//! fails separately.
+//!
+//! Even a small request can have 40,000 parts, so each part must be cheap. The handler yields to other tasks between
+//! parts, logs only the first denied permission, and limits the number of error messages in the response.
 
 use super::error::KafkaError;
 use crate::call::{Call, Method};
-use crate::open::{Opened, Target};
+use crate::open::{AuthorizedTopic, TargetPartition};
 use crate::read::{ReadLimits, Reader};
 use crate::service::Service;
 use seedlog_api::{ApiError, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, Permission};
-use seedlog_broker::{Group, Read, Topic, Transaction};
+use seedlog_broker::{Group, PartitionRead, Topic, Transaction};
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_records::check_transactional_id;
 use seedlog_runtime::memory::Charge;
@@ -19,10 +22,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
-/// After so many parts, the handler lets other tasks run.
-const PARTS_IN_A_ROW: usize = 16;
-/// The most error messages in a response. Further failures have only their code.
-const MESSAGES_MAX: usize = 256;
+/// The number of parts after which the handler yields to other tasks.
+const PARTS_PER_YIELD: usize = 16;
+/// The maximum number of error messages in a response. Further failures report only their code.
+const ERROR_MESSAGES_MAX: usize = 256;
 
 pub struct Handler {
     pub service: Service,
@@ -33,12 +36,12 @@ pub struct Handler {
     pub call: Call,
     /// The memory of the response so far.
     pub charge: Charge,
-    /// The leader's response, once this request has asked for it.
+    /// The cached result of [`Handler::confirm`].
     confirmation: OnceLock<Result<(), ApiError>>,
-    /// The first failure of a part is the outcome of the call in metrics, logs and traces.
-    failure: OnceLock<KafkaError>,
-    parts: AtomicUsize,
-    messages: AtomicUsize,
+    /// The first failure of any part. Metrics, logs and traces report it as the outcome of the request.
+    first_failure: OnceLock<KafkaError>,
+    part_count: AtomicUsize,
+    error_message_count: AtomicUsize,
     was_denied: AtomicBool,
 }
 
@@ -53,47 +56,48 @@ impl Handler {
             call,
             charge: service.caller().account.charge(0),
             confirmation: OnceLock::new(),
-            failure: OnceLock::new(),
-            parts: AtomicUsize::new(0),
-            messages: AtomicUsize::new(0),
+            first_failure: OnceLock::new(),
+            part_count: AtomicUsize::new(0),
+            error_message_count: AtomicUsize::new(0),
             was_denied: AtomicBool::new(false),
         }
     }
 
     pub fn end(self) {
-        self.call.end(self.failure.get());
+        self.call.end(self.first_failure.get());
     }
 
-    /// Charges more memory to the connection until the request ends. Returns when the request may take it.
+    /// Charges `bytes` to the connection until the request ends, and waits until that memory may be used.
     pub async fn charge_memory(&mut self, bytes: usize) {
         self.charge.set(self.charge.bytes() + bytes);
-        self.charge.account().turn().await;
+        self.charge.account().wait_for_memory().await;
     }
 
-    /// Notes the failure of a part, and returns its code.
-    pub fn code(&self, error: KafkaError) -> ErrorCode {
+    /// Records the failure of a part, and returns the error code for the response.
+    pub fn report_code(&self, error: KafkaError) -> ErrorCode {
         let code = error.code;
-        self.failure.get_or_init(|| error);
+        self.first_failure.get_or_init(|| error);
         code
     }
 
-    /// As [`Handler::code`], with the message, for a part that may have succeeded.
+    /// Records the failure of a part, if any, and returns the error code and message for the response.
     pub fn report(&self, error: Option<KafkaError>) -> (ErrorCode, Option<String>) {
         let Some(error) = error else { return (ErrorCode::NONE, None) };
-        let has_message = self.messages.fetch_add(1, Relaxed) < MESSAGES_MAX;
+        let has_message = self.error_message_count.fetch_add(1, Relaxed) < ERROR_MESSAGES_MAX;
         let message = has_message.then(|| error.cause.to_string());
-        (self.code(error), message)
+        (self.report_code(error), message)
     }
 
-    /// As [`Handler::code`], for the outcome of a part of a group request.
-    pub fn coordinator_code(&self, outcome: Result<(), KafkaError>) -> ErrorCode {
+    /// Records the outcome of a part of a group or transaction request, and returns the error code for the response.
+    pub fn report_coordinator_code(&self, outcome: Result<(), KafkaError>) -> ErrorCode {
         match outcome {
             Ok(()) => ErrorCode::NONE,
-            Err(error) => self.code(error.of_coordinator()),
+            Err(error) => self.report_code(error.for_coordinator_api()),
         }
     }
 
-    /// Returns when this node has applied all that was acknowledged before the request. Asks the leader only once.
+    /// Catches up with the leader: waits until this node has applied everything that was acknowledged before the
+    /// request. The leader is asked only once per request.
     pub async fn confirm(&self) -> Result<(), KafkaError> {
         if let Some(confirmation) = self.confirmation.get() {
             return Ok(confirmation.clone()?);
@@ -107,36 +111,41 @@ impl Handler {
         self.confirmation.take();
     }
 
-    /// Opens a topic. Here the empty name does not mean `default`.
-    pub async fn open<'a>(&'a self, permission: Permission, name: &'a str) -> Result<Opened<'a>, KafkaError> {
+    /// Validates a topic name, and checks the caller's permission for it. Unlike in the native API, an empty name does
+    /// not stand for the topic `default`.
+    pub async fn open<'a>(&'a self, permission: Permission, name: &'a str) -> Result<AuthorizedTopic<'a>, KafkaError> {
         self.begin_part().await;
         check_topic_name(name).map_err(|bad| KafkaError::new(self.code_of_invalid_name(), bad))?;
-        self.check_quietly(permission, name)?;
-        self.noting_denial(self.service.open(permission, name))
+        self.check_repeated_denial(permission, name)?;
+        self.record_denial(self.service.open(permission, name))
     }
 
     /// Checks a permission to describe the cluster.
     pub fn check_cluster(&self, permission: Permission) -> Result<(), KafkaError> {
-        let opened = self.check_quietly(permission, ANY_TOPIC).and_then(|()| self.service.open_status_for(permission));
-        self.noting_denial(opened).map(drop).map_err(KafkaError::of_cluster)
+        let opened =
+            self.check_repeated_denial(permission, ANY_TOPIC).and_then(|()| self.service.open_status_for(permission));
+        self.record_denial(opened).map(drop).map_err(KafkaError::for_cluster)
     }
 
-    /// After the first denial of a request, further ones end here, and are neither counted nor logged.
-    fn check_quietly(&self, permission: Permission, object: &str) -> Result<(), ApiError> {
+    /// Once a part of the request was denied, refuses further forbidden parts before they reach the regular permission
+    /// check, which would count and log each of them.
+    fn check_repeated_denial(&self, permission: Permission, object: &str) -> Result<(), ApiError> {
         if self.was_denied.load(Relaxed) && !self.service.may(permission, object) {
             return Err(ApiError::PermissionDenied { what: "the access control list does not allow this".into() });
         }
         Ok(())
     }
 
-    fn noting_denial<T>(&self, outcome: Result<T, ApiError>) -> Result<T, KafkaError> {
+    /// Passes `outcome` through, and remembers whether it was a denied permission.
+    fn record_denial<T>(&self, outcome: Result<T, ApiError>) -> Result<T, KafkaError> {
         if matches!(outcome, Err(ApiError::PermissionDenied { .. })) {
             self.was_denied.store(true, Relaxed);
         }
         Ok(outcome?)
     }
 
-    /// Most of Kafka's APIs only look a name up, and do not check it.
+    /// The error code for an invalid topic name. Most of Kafka's APIs do not validate names, and report an unknown
+    /// topic.
     fn code_of_invalid_name(&self) -> ErrorCode {
         match self.api {
             Api::Metadata
@@ -151,9 +160,9 @@ impl Handler {
     pub async fn open_group<'a>(&'a self, permission: Permission, name: &'a str) -> Result<Group<'a>, KafkaError> {
         self.begin_part().await;
         check_group_name(name).map_err(|bad| KafkaError::new(ErrorCode::INVALID_GROUP_ID, bad))?;
-        let checked = self.check_quietly(permission, &seedlog_auth::group(name));
-        let opened = self.noting_denial(checked.and_then(|()| self.service.open_group(permission, name)));
-        opened.map_err(|error| error.denied_as(ErrorCode::GROUP_AUTHORIZATION_FAILED).of_coordinator())
+        let checked = self.check_repeated_denial(permission, &seedlog_auth::group(name));
+        let opened = self.record_denial(checked.and_then(|()| self.service.open_group(permission, name)));
+        opened.map_err(|error| error.with_denial_code(ErrorCode::GROUP_AUTHORIZATION_FAILED).for_coordinator_api())
     }
 
     pub async fn open_transaction<'a>(
@@ -163,30 +172,36 @@ impl Handler {
     ) -> Result<Transaction<'a>, KafkaError> {
         self.begin_part().await;
         check_transactional_id(id).map_err(|bad| KafkaError::new(ErrorCode::INVALID_REQUEST, bad))?;
-        let checked = self.check_quietly(permission, &seedlog_auth::transaction(id));
-        let opened = self.noting_denial(checked.and_then(|()| self.service.open_transaction(permission, id)));
+        let checked = self.check_repeated_denial(permission, &seedlog_auth::transaction(id));
+        let opened = self.record_denial(checked.and_then(|()| self.service.open_transaction(permission, id)));
         opened.map_err(|error| {
-            let error = error.denied_as(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
-            if self.api == Api::Produce { error } else { error.of_coordinator() }
+            let error = error.with_denial_code(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+            if self.api == Api::Produce { error } else { error.for_coordinator_api() }
         })
     }
 
-    /// Lets other tasks run from time to time.
+    /// Counts a part of the request, and periodically yields to other tasks.
     pub async fn begin_part(&self) {
-        if self.parts.fetch_add(1, Relaxed) % PARTS_IN_A_ROW == PARTS_IN_A_ROW - 1 {
+        if self.part_count.fetch_add(1, Relaxed) % PARTS_PER_YIELD == PARTS_PER_YIELD - 1 {
             yield_now().await;
         }
     }
 
-    /// The topic according to the leader.
-    pub async fn topic(&self, opened: &Opened<'_>) -> Result<Topic, KafkaError> {
+    /// Looks up the topic after catching up with the leader.
+    pub async fn confirmed_topic(&self, opened: &AuthorizedTopic<'_>) -> Result<Topic, KafkaError> {
         self.confirm().await?;
         let unknown = || ApiError::UnknownTopic { name: opened.name().to_owned(), similar: None };
         Ok(opened.local(None).ok_or_else(unknown)?)
     }
 
-    /// The partition according to this node. Only the leader can say that a partition does not exist.
-    pub async fn partition(&self, permission: Permission, name: &str, number: i32) -> Result<Target, KafkaError> {
+    /// Checks the permission, and looks up the partition in the local state. If it is missing there, the node catches
+    /// up with the leader before it reports an error.
+    pub async fn partition(
+        &self,
+        permission: Permission,
+        name: &str,
+        number: i32,
+    ) -> Result<TargetPartition, KafkaError> {
         let opened = self.open(permission, name).await?;
         let number = Some(number.cast_unsigned());
         if let Some(topic) = opened.local(None)
@@ -195,7 +210,7 @@ impl Handler {
             return Ok(target);
         }
 
-        let confirmed = self.topic(&opened).await?;
+        let confirmed = self.confirmed_topic(&opened).await?;
         Ok(opened.partition_of(&confirmed, number)?)
     }
 
@@ -213,16 +228,16 @@ impl Handler {
         from: u64,
         limits: ReadLimits,
         memory_of: impl Fn(usize) -> usize,
-    ) -> Result<Read, KafkaError> {
+    ) -> Result<PartitionRead, KafkaError> {
         self.begin_part().await;
-        self.check_quietly(reader.permission, &reader.topic)?;
-        self.charge.account().turn().await;
+        self.check_repeated_denial(reader.permission, &reader.topic)?;
+        self.charge.account().wait_for_memory().await;
 
         let read = reader.batches(from, limits, &mut self.charge, memory_of).await;
-        let batches = self.noting_denial(read)?;
+        let batches = self.record_denial(read)?;
 
         // The charge also covers copies, which the caller may make only once their memory is free.
-        self.charge.account().turn().await;
+        self.charge.account().wait_for_memory().await;
         Ok(batches)
     }
 }

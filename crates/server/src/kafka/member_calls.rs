@@ -1,4 +1,4 @@
-//! [`MemberCalls`]: limits the joins and syncs that one member of a group has open at this node.
+//! [`MemberCalls`]: limits the JoinGroup and SyncGroup requests that one group member has pending on this node.
 //!
 //! Their responses can be as large as the group, and the leader does not count the memory of its responses to other
 //! nodes. With this limit, those responses take a few times the size of all groups at most.
@@ -8,31 +8,34 @@ use seedlog_groups::Request;
 use seedlog_runtime::Mutex;
 use std::collections::BTreeMap;
 
-/// A member has one such call. Further ones are from connections whose end the node has not noticed yet.
+/// The limit for each member. A member needs only one pending call, but earlier ones can remain on dead connections
+/// that the node has not noticed yet.
 const CALLS_MAX: usize = 4;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Member {
+struct MemberKey {
     group: String,
     /// The member id, or the instance id.
     id: String,
 }
 
+/// The number of pending calls of each member.
 #[derive(Default)]
-pub(crate) struct MemberCalls(Mutex<BTreeMap<Member, usize>>);
+pub(crate) struct MemberCalls(Mutex<BTreeMap<MemberKey, usize>>);
 
-/// The call counts until this value is dropped.
-pub(crate) struct MemberCall<'a> {
+/// Counts as one pending call until it is dropped.
+pub(crate) struct MemberCallPermit<'a> {
     all: &'a MemberCalls,
-    member: Member,
+    member: MemberKey,
 }
 
 impl MemberCalls {
-    /// `None` for a request with a small response, and for the join of a new member.
+    /// Counts `request` as pending. Returns `None` if the limit does not apply: for heartbeats and leaves, whose
+    /// responses are small, and for the join of a member that has no id yet.
     ///
     /// # Errors
     /// If the member has too many calls. The member may try again.
-    pub fn begin(&self, request: &Request) -> Result<Option<MemberCall<'_>>, ApiError> {
+    pub fn begin(&self, request: &Request) -> Result<Option<MemberCallPermit<'_>>, ApiError> {
         let id = match request {
             Request::Join(join, _) if join.member_id.is_empty() => join.instance_id.as_ref(),
             Request::Join(join, _) => Some(&join.member_id),
@@ -40,7 +43,7 @@ impl MemberCalls {
             Request::Heartbeat(_) | Request::Leave(_) => None,
         };
         let Some(id) = id else { return Ok(None) };
-        let member = Member { group: request.group().to_owned(), id: id.clone() };
+        let member = MemberKey { group: request.group().to_owned(), id: id.clone() };
 
         let mut all = self.0.lock();
         let calls = all.entry(member.clone()).or_default();
@@ -49,11 +52,11 @@ impl MemberCalls {
             return Err(ApiError::NotReady { what });
         }
         *calls += 1;
-        Ok(Some(MemberCall { all: self, member }))
+        Ok(Some(MemberCallPermit { all: self, member }))
     }
 }
 
-impl Drop for MemberCall<'_> {
+impl Drop for MemberCallPermit<'_> {
     fn drop(&mut self) {
         let mut all = self.all.0.lock();
         match all.get_mut(&self.member) {

@@ -1,4 +1,5 @@
-//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup. This node checks the permission, and the leader responds.
+//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup. This node checks the permission, and passes the request to the group
+//! coordinator, which runs on the leader.
 
 use super::error::KafkaError;
 use super::handler::Handler;
@@ -6,7 +7,7 @@ use crate::limits::group_request_bytes_max;
 use rand::RngExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
-use seedlog_groups::{Client, Request, Response, code_of};
+use seedlog_groups::{JoiningClient, Request, Response, error_code_of};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
@@ -17,7 +18,7 @@ use seedlog_state::limits::GROUP_BYTES_MAX;
 use seedlog_state::refusal::BadGroup;
 use std::future::pending;
 
-/// From this version on, a client joins again with the id that it gets.
+/// From this version on, a new member's first JoinGroup only obtains a member id, with which it joins again (KIP-394).
 const MEMBER_ID_REQUIRED_FROM_VERSION: i16 = 4;
 /// From this version on, a LeaveGroup request has a list of members.
 const MEMBERS_FROM_VERSION: i16 = 3;
@@ -25,7 +26,7 @@ const MEMBERS_FROM_VERSION: i16 = 3;
 const PROTOCOL_FROM_VERSION: i16 = 5;
 const CLIENT_ID_BYTES_MAX: usize = 64;
 
-/// `closed` returns when the client is gone.
+/// Handles JoinGroup. `closed` completes when the client disconnects, which ends the wait for the rebalance.
 pub async fn join(
     handler: &mut Handler,
     request: JoinGroupRequest,
@@ -34,25 +35,30 @@ pub async fn join(
 ) -> JoinGroupResponse {
     let mut id = client_id.unwrap_or_default().replace(char::is_control, "");
     id.truncate(id.floor_char_boundary(CLIENT_ID_BYTES_MAX));
-    let client = Client {
+    let client = JoiningClient {
         new_member_id: format!("{id}-{:016x}", seedlog_runtime::rng("member id").random::<u64>()),
         host: handler.service.caller().address.map(|it| it.ip().to_canonical().to_string()).unwrap_or_default(),
-        joins_twice: handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION,
+        supports_member_id_required: handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION,
         id,
     };
     let group = request.group.clone();
     let member_id = request.member_id.clone();
-    let response = match coordinate(handler, Request::Join(request, client), closed).await {
+    let response = match call_coordinator(handler, Request::Join(request, client), closed).await {
         Ok(Response::Join(response)) => response,
         other => {
-            let error = failure(other);
-            JoinGroupResponse { protocol: error.cause.to_string(), error: handler.code(error), ..Default::default() }
+            let error = coordinator_error(other);
+            // The response has no field for a message, so `protocol` carries the reason.
+            JoinGroupResponse {
+                protocol: error.cause.to_string(),
+                error: handler.report_code(error),
+                ..Default::default()
+            }
         }
     };
 
     match response.error {
         ErrorCode::NONE | ErrorCode::MEMBER_ID_REQUIRED | ErrorCode::GROUP_AUTHORIZATION_FAILED => return response,
-        // Kafka clients show only the code.
+        // Kafka clients display only the error code, so the reason is logged.
         ErrorCode::GROUP_MAX_SIZE_REACHED
         | ErrorCode::INCONSISTENT_GROUP_PROTOCOL
         | ErrorCode::INVALID_SESSION_TIMEOUT => {
@@ -70,18 +76,18 @@ pub async fn sync(
 ) -> SyncGroupResponse {
     if handler.version >= PROTOCOL_FROM_VERSION && (request.protocol_type.is_none() || request.protocol.is_none()) {
         let error = KafkaError::new(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "the protocol or its type is null");
-        return SyncGroupResponse { error: handler.code(error), ..Default::default() };
+        return SyncGroupResponse { error: handler.report_code(error), ..Default::default() };
     }
-    match coordinate(handler, Request::Sync(request), closed).await {
+    match call_coordinator(handler, Request::Sync(request), closed).await {
         Ok(Response::Sync(response)) => response,
-        other => SyncGroupResponse { error: handler.code(failure(other)), ..Default::default() },
+        other => SyncGroupResponse { error: handler.report_code(coordinator_error(other)), ..Default::default() },
     }
 }
 
 pub async fn heartbeat(handler: &mut Handler, request: HeartbeatRequest) -> HeartbeatResponse {
-    match coordinate(handler, Request::Heartbeat(request), pending()).await {
+    match call_coordinator(handler, Request::Heartbeat(request), pending()).await {
         Ok(Response::Heartbeat(response)) => response,
-        other => HeartbeatResponse { error: handler.code(failure(other)), ..Default::default() },
+        other => HeartbeatResponse { error: handler.report_code(coordinator_error(other)), ..Default::default() },
     }
 }
 
@@ -90,39 +96,42 @@ pub async fn leave(handler: &mut Handler, mut request: LeaveGroupRequest) -> Lea
     if is_single {
         request.members = vec![LeavingMember { member_id: std::mem::take(&mut request.member_id), instance_id: None }];
     }
-    match coordinate(handler, Request::Leave(request), pending()).await {
+    match call_coordinator(handler, Request::Leave(request), pending()).await {
         Ok(Response::Leave(response)) => match &response.members[..] {
             [only] if is_single => LeaveGroupResponse { error: only.error, ..Default::default() },
             _ => response,
         },
-        other => LeaveGroupResponse { error: handler.code(failure(other)), ..Default::default() },
+        other => LeaveGroupResponse { error: handler.report_code(coordinator_error(other)), ..Default::default() },
     }
 }
 
-fn failure(response: Result<Response, KafkaError>) -> KafkaError {
-    response.err().unwrap_or_else(|| KafkaError::from(ApiError::NoLeader)).of_coordinator()
+/// The error for a call that failed, or that returned the wrong kind of response.
+fn coordinator_error(response: Result<Response, KafkaError>) -> KafkaError {
+    response.err().unwrap_or_else(|| KafkaError::from(ApiError::NoLeader)).for_coordinator_api()
 }
 
-async fn coordinate(
+/// Checks the permission and the size of a request, sends it to the coordinator, and waits for the response.
+async fn call_coordinator(
     handler: &mut Handler,
     request: Request,
     closed: impl Future<Output = ()>,
 ) -> Result<Response, KafkaError> {
     let name = request.group().to_owned();
     let bytes = request.encode().len();
-    if request.waits() {
-        handler.call.waits();
+    if request.may_wait() {
+        handler.call.mark_as_waiting();
     }
-    // The leader has a copy.
+    // Accounts for the copy of the request that the coordinator holds.
     handler.charge_memory(bytes).await;
     let group = handler.open_group(Permission::READ, &name).await?;
     let service = &handler.service;
 
-    // The coordinator must see assignments that are too large, so that it does not ask for them again and again.
+    // SyncGroup gets the highest limit, so that oversized assignments still reach the coordinator. It would otherwise
+    // keep asking for them.
     let max = if matches!(request, Request::Sync(_)) { GROUP_BYTES_MAX } else { group_request_bytes_max() };
     if bytes > max {
         let refusal = BadGroup::TooLarge { bytes, max };
-        return Err(KafkaError::new(code_of(refusal), refusal));
+        return Err(KafkaError::new(error_code_of(refusal), refusal));
     }
 
     let _call = service.member_calls().begin(&request)?;

@@ -1,4 +1,4 @@
-//! The requests with which a client finds brokers, topics and coordinators.
+//! Metadata, DescribeCluster and FindCoordinator, with which a client discovers brokers, topics and coordinators.
 
 use super::brokers::Brokers;
 use super::duplicates::distinct;
@@ -6,8 +6,8 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::operations;
-use super::topic_id::{identify, uuid};
-use crate::native::servers::shown_cluster_id;
+use super::topic_id::{resolve_uuid, uuid};
+use crate::native::servers::format_cluster_id;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
@@ -26,23 +26,23 @@ const BY_ID_FROM_VERSION: i16 = 12;
 const PARTITION_BYTES: usize = 128;
 
 /// Whether a request creates the missing topics that its caller may write to.
-enum Creation {
+enum AutoCreation {
     Off,
     On,
     /// After one creation has failed, the request tries no further ones.
     Failed(KafkaError),
 }
 
-struct Found {
+struct NamedTopic {
     name: String,
     topic: Topic,
 }
 
-/// Returns whether the caller has any permission.
+/// Catches up with the leader, and returns whether the caller has any permission.
 ///
 /// # Errors
-/// If the leader does not confirm the state of this node. Metadata has no field for that, and a client takes a missing
-/// topic for a deleted one. So the connection ends, and the client asks another node.
+/// If this node cannot catch up. Metadata has no field for such an error, and a client would treat a topic that is
+/// missing from stale metadata as deleted. The connection is closed instead, and the client asks another node.
 async fn confirm(handler: &Handler) -> io::Result<bool> {
     match handler.confirm().await {
         Err(error) if error.code.is_retriable() => Err(io::Error::other(error.cause)),
@@ -50,14 +50,17 @@ async fn confirm(handler: &Handler) -> io::Result<bool> {
     }
 }
 
+/// Handles Metadata, and creates missing topics if both the request and the node's settings allow it.
+///
 /// # Errors
 /// As [`confirm`].
 pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Result<MetadataResponse> {
     let service = &handler.service.clone();
     let is_authorized = confirm(handler).await?;
+    // In version 0, an empty list asks for all topics.
     let named = request.topics.filter(|topics| handler.version > 0 || !topics.is_empty());
     let creates = named.is_some() && request.allow_auto_topic_creation && service.auto_create().is_enabled;
-    let mut creation = if creates { Creation::On } else { Creation::Off };
+    let mut creation = if creates { AutoCreation::On } else { AutoCreation::Off };
     let asked = match named {
         Some(topics) => topics,
         None => all_topics(handler).await,
@@ -67,18 +70,19 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
     for asked in distinct(&asked, |topic| name_or_id(handler, topic)) {
         let wanted = name_or_id(handler, asked);
         let found = match wanted {
-            Wanted::Name(name) => find_by_name(handler, name, &mut creation).await,
-            Wanted::Id(id) => find_by_id(handler, id).await.map_err(KafkaError::of_topic_id),
+            TopicNameOrId::Name(name) => find_by_name(handler, name, &mut creation).await,
+            TopicNameOrId::Id(id) => find_by_id(handler, id).await.map_err(KafkaError::for_topic_id),
         };
         results.push((wanted, found));
     }
 
     let Brokers { listed, leader_id, replicas } = Brokers::for_caller(service, is_authorized);
     let (in_sync_replicas, offline_replicas) = replicas.iter().partition(|id| listed.iter().any(|it| it.id == **id));
-    let each = PartitionMetadata { leader_id, replicas, in_sync_replicas, offline_replicas, ..Default::default() };
+    let partition_template =
+        PartitionMetadata { leader_id, replicas, in_sync_replicas, offline_replicas, ..Default::default() };
     let mut response = MetadataResponse {
         brokers: listed,
-        cluster_id: is_authorized.then(|| shown_cluster_id(service.cluster_id())),
+        cluster_id: is_authorized.then(|| format_cluster_id(service.cluster_id())),
         controller_id: leader_id,
         ..MetadataResponse::default()
     };
@@ -89,46 +93,46 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
     handler.charge_memory(partitions.sum::<usize>() * PARTITION_BYTES).await;
     for (wanted, found) in results {
         response.topics.push(match found {
-            Ok(found) => described(handler, found, &each, request.include_topic_operations),
-            Err(error) => failed(wanted, handler.code(error)),
+            Ok(found) => describe_topic(handler, found, &partition_template, request.include_topic_operations),
+            Err(error) => failed_topic(wanted, handler.report_code(error)),
         });
     }
     Ok(response)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Wanted<'a> {
+enum TopicNameOrId<'a> {
     Name(&'a str),
     Id(Uuid),
 }
 
-fn name_or_id<'a>(handler: &Handler, topic: &'a MetadataTopic) -> Wanted<'a> {
+fn name_or_id<'a>(handler: &Handler, topic: &'a MetadataTopic) -> TopicNameOrId<'a> {
     if handler.version >= BY_ID_FROM_VERSION && topic.id != NO_UUID {
-        return Wanted::Id(topic.id);
+        return TopicNameOrId::Id(topic.id);
     }
-    Wanted::Name(topic.name.as_deref().unwrap_or_default())
+    TopicNameOrId::Name(topic.name.as_deref().unwrap_or_default())
 }
 
 async fn all_topics(handler: &mut Handler) -> Vec<MetadataTopic> {
     let mut names = handler.service.monitor().topic_names();
-    names.retain(|name| handler.service.may_see(name));
-    // The request has no elements that were counted for these topics.
+    names.retain(|name| handler.service.may_see_topic(name));
+    // The request did not list these topics, so their memory has not been charged yet.
     handler.charge_memory(names.iter().map(|name| 3 * name.len() + ELEMENT_BYTES).sum()).await;
     names.into_iter().map(MetadataTopic::named).collect()
 }
 
-async fn find_by_id(handler: &Handler, id: Uuid) -> Result<Found, KafkaError> {
-    let identified = identify(handler, id).await?;
-    let opened = handler.open(Permission::DESCRIBE, &identified.name).await?;
-    let topic = opened.local(Some(identified.id)).ok_or_else(|| opened.deleted())?;
-    Ok(Found { name: identified.name.to_string(), topic })
+async fn find_by_id(handler: &Handler, id: Uuid) -> Result<NamedTopic, KafkaError> {
+    let resolved = resolve_uuid(handler, id).await?;
+    let opened = handler.open(Permission::DESCRIBE, &resolved.name).await?;
+    let topic = opened.local(Some(resolved.id)).ok_or_else(|| opened.deleted())?;
+    Ok(NamedTopic { name: resolved.name.to_string(), topic })
 }
 
-async fn find_by_name(handler: &Handler, name: &str, creation: &mut Creation) -> Result<Found, KafkaError> {
+async fn find_by_name(handler: &Handler, name: &str, creation: &mut AutoCreation) -> Result<NamedTopic, KafkaError> {
     let opened = handler.open(Permission::DESCRIBE, name).await?;
-    let mut found = handler.topic(&opened).await;
+    let mut found = handler.confirmed_topic(&opened).await;
     if let Err(missing) = &found
-        && !matches!(creation, Creation::Off)
+        && !matches!(creation, AutoCreation::Off)
         && !is_reserved(name)
     {
         let opened = match handler.open(Permission::CREATE_ON_FIRST_USE, name).await {
@@ -137,24 +141,29 @@ async fn find_by_name(handler: &Handler, name: &str, creation: &mut Creation) ->
             Err(refused) if handler.service.may(Permission::WRITE, name) => return Err(refused),
             Err(_) => return Err(missing.clone()),
         };
-        if let Creation::Failed(error) = creation {
+        if let AutoCreation::Failed(error) = creation {
             return Err(error.clone());
         }
         let created = opened.confirmed_or_created(handler.service.kafka_partitions(), None).await;
-        found = created.map_err(|error| KafkaError::from(error).retried_as(ErrorCode::LEADER_NOT_AVAILABLE));
+        found = created.map_err(|error| KafkaError::from(error).with_retry_code(ErrorCode::LEADER_NOT_AVAILABLE));
         if let Err(error) = &found {
-            *creation = Creation::Failed(error.clone());
+            *creation = AutoCreation::Failed(error.clone());
         }
     }
-    Ok(Found { name: name.to_owned(), topic: found? })
+    Ok(NamedTopic { name: name.to_owned(), topic: found? })
 }
 
-/// `each` has the fields that all partitions share.
-fn described(handler: &Handler, found: Found, each: &PartitionMetadata, has_operations: bool) -> TopicMetadata {
+/// Builds the metadata of a topic. `partition_template` holds the fields that are equal for all partitions.
+fn describe_topic(
+    handler: &Handler,
+    found: NamedTopic,
+    partition_template: &PartitionMetadata,
+    has_operations: bool,
+) -> TopicMetadata {
     let numbers = 0..found.topic.partitions().cast_signed();
     let mut described = TopicMetadata {
         id: uuid(&handler.service, found.topic.id()),
-        partitions: numbers.map(|partition| PartitionMetadata { partition, ..each.clone() }).collect(),
+        partitions: numbers.map(|partition| PartitionMetadata { partition, ..partition_template.clone() }).collect(),
         ..TopicMetadata::default()
     };
     if has_operations {
@@ -163,13 +172,15 @@ fn described(handler: &Handler, found: Found, each: &PartitionMetadata, has_oper
     TopicMetadata { name: Some(found.name), ..described }
 }
 
-fn failed(wanted: Wanted<'_>, error: ErrorCode) -> TopicMetadata {
+fn failed_topic(wanted: TopicNameOrId<'_>, error: ErrorCode) -> TopicMetadata {
     match wanted {
-        Wanted::Name(name) => TopicMetadata { error, name: Some(name.to_owned()), ..TopicMetadata::default() },
-        Wanted::Id(id) => TopicMetadata { error, id, ..TopicMetadata::default() },
+        TopicNameOrId::Name(name) => TopicMetadata { error, name: Some(name.to_owned()), ..TopicMetadata::default() },
+        TopicNameOrId::Id(id) => TopicMetadata { error, id, ..TopicMetadata::default() },
     }
 }
 
+/// Handles DescribeCluster.
+///
 /// # Errors
 /// As [`confirm`].
 pub async fn describe_cluster(
@@ -196,7 +207,7 @@ pub async fn describe_cluster(
         ..DescribeClusterResponse::default()
     };
     if is_authorized {
-        response.cluster_id = shown_cluster_id(service.cluster_id());
+        response.cluster_id = format_cluster_id(service.cluster_id());
     }
     if request.include_authorized_operations {
         response.authorized_operations = operations::of_cluster(service);
@@ -204,7 +215,7 @@ pub async fn describe_cluster(
     Ok(response)
 }
 
-/// The leader is the coordinator of all groups.
+/// Handles FindCoordinator. The leader coordinates all groups and transactions.
 pub fn find_coordinator(handler: &Handler, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let brokers = Brokers::for_caller(&handler.service, handler.service.open_status().is_ok());
     let error = match brokers.listed.into_iter().find(|it| it.id == brokers.leader_id) {

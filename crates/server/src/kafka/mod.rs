@@ -1,5 +1,11 @@
-//! The Kafka protocol. Every node serves every request. docs/reference/kafka-compatibility.md lists the differences
-//! from Kafka, and docs/internals/kafka.md has the reasons.
+//! Serves the Kafka protocol. Every node can serve every request.
+//!
+//! Start with `connection.rs`, which reads each request (`frame.rs`), passes it to the file that implements its API,
+//! and queues the response (`responses.rs`). `handler.rs` holds the state that every API needs during a request, and
+//! `error.rs` chooses Kafka's error codes. The messages themselves are defined in the crate `kafka`.
+//!
+//! docs/reference/kafka-compatibility.md lists the differences from Kafka, and docs/internals/kafka.md explains the
+//! design.
 
 mod acls;
 mod alter_configs;
@@ -17,6 +23,7 @@ mod fetch;
 mod frame;
 mod groups;
 mod handler;
+mod leader_change;
 pub(crate) mod member_calls;
 mod members;
 mod metadata;
@@ -26,7 +33,6 @@ mod produce;
 mod redirects;
 mod responses;
 mod sasl;
-mod succession;
 mod topic_id;
 mod topics;
 mod transactions;

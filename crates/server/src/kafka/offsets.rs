@@ -1,11 +1,13 @@
-//! ListOffsets: the start of a partition, its end, or its first record of a time. The leader confirms each request,
-//! because a consumer treats an end that moves backwards as data loss.
+//! ListOffsets: finds the start of a partition, its end, or its first record at or after a timestamp.
+//!
+//! The node catches up with the leader first, because a consumer treats an end offset that moves backwards as data
+//! loss.
 
-use super::duplicates::{Duplicates, distinct};
+use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::fetch::isolation;
 use super::handler::Handler;
-use crate::batches::scan::{Scan, Scanned};
+use crate::batches::scan::{BatchScan, ScannedBatch};
 use crate::limits::Limits;
 use crate::read::Reader;
 use crate::service::Service;
@@ -15,7 +17,7 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
 };
-use seedlog_log::Stretch;
+use seedlog_log::CandidateRange;
 use seedlog_records::Batch;
 use seedlog_state::topics::Isolation;
 use std::cmp::Reverse;
@@ -25,17 +27,17 @@ const MAX_TIMESTAMP_FROM_VERSION: i16 = 7;
 pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let asked =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|query| (&topic.name, query.partition)));
-    let duplicates = Duplicates::among(asked);
+    let duplicates = DuplicateKeys::among(asked);
     let mut response = ListOffsetsResponse::default();
     for ByTopic { name, partitions: queries } in &request.topics {
         let mut partitions = Vec::new();
         for query in distinct(queries, |query| query.partition) {
             let found = match duplicates.check((name, query.partition), "partition") {
-                Ok(()) => find(handler, name, query, isolation(request.isolation_level)).await,
+                Ok(()) => find_offset(handler, name, query, isolation(request.isolation_level)).await,
                 Err(error) => Err(error),
             };
             let mut found =
-                found.unwrap_or_else(|error| ListedOffset { error: handler.code(error), ..Default::default() });
+                found.unwrap_or_else(|error| ListedOffset { error: handler.report_code(error), ..Default::default() });
             if handler.version == 0 && found.offset >= 0 && query.max_offsets > 0 {
                 found.offsets.push(found.offset);
             }
@@ -46,14 +48,14 @@ pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> Lis
     response
 }
 
-async fn find(
+async fn find_offset(
     handler: &Handler,
     name: &str,
     query: &OffsetQuery,
     isolation: Isolation,
 ) -> Result<ListedOffset, KafkaError> {
     handler.confirm().await?;
-    // A timestamp is a part of a record.
+    // A search reveals the timestamps of records, so it needs a stronger permission.
     let is_search = query.timestamp >= 0 || query.timestamp == MAX_TIMESTAMP;
     let permission = if is_search { Permission::DESCRIBE_OFFSETS } else { Permission::DESCRIBE };
     let reader = handler.reader(permission, name, query.partition).await?.with_isolation(isolation);
@@ -65,14 +67,14 @@ async fn find(
         |found: &ListedOffset| isolation == Isolation::Uncommitted || found.offset < offsets.end.cast_signed();
 
     match query.timestamp {
-        EARLIEST => Ok(listed(offsets.start, -1)),
-        LATEST => Ok(listed(offsets.end, -1)),
+        EARLIEST => Ok(listed_offset(offsets.start, -1)),
+        LATEST => Ok(listed_offset(offsets.end, -1)),
         MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {
             Ok(search_newest(&reader).await?.filter(is_readable).unwrap_or_default())
         }
-        time_ms @ 0.. => match search(&reader, time_ms).await?.filter(is_readable) {
+        time_ms @ 0.. => match search_by_timestamp(&reader, time_ms).await?.filter(is_readable) {
             // Version 0 asks where to begin reading.
-            None if handler.version == 0 => Ok(listed(offsets.end, -1)),
+            None if handler.version == 0 => Ok(listed_offset(offsets.end, -1)),
             found => Ok(found.unwrap_or_default()),
         },
         other => {
@@ -82,13 +84,13 @@ async fn find(
     }
 }
 
-fn listed(offset: u64, timestamp: i64) -> ListedOffset {
+fn listed_offset(offset: u64, timestamp: i64) -> ListedOffset {
     ListedOffset { offset: offset.cast_signed(), timestamp, ..ListedOffset::default() }
 }
 
-async fn search(reader: &Reader, time_ms: i64) -> Result<Option<ListedOffset>, ApiError> {
+async fn search_by_timestamp(reader: &Reader, time_ms: i64) -> Result<Option<ListedOffset>, ApiError> {
     let found = reader.first_since(reader.offsets()?, time_ms).await?;
-    Ok(found.map(|found| listed(found.offset, found.timestamp_ms)))
+    Ok(found.map(|found| listed_offset(found.offset, found.timestamp_ms)))
 }
 
 /// The first record with the largest timestamp.
@@ -97,22 +99,23 @@ async fn search_newest(reader: &Reader) -> Result<Option<ListedOffset>, ApiError
     let state = partition.state().map_err(|error| reader.api_error(error))?;
     if partition.shows_append_time() {
         let Some(time_ms) = last_append_time_ms(reader).await? else { return Ok(None) };
-        return search(reader, time_ms.cast_signed()).await;
+        return search_by_timestamp(reader, time_ms.cast_signed()).await;
     }
-    if let Some(found) = search(reader, state.timestamp_ms_max.cast_signed()).await? {
+    if let Some(found) = search_by_timestamp(reader, state.timestamp_ms_max.cast_signed()).await? {
         return Ok(Some(found));
     }
 
-    // That record was deleted. The stretch that may have the largest timestamp of the others comes first.
+    // The record with the partition's largest timestamp was deleted. Scan the remaining offset ranges in descending
+    // order of their timestamp bounds, until no range can contain a better record.
     let mut stretches = partition.stretches(0, 0, usize::MAX).await.map_err(|error| reader.api_error(error))?;
     stretches.sort_by_key(|stretch| Reverse(stretch.timestamp_ms_max));
     let rank = |found: &ListedOffset| (found.timestamp, Reverse(found.offset));
     let mut newest = ListedOffset::default();
-    for Stretch { offsets, timestamp_ms_max } in stretches {
-        if rank(&listed(offsets.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
+    for CandidateRange { offsets, timestamp_ms_max } in stretches {
+        if rank(&listed_offset(offsets.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
             break;
         }
-        let found = newest_in_stretch(Scan::new(reader, offsets)).await?;
+        let found = newest_in_stretch(BatchScan::new(reader, offsets)).await?;
         newest = std::cmp::max_by_key(newest, found, rank);
     }
     Ok(Some(newest))
@@ -125,7 +128,7 @@ async fn last_append_time_ms(reader: &Reader) -> Result<Option<u64>, ApiError> {
     let mut time_ms = None;
     while time_ms.is_none() && !unread.is_empty() {
         let from = unread.end.saturating_sub(window).max(unread.start);
-        let mut scan = Scan::new(reader, from..unread.end);
+        let mut scan = BatchScan::new(reader, from..unread.end);
         while let Some(scanned) = scan.next().await? {
             time_ms = Some(scanned.stored.append_time_ms);
         }
@@ -135,7 +138,9 @@ async fn last_append_time_ms(reader: &Reader) -> Result<Option<u64>, ApiError> {
     Ok(time_ms)
 }
 
-async fn newest_in_stretch(mut scan: Scan<'_>) -> Result<ListedOffset, ApiError> {
+/// Finds the first record with the largest timestamp in the range of `scan`. It compares batch headers, so that most
+/// batches need not be decompressed.
+async fn newest_in_stretch(mut scan: BatchScan<'_>) -> Result<ListedOffset, ApiError> {
     let service = &scan.reader.service;
     let mut newest = ListedOffset::default();
     let mut newest_ms = newest.timestamp;
@@ -143,8 +148,9 @@ async fn newest_in_stretch(mut scan: Scan<'_>) -> Result<ListedOffset, ApiError>
     while let Some(scanned) = scan.next().await? {
         let header_ms = Batch::timestamp_ms_max_of(scanned.stored.batch.bytes());
         if scanned.skipped > 0 {
-            // The header also counts the deleted records. All earlier batches are deleted, too.
-            newest = newest_in(service, scanned).await?;
+            // The start of this batch was trimmed, and the timestamp in its header may belong to a trimmed record, so
+            // its records must be read. All earlier batches were trimmed too.
+            newest = newest_in_batch(service, scanned).await?;
             newest_ms = newest.timestamp;
             newest_batch = None;
         } else if header_ms > newest_ms {
@@ -153,22 +159,25 @@ async fn newest_in_stretch(mut scan: Scan<'_>) -> Result<ListedOffset, ApiError>
         }
     }
     if let Some(scanned) = newest_batch {
-        newest = newest_in(service, scanned).await?;
+        newest = newest_in_batch(service, scanned).await?;
     }
     Ok(newest)
 }
 
-async fn newest_in(service: &Service, Scanned { stored, skipped }: Scanned) -> Result<ListedOffset, ApiError> {
+async fn newest_in_batch(
+    service: &Service,
+    ScannedBatch { stored, skipped }: ScannedBatch,
+) -> Result<ListedOffset, ApiError> {
     let first_offset = stored.first_offset;
     let find = move |batch: Batch, _: &Limits| {
         let mut newest = ListedOffset::default();
-        for record in batch.records(DECOMPRESSED_BYTES_MAX)?.from(skipped) {
+        for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(skipped) {
             let record = record?;
             if record.timestamp_ms > newest.timestamp {
-                newest = listed(first_offset + u64::from(record.offset_delta), record.timestamp_ms);
+                newest = listed_offset(first_offset + u64::from(record.offset_delta), record.timestamp_ms);
             }
         }
         Ok(newest)
     };
-    service.examine(stored.batch, find).await
+    service.inspect_batch(stored.batch, find).await
 }

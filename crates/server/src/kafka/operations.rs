@@ -10,11 +10,11 @@ use seedlog_state::access::{CLUSTER_NAME, ResourceType};
 
 pub fn of_topic(service: &Service, name: &str) -> i32 {
     let operations = [Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs];
-    granted(service, ResourceType::Topic, name, &operations)
+    granted_bits(service, ResourceType::Topic, name, &operations)
 }
 
 pub fn of_group(service: &Service, name: &str) -> i32 {
-    granted(service, ResourceType::Group, name, &[Read, Delete, Describe, DescribeConfigs, AlterConfigs])
+    granted_bits(service, ResourceType::Group, name, &[Read, Delete, Describe, DescribeConfigs, AlterConfigs])
 }
 
 pub fn of_cluster(service: &Service) -> i32 {
@@ -26,10 +26,11 @@ pub fn of_cluster(service: &Service) -> i32 {
     bit(Describe)
         | implied(DescribeConfigs, Permission::DESCRIBE_CLUSTER_CONFIGS)
         | implied(IdempotentWrite, Permission::REGISTER_PRODUCER)
-        | granted(service, ResourceType::Cluster, CLUSTER_NAME, &[Create, Alter, AlterConfigs, ClusterAction])
+        | granted_bits(service, ResourceType::Cluster, CLUSTER_NAME, &[Create, Alter, AlterConfigs, ClusterAction])
 }
 
-fn granted(service: &Service, resource_type: ResourceType, name: &str, operations: &[Operation]) -> i32 {
+/// The bits of those `operations` that the caller may perform on the resource.
+fn granted_bits(service: &Service, resource_type: ResourceType, name: &str, operations: &[Operation]) -> i32 {
     let object = object_of(resource_type, name);
     let is_granted = |operation: &Operation| service.may(Permission::of_operation(resource_type, *operation), &object);
     operations.iter().copied().filter(is_granted).map(bit).sum()

@@ -1,23 +1,24 @@
-//! Produce and InitProducerId. Each partition of a request is one entry, with its own outcome.
+//! Produce and InitProducerId. The batch for each partition becomes one Raft entry, which succeeds or fails separately.
 //!
-//! [`Writes::produce`] reads, checks and proposes the batches of a request. The connection then reads its next request,
-//! while [`Writes::respond`] waits for the outcomes.
+//! [`ProducePipeline::produce`] reads, checks and proposes the batches of a request. The connection then reads its next
+//! request, while [`ProducePipeline::respond`] waits for the outcomes.
 //!
-//! **A batch that may start at any sequence is proposed alone.** The state machine accepts such a batch from a producer
-//! that it has lost track of. If the batch before it has failed, the client would take the later success for an
-//! acknowledgement of both. So the node first waits for all earlier requests of the connection. If one of them has
-//! failed, the node refuses the batch and closes the connection, and the client sends its batches again in their order.
+//! **Batches of untracked producers are not pipelined.** If the state machine no longer tracks a producer, it accepts
+//! any sequence number from it (`any_start`). A batch could then succeed although its predecessor failed, and the
+//! client would treat both as acknowledged. The node therefore waits for all earlier requests of the connection first.
+//! If one of them failed, it refuses the batch and closes the connection, so that the client resends its batches in
+//! order.
 
 use super::error::KafkaError;
 use super::frame::{ELEMENT_BYTES, Frame, reserve};
 use super::handler::Handler;
-use super::responses::{Response, Responses};
-use super::succession::Succession;
+use super::leader_change::LeaderChangeNotice;
+use super::responses::{Response, ResponseQueue};
 use super::transactions;
-use super::turns::Seen;
+use super::turns::ConnectionTurns;
 use crate::batches::valid_batch::ValidBatch;
 use crate::service::Service;
-use crate::stopping::Stopping;
+use crate::stopping::StopSignal;
 use crate::write::{ProposedWrite, Write};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -44,43 +45,45 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The first version of Produce with record batches.
 const BATCHES_FROM_VERSION: i16 = 3;
 
-/// A batch that the node has agreed to read.
-struct Admitted {
+/// A batch that has passed the permission and size checks, but has not been read from the connection yet.
+struct AdmittedBatch {
     partition: Partition,
     /// The memory of a large batch.
     reservation: Option<Reservation>,
 }
 
 /// What the batches of one request share.
-struct Shared {
+struct RequestState {
     transactional_id: Option<String>,
     /// Once this is set, all remaining batches of the request fail with it.
     refusal: Option<KafkaError>,
 }
 
 /// One partition of a request, after its batch was proposed or refused.
-struct Part {
+struct PartitionWrite {
     number: i32,
-    proposal: Result<Proposal, KafkaError>,
+    proposal: Result<BatchProposal, KafkaError>,
 }
 
-struct Proposal {
-    /// A task waits for each batch, because a batch keeps its share of the node's memory until its outcome is read.
+struct BatchProposal {
+    /// The task that waits for the commit. A batch holds memory until its outcome is taken, so this must not depend on
+    /// how fast the client reads responses.
     outcome: Task<Result<ProducedPartition, KafkaError>>,
     partition: Partition,
     producer: Option<ProducerSequence>,
 }
 
-/// The Produce requests of one connection.
+/// The state that the pipelined Produce requests of one connection share.
 #[derive(Clone, Default)]
-pub struct Writes {
+pub struct ProducePipeline {
+    /// Whether any batch on this connection has failed.
     has_failed: Arc<AtomicBool>,
-    closing: Stopping,
+    closing: StopSignal,
 }
 
-impl Writes {
-    /// Is set when the connection must take no further request.
-    pub fn closing(&self) -> Stopping {
+impl ProducePipeline {
+    /// Returns the signal that is set when the connection must stop reading requests.
+    pub fn closing(&self) -> StopSignal {
         self.closing.clone()
     }
 
@@ -89,25 +92,25 @@ impl Writes {
         &self,
         mut handler: Handler,
         mut frame: Frame<'_>,
-        responses: &Responses,
-        succession: &Succession,
+        responses: &ResponseQueue,
+        leader_change: &LeaderChangeNotice,
     ) -> io::Result<()> {
-        let options: ProduceOptions = frame.field().await?;
+        let options: ProduceOptions = frame.read_field().await?;
         let mut refusal = check_options(&options, handler.version).err();
         if options.acks == 0 {
-            succession.keep_open();
-        } else if let Err(moved) = succession.check_write(&handler.service) {
+            leader_change.keep_open();
+        } else if let Err(moved) = leader_change.check_write(&handler.service) {
             refusal.get_or_insert(moved);
         }
 
-        let mut shared = Shared { transactional_id: options.transactional_id, refusal };
-        let topic_count = frame.count().await?;
+        let mut request_state = RequestState { transactional_id: options.transactional_id, refusal };
+        let topic_count = frame.read_count().await?;
         let mut topics = Vec::new();
         for _ in 0..topic_count {
-            let topic = self.produce_topic(&mut handler, &mut frame, &mut shared, responses).await?;
+            let topic = self.produce_topic(&mut handler, &mut frame, &mut request_state, responses).await?;
             topics.push(topic);
         }
-        frame.skip(frame.left()).await?;
+        frame.skip(frame.bytes_left()).await?;
 
         let correlation_id = if options.acks == 0 { None } else { Some(frame.header.correlation_id) };
         let response = self.clone().respond(handler, topics, correlation_id);
@@ -120,27 +123,27 @@ impl Writes {
         &self,
         handler: &mut Handler,
         frame: &mut Frame<'_>,
-        shared: &mut Shared,
-        responses: &Responses,
-    ) -> io::Result<ByTopic<Part>> {
-        let Shared { transactional_id, refusal } = shared;
-        let name: String = frame.field().await?;
+        request_state: &mut RequestState,
+        responses: &ResponseQueue,
+    ) -> io::Result<ByTopic<PartitionWrite>> {
+        let RequestState { transactional_id, refusal } = request_state;
+        let name: String = frame.read_field().await?;
         handler.charge_memory(ELEMENT_BYTES + name.len()).await;
 
-        let partition_count = frame.count().await?;
+        let partition_count = frame.read_count().await?;
         let mut partitions = Vec::new();
         for _ in 0..partition_count {
             handler.charge_memory(2 * ELEMENT_BYTES).await;
-            let number = frame.field().await?;
-            let length = frame.length("length of a batch", frame.left()).await?;
+            let number = frame.read_field().await?;
+            let length = frame.read_length("length of a batch", frame.bytes_left()).await?;
 
             let admitted = match refusal {
                 Some(error) => Err(error.clone()),
-                None => admit(handler, &name, number, length).await,
+                None => admit_batch(handler, &name, number, length).await,
             };
             let proposal = match admitted {
                 Ok(admitted) => {
-                    let bytes = frame.bytes(length).await?;
+                    let bytes = frame.read_bytes(length).await?;
                     self.propose(handler, transactional_id.as_deref(), &name, admitted, bytes, responses).await
                 }
                 Err(error) => {
@@ -149,14 +152,14 @@ impl Writes {
                 }
             };
 
-            // Each further batch would wait in vain for a leader, or for memory, too.
+            // There is no leader or no memory. Fail the remaining batches at once, instead of letting each time out.
             if let Err(error) = &proposal
                 && error.code == ErrorCode::NOT_LEADER_OR_FOLLOWER
                 && refusal.is_none()
             {
                 *refusal = Some(error.clone());
             }
-            partitions.push(Part { number, proposal });
+            partitions.push(PartitionWrite { number, proposal });
             frame.skip_tags().await?;
         }
 
@@ -164,19 +167,20 @@ impl Writes {
         Ok(ByTopic { name, partitions })
     }
 
+    /// Validates and proposes one batch, without waiting for its commit.
     async fn propose(
         &self,
         handler: &Handler,
         transactional_id: Option<&str>,
         topic: &str,
-        admitted: Admitted,
+        admitted: AdmittedBatch,
         bytes: Bytes,
-        responses: &Responses,
-    ) -> Result<Proposal, KafkaError> {
+        responses: &ResponseQueue,
+    ) -> Result<BatchProposal, KafkaError> {
         let service = &handler.service;
-        let Admitted { partition, reservation } = admitted;
+        let AdmittedBatch { partition, reservation } = admitted;
         if let Some(reservation) = &reservation {
-            reservation.arrived();
+            reservation.mark_request_received();
         }
 
         let batch = check_batch(handler, &partition, bytes).await?;
@@ -189,8 +193,8 @@ impl Writes {
         let any_start = producer.is_some_and(|producer| partition.is_untracked(producer.id));
         let _charge;
         if any_start {
-            // The wait lasts as long as the client reads no response, and other clients must not wait for its
-            // reservation. So the connection is charged instead.
+            // A client that does not read its responses can prolong this wait indefinitely. Release the reservation,
+            // which other clients may need, and charge the memory to this connection instead.
             if let Some(reservation) = reservation {
                 _charge = service.caller().account.charge(2 * batch.bytes().len());
                 drop(reservation);
@@ -203,13 +207,15 @@ impl Writes {
         let write = Write::new(service, topic, append).propose(&partition, service.trace()).await?;
 
         let outcome = wait_for_commit(service.clone(), topic.to_owned(), partition.clone(), write, summary);
-        Ok(Proposal { outcome: Task::spawn(outcome.boxed()), partition, producer })
+        Ok(BatchProposal { outcome: Task::spawn(outcome.boxed()), partition, producer })
     }
 
+    /// Waits until all earlier requests of the connection have their responses.
+    ///
     /// # Errors
     /// If an earlier batch has failed, or the client is gone. The connection then closes.
-    async fn wait_for_earlier_requests(&self, responses: &Responses) -> Result<(), ApiError> {
-        let is_client_gone = responses.drained().await.is_err();
+    async fn wait_for_earlier_requests(&self, responses: &ResponseQueue) -> Result<(), ApiError> {
+        let is_client_gone = responses.wait_until_drained().await.is_err();
         if is_client_gone || self.has_failed.load(Relaxed) {
             self.closing.set();
             return Err(ApiError::NotReady { what: "an earlier batch on this connection failed".into() });
@@ -218,8 +224,13 @@ impl Writes {
     }
 
     /// Waits for the outcomes of a request. Without a `correlation_id`, the client expects no response.
-    async fn respond(self, mut handler: Handler, topics: Vec<ByTopic<Part>>, correlation_id: Option<i32>) -> Response {
-        // `Part::finish` needs a state that is newer than the outcomes of the earlier requests.
+    async fn respond(
+        self,
+        mut handler: Handler,
+        topics: Vec<ByTopic<PartitionWrite>>,
+        correlation_id: Option<i32>,
+    ) -> Response {
+        // `PartitionWrite::finish` needs a state that is newer than the outcomes of the earlier requests.
         handler.forget_confirmation();
 
         let mut message = ProduceResponse::default();
@@ -264,14 +275,15 @@ impl Writes {
     }
 }
 
-impl Part {
+impl PartitionWrite {
     /// Returns the outcome for the client. The caller has the outcomes of all earlier batches of the connection.
     async fn finish(self, handler: &Handler) -> Result<ProducedPartition, KafkaError> {
         let proposal = self.proposal?;
         let outcome = proposal.outcome.await;
 
-        // During a leader change, a batch can overtake an earlier one that is then appended. librdkafka stops if the
-        // batch after a success is out of order. So the client learns of a gap only if the gap is still the same.
+        // During a leader change, a batch can overtake an earlier one and be refused for a sequence gap, which the
+        // earlier batch then fills. librdkafka treats an out-of-order error after a success as fatal. So report the gap
+        // only if the expected sequence is still the same, and let the client retry otherwise.
         if let Err(error) = &outcome
             && let ApiError::SequenceGap { expected, .. } = error.cause
             && let Some(sent) = proposal.producer
@@ -309,7 +321,7 @@ fn check_options(options: &ProduceOptions, version: i16) -> Result<(), KafkaErro
 }
 
 /// Checks the permission and the `length` of a batch that is still unread, and waits for its memory.
-async fn admit(handler: &Handler, topic: &str, number: i32, length: usize) -> Result<Admitted, KafkaError> {
+async fn admit_batch(handler: &Handler, topic: &str, number: i32, length: usize) -> Result<AdmittedBatch, KafkaError> {
     let target = handler.partition(Permission::WRITE, topic, number).await?;
 
     let bytes = length.saturating_sub(HEADER_BYTES);
@@ -319,14 +331,14 @@ async fn admit(handler: &Handler, topic: &str, number: i32, length: usize) -> Re
     }
 
     let reservation = reserve(&handler.service, length).await?;
-    Ok(Admitted { partition: target.partition, reservation })
+    Ok(AdmittedBatch { partition: target.partition, reservation })
 }
 
 async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> Result<Batch, KafkaError> {
     let service = &handler.service;
     let batch = Batch::parse(bytes)?;
-    let examined = service.examine(batch, ValidBatch::new::<KafkaError>).await;
-    let valid = examined.map_err(|error| error.replacing(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
+    let examined = service.inspect_batch(batch, ValidBatch::new::<KafkaError>).await;
+    let valid = examined.map_err(|error| error.replace_code(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
 
     // The topic's limits may have just been raised, so the leader confirms them before a refusal.
     if valid.check_for(Some(partition), service.limits()).is_err() {
@@ -336,7 +348,7 @@ async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> 
     Ok(valid.batch)
 }
 
-/// The batch names only a producer id. The caller must have the permission for the transactional id that owns it.
+/// Checks that the caller may use the request's transactional id, and that the batch's producer id belongs to it.
 async fn check_transactional_id(
     handler: &Handler,
     named: Option<&str>,
@@ -377,7 +389,8 @@ async fn wait_for_commit(
     let produced = outcome.map_err(|error| write_error(error, batch))?;
 
     let mut log_append_time_ms = -1;
-    // A tiny request can be the repeat of a large batch, so a repeat does not read the disk.
+    // The append time is read back from the log, but not for a duplicate: a tiny request that reuses the sequence of a
+    // large batch could otherwise cause a large disk read.
     if partition.shows_append_time() && !produced.repeated {
         let uncommitted = partition.clone().with_isolation(Isolation::Uncommitted);
         let read_back = Box::pin(uncommitted.read(produced.first_offset, 1, 1)).await;
@@ -398,8 +411,9 @@ async fn wait_for_commit(
     })
 }
 
-/// Clients treat DUPLICATE_SEQUENCE_NUMBER as a success, so they get it only if the log has all records of the batch.
-/// In a transaction, an old sequence does not prove that: the records with this sequence may have been aborted.
+/// Translates the error of a write. Clients treat DUPLICATE_SEQUENCE_NUMBER as a success, so they get it only if the
+/// log has all records of the batch. In a transaction, an old sequence does not prove that: the records with this
+/// sequence may have been aborted.
 fn write_error(cause: ApiError, batch: BatchSummary) -> KafkaError {
     if let ApiError::SequenceTooOld { sequence, expected } = cause
         && !batch.is_transactional
@@ -416,15 +430,15 @@ fn write_error(cause: ApiError, batch: BatchSummary) -> KafkaError {
 pub async fn init_producer_id(
     handler: &Handler,
     request: InitProducerIdRequest,
-    seen: &mut Seen,
+    turns: &mut ConnectionTurns,
 ) -> InitProducerIdResponse {
     let registered = match request.transactional_id.as_deref() {
         _ if (request.producer_id == -1) != (request.producer_epoch == -1) => {
             Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the request has only one of producer id and epoch"))
         }
-        Some(name) => transactions::init(handler, name, &request, seen).await,
+        Some(name) => transactions::init(handler, name, &request, turns).await,
         // As in Kafka, a producer without a transactional id always gets a new id.
-        None => register(handler).await,
+        None => register_producer(handler).await,
     };
     match registered {
         Ok(ProducerEpoch { id, epoch }) => InitProducerIdResponse {
@@ -432,13 +446,13 @@ pub async fn init_producer_id(
             producer_epoch: epoch.cast_signed(),
             ..Default::default()
         },
-        Err(error) => InitProducerIdResponse { error: handler.code(error), ..Default::default() },
+        Err(error) => InitProducerIdResponse { error: handler.report_code(error), ..Default::default() },
     }
 }
 
-async fn register(handler: &Handler) -> Result<ProducerEpoch, KafkaError> {
+async fn register_producer(handler: &Handler) -> Result<ProducerEpoch, KafkaError> {
     match handler.service.open_producer().await {
         Ok(id) => Ok(ProducerEpoch { id, epoch: 0 }),
-        Err(error) => Err(KafkaError::from(error).retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE).of_cluster()),
+        Err(error) => Err(KafkaError::from(error).with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE).for_cluster()),
     }
 }

@@ -1,10 +1,11 @@
-//! Sends the consumers of a backlog to followers, so that they do not fill the link on which the leader replicates.
+//! Redirects consumers that are far behind to followers, so that they do not saturate the network link that the leader
+//! needs for replication.
 //!
 //! The leader names a preferred read replica in its response to a fetch (KIP-392). It does so only for libraries that
 //! return to the leader when the follower fails.
 
 use super::brokers::Brokers;
-use super::versions::Software;
+use super::versions::ClientSoftware;
 use crate::service::Service;
 use seedlog_raft::broker_id;
 use seedlog_runtime::buggify;
@@ -16,11 +17,12 @@ use std::time::Duration;
 
 /// The first version of Fetch with a preferred read replica.
 pub const REDIRECT_FROM_VERSION: i16 = 11;
-/// A consumer has a backlog if the partitions of its fetch are together so far behind.
+/// A consumer is redirected if the partitions of its fetch have at least this many unread bytes in total.
 const BACKLOG_BYTES_MIN: u64 = 8 << 20;
-/// A partition of a connection gets at most one redirect in this time.
-const REDIRECT_EVERY: Duration = Duration::from_secs(60);
-/// A client that returns without a record may not reach the followers. It gets no further redirect for this time.
+/// The minimum time between two redirects of the same partition on a connection.
+const REDIRECT_INTERVAL_MIN: Duration = Duration::from_secs(60);
+/// How long redirects are suspended after a client comes back at the same offset, which suggests that it cannot reach
+/// the followers.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(900);
 /// The memory of a partition in [`Redirects::sent`].
 const REDIRECT_BYTES: usize = 64;
@@ -28,17 +30,17 @@ const REDIRECT_BYTES: usize = 64;
 /// The redirects of one connection.
 #[derive(Default)]
 pub struct Redirects {
-    sent: BTreeMap<PartitionId, Sent>,
+    sent: BTreeMap<PartitionId, SentRedirect>,
     failed_at: Option<Instant>,
     charge: Charge,
 }
 
-struct Sent {
+struct SentRedirect {
     at: Instant,
     offset: u64,
 }
 
-/// About the size of a partition's records from `offset` on.
+/// Estimates the size of the partition's records from `offset` on, using their average size.
 pub fn bytes_behind(partition: &PartitionState, offset: u64) -> u64 {
     let records = partition.next_offset.saturating_sub(offset).min(partition.kept_records());
     (u128::from(partition.kept_bytes) * u128::from(records) / u128::from(partition.kept_records().max(1))) as u64
@@ -46,9 +48,9 @@ pub fn bytes_behind(partition: &PartitionState, offset: u64) -> u64 {
 
 impl Redirects {
     /// The brokers that should serve a fetch that is `behind_bytes` behind. Empty if this node serves it.
-    pub fn followers(&mut self, service: &Service, software: &Software, behind_bytes: u64) -> Vec<i32> {
-        let is_due = behind_bytes >= BACKLOG_BYTES_MIN && software.returns_from_followers();
-        if !is_due && !buggify!("early_redirect") {
+    pub fn followers(&mut self, service: &Service, software: &ClientSoftware, behind_bytes: u64) -> Vec<i32> {
+        let should_redirect = behind_bytes >= BACKLOG_BYTES_MIN && software.returns_from_followers();
+        if !should_redirect && !buggify!("early_redirect") {
             return Vec::new();
         }
 
@@ -63,17 +65,17 @@ impl Redirects {
     }
 
     /// Notes the redirect of a fetch at `offset`. Returns false if this node must serve the partition instead.
-    pub fn add(&mut self, partition: PartitionId, offset: u64) -> bool {
+    pub fn try_redirect(&mut self, partition: PartitionId, offset: u64) -> bool {
         let earlier = self.sent.get(&partition);
         if earlier.is_some_and(|sent| sent.offset == offset) {
             self.failed_at = Some(clock::now());
         }
         let has_failed = self.failed_at.is_some_and(|at| at.elapsed() < PAUSE_AFTER_FAILURE);
-        if has_failed || earlier.is_some_and(|sent| sent.at.elapsed() < REDIRECT_EVERY) {
+        if has_failed || earlier.is_some_and(|sent| sent.at.elapsed() < REDIRECT_INTERVAL_MIN) {
             return false;
         }
 
-        self.sent.insert(partition, Sent { at: clock::now(), offset });
+        self.sent.insert(partition, SentRedirect { at: clock::now(), offset });
         self.charge.set(self.sent.len() * REDIRECT_BYTES);
         true
     }

@@ -30,21 +30,24 @@ impl Response {
     }
 }
 
-type DueResponse = BoxFuture<'static, Response>;
+type PendingResponse = BoxFuture<'static, Response>;
 
-/// The queue of the responses that are due.
-pub struct Responses(mpsc::Sender<DueResponse>);
+/// The responses that a connection has yet to send. Each is a future, because its request may still be in progress.
+pub struct ResponseQueue(mpsc::Sender<PendingResponse>);
 
-impl Responses {
-    /// The future sends the responses. When the queue is dropped and empty, the future closes the connection.
-    pub fn new(writer: ByteWriter, due_max: usize) -> (Responses, impl Future<Output = io::Result<()>>) {
-        let (queue, due) = mpsc::channel(due_max);
-        (Responses(queue), send_all(due, writer))
+impl ResponseQueue {
+    /// Returns the queue and the future that sends its responses. After the queue is dropped, the future sends the
+    /// remaining responses and closes the connection.
+    pub fn new(writer: ByteWriter, pending_max: usize) -> (ResponseQueue, impl Future<Output = io::Result<()>>) {
+        let (queue, pending) = mpsc::channel(pending_max);
+        (ResponseQueue(queue), send_all(pending, writer))
     }
 
-    /// `response` is not polled while the client reads nothing. So it must hold nothing that other clients wait for.
+    /// Queues a response, waiting if the queue is full. A client that stops reading can keep `response` from being
+    /// polled, so it must not hold anything that other clients wait for.
     pub async fn push(&self, response: impl Future<Output = Response> + Send + 'static) {
-        // After a failed write, the node still takes the requests that have arrived: with acks=0, their client is gone.
+        // Sending fails if the client is gone. Requests that have already arrived must still be processed, because a
+        // producer with acks=0 may disconnect right after sending them.
         let _ = self.0.send(response.boxed()).await;
     }
 
@@ -52,7 +55,7 @@ impl Responses {
     ///
     /// # Errors
     /// If the client is gone.
-    pub async fn drained(&self) -> io::Result<()> {
+    pub async fn wait_until_drained(&self) -> io::Result<()> {
         let (done, is_done) = oneshot::channel();
         let marker = async move {
             let _ = done.send(());
@@ -63,10 +66,10 @@ impl Responses {
     }
 }
 
-async fn send_all(mut due: mpsc::Receiver<DueResponse>, mut writer: ByteWriter) -> io::Result<()> {
+async fn send_all(mut pending: mpsc::Receiver<PendingResponse>, mut writer: ByteWriter) -> io::Result<()> {
     loop {
-        // One sync completes many requests. Their responses share a packet, because only a wait causes a flush.
-        let mut next = pin!(next_response(&mut due));
+        // One disk sync completes many requests. Flushing only when no response is ready lets theirs share a packet.
+        let mut next = pin!(next_response(&mut pending));
         let response = match poll_immediate(&mut next).await {
             Some(response) => response,
             None => {
@@ -79,7 +82,7 @@ async fn send_all(mut due: mpsc::Receiver<DueResponse>, mut writer: ByteWriter) 
     }
 }
 
-async fn next_response(due: &mut mpsc::Receiver<DueResponse>) -> Option<Response> {
-    let response = due.recv().await?;
+async fn next_response(pending: &mut mpsc::Receiver<PendingResponse>) -> Option<Response> {
+    let response = pending.recv().await?;
     Some(response.await)
 }

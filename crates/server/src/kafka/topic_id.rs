@@ -1,4 +1,5 @@
-//! Kafka's topic ids (KIP-516). An id needs no state, and changes when a topic is created again or restored:
+//! Converts between seedlog's topic ids and Kafka's topic UUIDs (KIP-516). A UUID is derived rather than stored, and
+//! changes when a topic is recreated or restored:
 //!
 //! ```text
 //! | the first 12 bytes of the cluster id | seedlog's topic id u32 |
@@ -11,10 +12,10 @@ use seedlog_kafka::{ErrorCode, Uuid};
 use seedlog_state::topics::TopicId;
 use std::sync::Arc;
 
-/// A topic that a request has asked for by its id. Its name may pass to another topic at any time, so whoever opens the
-/// name must compare the id.
+/// A topic that was looked up by its UUID. The topic can be deleted and recreated at any time, so a caller that opens
+/// it by `name` must check that it still has this `id`.
 #[derive(Clone)]
-pub struct Identified {
+pub struct ResolvedTopic {
     pub name: Arc<str>,
     pub id: TopicId,
 }
@@ -24,20 +25,21 @@ pub fn uuid(service: &Service, id: TopicId) -> Uuid {
     prefix | Uuid::from(id)
 }
 
-/// Only the leader can say that an id is unknown. A topic that the caller may not see is unknown too.
-pub async fn identify(handler: &Handler, asked: Uuid) -> Result<Identified, KafkaError> {
+/// Finds the topic with the UUID `asked`, catching up with the leader before it reports an unknown id. A topic that the
+/// caller may not see is also reported as unknown.
+pub async fn resolve_uuid(handler: &Handler, asked: Uuid) -> Result<ResolvedTopic, KafkaError> {
     handler.begin_part().await;
-    if let Some(found) = local(&handler.service, asked) {
+    if let Some(found) = find_locally(&handler.service, asked) {
         return Ok(found);
     }
     handler.confirm().await?;
     let unknown =
         || KafkaError::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("there is no topic with the id {asked:032x}"));
-    local(&handler.service, asked).ok_or_else(unknown)
+    find_locally(&handler.service, asked).ok_or_else(unknown)
 }
 
-fn local(service: &Service, asked: Uuid) -> Option<Identified> {
+fn find_locally(service: &Service, asked: Uuid) -> Option<ResolvedTopic> {
     let id = asked as TopicId;
     let name = service.monitor().topic_name(id)?;
-    (uuid(service, id) == asked && service.may_see(&name)).then_some(Identified { name, id })
+    (uuid(service, id) == asked && service.may_see_topic(&name)).then_some(ResolvedTopic { name, id })
 }

@@ -1,9 +1,10 @@
-//! The requests that change, trim, measure and delete topics. Each waits for its commit, whatever its timeout.
+//! DeleteTopics, DeleteRecords, DescribeLogDirs and ListPartitionReassignments, and a helper for the APIs that alter a
+//! topic. The node waits until each change is committed, and ignores the request's timeout.
 
-use super::duplicates::{Duplicates, distinct};
+use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
-use super::topic_id::{Identified, identify, uuid};
+use super::topic_id::{ResolvedTopic, resolve_uuid, uuid};
 use futures_util::future::join_all;
 use seedlog_api::ApiError;
 use seedlog_api::v1::DeleteTopicRequest;
@@ -18,11 +19,12 @@ use seedlog_kafka::{ErrorCode, NO_UUID};
 use seedlog_state::settings::TopicChange;
 use std::collections::BTreeSet;
 
-/// Concurrent trims share their syncs and their purge.
+/// How many partitions DeleteRecords trims concurrently. Concurrent trims share disk syncs and the purge of segments.
 const TRIMS_IN_FLIGHT_MAX: usize = 32;
 
-/// Makes the change that `change` returns for the topic.
-pub async fn set(
+/// Alters the topic `name`. `change` computes the change from the current topic. With `validate_only`, the change is
+/// checked but not applied.
+pub async fn alter_topic(
     handler: &Handler,
     permission: Permission,
     name: &str,
@@ -30,20 +32,20 @@ pub async fn set(
     change: impl FnOnce(&Topic) -> Result<TopicChange, KafkaError>,
 ) -> Result<(), KafkaError> {
     let opened = handler.open(permission, name).await?;
-    let topic = handler.topic(&opened).await?;
+    let topic = handler.confirmed_topic(&opened).await?;
     let change = change(&topic)?;
     if validate_only {
         opened.dry_run(Some(&topic), change)?;
         return Ok(());
     }
-    topic.set(change).await.map_err(|error| handler.service.produce_error(error, name))?;
+    topic.set(change).await.map_err(|error| handler.service.propose_error(error, name))?;
     Ok(())
 }
 
 pub async fn delete(handler: &Handler, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let mut asked = request.topics;
     asked.extend(request.names.into_iter().map(|name| TopicToDelete { name: Some(name), id: NO_UUID }));
-    let duplicates = Duplicates::among(asked.iter().map(|topic| (&topic.name, topic.id)));
+    let duplicates = DuplicateKeys::among(asked.iter().map(|topic| (&topic.name, topic.id)));
 
     let mut response = DeleteTopicsResponse::default();
     for topic in distinct(&asked, |topic| (&topic.name, topic.id)) {
@@ -54,8 +56,8 @@ pub async fn delete(handler: &Handler, request: DeleteTopicsRequest) -> DeleteTo
         response.topics.push(match deleted {
             Ok(topic) => DeletedTopic { topic, ..DeletedTopic::default() },
             Err(error) => {
-                let error = if topic.name.is_none() { error.of_topic_id() } else { error };
-                let (error, error_message) = handler.report(Some(error.of_controller()));
+                let error = if topic.name.is_none() { error.for_topic_id() } else { error };
+                let (error, error_message) = handler.report(Some(error.for_controller_api()));
                 DeletedTopic { topic: topic.clone(), error, error_message }
             }
         });
@@ -68,14 +70,14 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
     let (name, id) = match &asked.name {
         Some(name) if asked.id == NO_UUID => (name.clone(), None),
         None if asked.id != NO_UUID => {
-            let Identified { name, id } = identify(handler, asked.id).await?;
+            let ResolvedTopic { name, id } = resolve_uuid(handler, asked.id).await?;
             (name.to_string(), Some(id))
         }
         _ => return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "specify either a topic name or a topic id")),
     };
 
     let opened = handler.open(Permission::DELETE, &name).await?;
-    let current = handler.topic(&opened).await?;
+    let current = handler.confirmed_topic(&opened).await?;
     let id = id.unwrap_or(current.id());
     handler.service.delete_topic(DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) }).await?;
     Ok(TopicToDelete { name: Some(name), id: uuid(&handler.service, id) })
@@ -84,11 +86,11 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
 pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let named = request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|point| (&topic.name, point)));
     let points: Vec<_> = named.collect();
-    // The trims share this confirmation, and each of them reports its failure.
+    // Ask the leader once, before the concurrent trims. The result is cached, so each trim reports a failure itself.
     let _ = handler.confirm().await;
     let mut results = Vec::new();
     for points in points.chunks(TRIMS_IN_FLIGHT_MAX) {
-        results.extend(join_all(points.iter().map(|(name, point)| trimmed(handler, name, point))).await);
+        results.extend(join_all(points.iter().map(|(name, point)| trim_and_report(handler, name, point))).await);
     }
 
     let mut results = results.into_iter();
@@ -99,17 +101,22 @@ pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) ->
     DeleteRecordsResponse { topics: topics.collect(), ..DeleteRecordsResponse::default() }
 }
 
-async fn trimmed(handler: &Handler, name: &str, &TrimPoint { partition, offset }: &TrimPoint) -> TrimmedPartition {
+async fn trim_and_report(
+    handler: &Handler,
+    name: &str,
+    &TrimPoint { partition, offset }: &TrimPoint,
+) -> TrimmedPartition {
     match trim(handler, name, partition, offset).await {
         Ok(first) => TrimmedPartition { partition, low_watermark: first.cast_signed(), error: ErrorCode::NONE },
-        Err(error) => TrimmedPartition { partition, low_watermark: -1, error: handler.code(error) },
+        Err(error) => TrimmedPartition { partition, low_watermark: -1, error: handler.report_code(error) },
     }
 }
 
+/// Deletes the records before `offset`, and returns the partition's new first offset.
 async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result<u64, KafkaError> {
     handler.confirm().await?;
     let opened = handler.open(Permission::DELETE, name).await?;
-    let topic = handler.topic(&opened).await?;
+    let topic = handler.confirmed_topic(&opened).await?;
     let target = opened.partition_of(&topic, Some(number.cast_unsigned()))?;
     let cleanup = topic.settings().ok_or_else(|| opened.deleted())?.cleanup();
     if cleanup.compacts && !cleanup.deletes {
@@ -124,10 +131,10 @@ async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result
     Ok(handler.service.trim_partition(name, &target, asked).await?)
 }
 
-/// A node has one directory. Clients do not learn its path.
+/// Reports the sizes of the partitions in a single directory, whose path is a placeholder for the real one.
 pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let listed = match handler.check_cluster(Permission::DESCRIBE_CLUSTER) {
-        Ok(()) => handler.service.open_list().await.map_err(KafkaError::from),
+        Ok(()) => handler.service.visible_topics().await.map_err(KafkaError::from),
         Err(refused) => Err(refused),
     };
     let asked = request.topics.iter().flatten();
@@ -145,7 +152,7 @@ pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsReques
     });
     let topics = topics.filter(|topic| !topic.partitions.is_empty()).collect();
     let directories = match handler.report(listed.err()).0 {
-        // Before version 3, clients take an empty list for this error.
+        // Before version 3, the protocol expresses this error as an empty list.
         ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Vec::new(),
         error => vec![LogDir { error, path: "/seedlog".to_owned(), topics }],
     };

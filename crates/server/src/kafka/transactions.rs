@@ -1,9 +1,13 @@
-//! The requests of a transactional producer. Each one is one entry, and the state machine decides about it.
+//! The requests of a transactional producer: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and
+//! EndTxn.
+//!
+//! There is no transaction coordinator. Each request becomes one Raft entry, which the state machine accepts or
+//! refuses. `turns.rs` explains how delayed requests are detected.
 
-use super::commits::{self, Accepted};
+use super::commits::{self, CheckedOffsets};
 use super::error::KafkaError;
 use super::handler::Handler;
-use super::turns::Seen;
+use super::turns::ConnectionTurns;
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
 use seedlog_auth::Permission;
 use seedlog_broker::Transaction;
@@ -13,10 +17,10 @@ use seedlog_kafka::messages::{
     CommitResult, EndTxnRequest, EndTxnResponse, InitProducerIdRequest, OffsetToCommit, TxnOffset,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use seedlog_raft::ProduceError;
+use seedlog_raft::ProposeError;
 use seedlog_state::groups::{Committer, TransactionOffsets};
 use seedlog_state::refusal::{BadTransaction, Refusal};
-use seedlog_state::transactions::{Ending, ProducerEpoch, TransactionChange};
+use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding};
 
 /// From these versions on, a client knows PRODUCER_FENCED (KIP-588).
 const INIT_FENCED_FROM_VERSION: i16 = 4;
@@ -27,16 +31,16 @@ pub async fn init(
     handler: &Handler,
     name: &str,
     request: &InitProducerIdRequest,
-    seen: &mut Seen,
+    turns: &mut ConnectionTurns,
 ) -> Result<ProducerEpoch, KafkaError> {
     let transaction = handler.open_transaction(Permission::WRITE, name).await?;
     let timeout_ms = check_timeout(handler, request.transaction_timeout_ms)?;
-    let named = (request.producer_id != -1).then(|| producer(request.producer_id, request.producer_epoch));
+    let named = (request.producer_id != -1).then(|| to_producer_epoch(request.producer_id, request.producer_epoch));
 
-    let outcome = transaction.init(named, timeout_ms, seen.index()).await;
-    seen.note(None, &outcome);
-    let progress =
-        outcome.map_err(|error| fenced_from(INIT_FENCED_FROM_VERSION, handler, translate(handler, error)))?;
+    let outcome = transaction.init(named, timeout_ms, turns.seen_index()).await;
+    turns.record_outcome(None, &outcome);
+    let progress = outcome
+        .map_err(|error| fenced_from_version(INIT_FENCED_FROM_VERSION, handler, transaction_error(handler, error)))?;
     Ok(progress.producer)
 }
 
@@ -44,7 +48,7 @@ fn check_timeout(handler: &Handler, timeout_ms: i32) -> Result<u32, KafkaError> 
     let max = handler.service.limits().transaction_timeout_ms_max;
     u32::try_from(timeout_ms).ok().filter(|ms| (1..=max).contains(ms)).ok_or_else(|| {
         let what = format!("transaction.timeout.ms is {timeout_ms}, expected 1 to {max} (`transaction-timeout-max`)");
-        // The response has no message.
+        // The response has no field for a message, so the reason is logged.
         tracing::warn!("refused a producer: {what}");
         KafkaError::new(ErrorCode::INVALID_TRANSACTION_TIMEOUT, what)
     })
@@ -54,7 +58,7 @@ fn check_timeout(handler: &Handler, timeout_ms: i32) -> Result<u32, KafkaError> 
 pub async fn add_partitions(
     handler: &Handler,
     request: AddPartitionsToTxnRequest,
-    seen: &mut Seen,
+    turns: &mut ConnectionTurns,
 ) -> AddPartitionsToTxnResponse {
     let transaction = handler.open_transaction(Permission::WRITE, &request.transactional_id).await;
     let mut topics = Vec::new();
@@ -65,7 +69,7 @@ pub async fn add_partitions(
                 Ok(_) => check_partition(handler, &name, partition).await,
                 Err(refused) => Err(refused.clone()),
             };
-            partitions.push(CommitResult { partition, error: handler.coordinator_code(checked) });
+            partitions.push(CommitResult { partition, error: handler.report_coordinator_code(checked) });
         }
         topics.push(ByTopic { name, partitions });
     }
@@ -73,19 +77,19 @@ pub async fn add_partitions(
     let are_valid = topics.iter().flat_map(|topic| &topic.partitions).all(|result| result.error == ErrorCode::NONE);
     let code = match transaction {
         Ok(transaction) if are_valid => {
-            let producer = producer(request.producer_id, request.producer_epoch);
-            handler.coordinator_code(begin(handler, &transaction, producer, seen).await)
+            let producer = to_producer_epoch(request.producer_id, request.producer_epoch);
+            handler.report_coordinator_code(begin(handler, &transaction, producer, turns).await)
         }
         _ => ErrorCode::OPERATION_NOT_ATTEMPTED,
     };
-    commits::complete(&mut topics, code);
+    commits::set_remaining_codes(&mut topics, code);
     AddPartitionsToTxnResponse { topics, ..AddPartitionsToTxnResponse::default() }
 }
 
 async fn check_partition(handler: &Handler, topic: &str, number: i32) -> Result<(), KafkaError> {
     handler.partition(Permission::WRITE, topic, number).await?;
     if topic == DEFAULT_TOPIC {
-        // The response has no message.
+        // The response has no field for a message, so the reason is logged.
         let what = BadTransaction::DefaultTopic.to_string();
         tracing::warn!("refused a transaction: {what}");
         return Err(ApiError::TopicRefused { what }.into());
@@ -93,56 +97,66 @@ async fn check_partition(handler: &Handler, topic: &str, number: i32) -> Result<
     Ok(())
 }
 
+/// Handles AddOffsetsToTxn, which only begins the transaction. The offsets follow in TxnOffsetCommit.
 pub async fn add_offsets(
     handler: &Handler,
     request: AddOffsetsToTxnRequest,
-    seen: &mut Seen,
+    turns: &mut ConnectionTurns,
 ) -> AddOffsetsToTxnResponse {
     let begun = async {
         let transaction = handler.open_transaction(Permission::WRITE, &request.transactional_id).await?;
         handler.open_group(Permission::READ, &request.group).await?;
-        begin(handler, &transaction, producer(request.producer_id, request.producer_epoch), seen).await
+        begin(handler, &transaction, to_producer_epoch(request.producer_id, request.producer_epoch), turns).await
     };
-    AddOffsetsToTxnResponse { error: handler.coordinator_code(begun.await), ..AddOffsetsToTxnResponse::default() }
+    AddOffsetsToTxnResponse {
+        error: handler.report_coordinator_code(begun.await),
+        ..AddOffsetsToTxnResponse::default()
+    }
 }
 
 async fn begin(
     handler: &Handler,
     transaction: &Transaction<'_>,
     producer: ProducerEpoch,
-    seen: &mut Seen,
+    turns: &mut ConnectionTurns,
 ) -> Result<(), KafkaError> {
     let outcome = transaction.change(TransactionChange::Begin { producer }).await;
-    seen.note(Some(producer), &outcome);
-    outcome.map(drop).map_err(|error| fenced_from(FENCED_FROM_VERSION, handler, translate(handler, error)))
+    turns.record_outcome(Some(producer), &outcome);
+    outcome
+        .map(drop)
+        .map_err(|error| fenced_from_version(FENCED_FROM_VERSION, handler, transaction_error(handler, error)))
 }
 
-pub async fn end(handler: &Handler, request: EndTxnRequest, seen: &mut Seen) -> EndTxnResponse {
-    let ended = end_transaction(handler, request, seen).await;
-    let ended = ended.map_err(|error| fenced_from(FENCED_FROM_VERSION, handler, error));
-    EndTxnResponse { error: handler.coordinator_code(ended), ..EndTxnResponse::default() }
+pub async fn end(handler: &Handler, request: EndTxnRequest, turns: &mut ConnectionTurns) -> EndTxnResponse {
+    let ended = end_transaction(handler, request, turns).await;
+    let ended = ended.map_err(|error| fenced_from_version(FENCED_FROM_VERSION, handler, error));
+    EndTxnResponse { error: handler.report_coordinator_code(ended), ..EndTxnResponse::default() }
 }
 
-async fn end_transaction(handler: &Handler, request: EndTxnRequest, seen: &mut Seen) -> Result<(), KafkaError> {
+async fn end_transaction(
+    handler: &Handler,
+    request: EndTxnRequest,
+    turns: &mut ConnectionTurns,
+) -> Result<(), KafkaError> {
     let transaction = handler.open_transaction(Permission::WRITE, &request.transactional_id).await?;
-    let producer = producer(request.producer_id, request.producer_epoch);
-    let ending = if request.committed { Ending::Commit } else { Ending::Abort };
-    let turn = seen.turns(producer).end;
+    let producer = to_producer_epoch(request.producer_id, request.producer_epoch);
+    let ending = if request.committed { TransactionEnding::Commit } else { TransactionEnding::Abort };
+    let turn = turns.of_producer(producer).end;
 
     let outcome = transaction.change(TransactionChange::End { producer, turn, ending }).await;
-    seen.note(Some(producer), &outcome);
+    turns.record_outcome(Some(producer), &outcome);
     match outcome {
         Ok(_) => Ok(()),
-        Err(error) if ending == Ending::Commit => Err(unknown_as_fenced(translate(handler, error))),
-        Err(error) => Err(translate(handler, error)),
+        Err(error) if ending == TransactionEnding::Commit => Err(unknown_as_fenced(transaction_error(handler, error))),
+        Err(error) => Err(transaction_error(handler, error)),
     }
 }
 
-/// The transaction takes the offsets of all valid partitions together, or none.
+/// Handles TxnOffsetCommit. The offsets of all valid partitions are added to the transaction atomically.
 pub async fn commit_offsets(
     handler: &Handler,
     request: TxnOffsetCommitRequest,
-    seen: &mut Seen,
+    turns: &mut ConnectionTurns,
 ) -> TxnOffsetCommitResponse {
     let TxnOffsetCommitRequest { transactional_id, group, generation, member_id: id, instance_id, .. } = request;
     let opened = async {
@@ -151,8 +165,9 @@ pub async fn commit_offsets(
         Ok(transaction)
     };
     let transaction: Result<Transaction<'_>, KafkaError> = opened.await;
-    let given = request.topics.into_iter().map(plain_offsets).collect();
-    let Accepted { offsets, mut results } = commits::accept(handler, transaction.as_ref().err(), given).await;
+    let given = request.topics.into_iter().map(to_commit_offsets).collect();
+    let CheckedOffsets { offsets, mut results } =
+        commits::check_offsets(handler, transaction.as_ref().err(), given).await;
 
     if let Ok(transaction) = transaction
         && !offsets.is_empty()
@@ -160,19 +175,19 @@ pub async fn commit_offsets(
         let is_member = generation >= 0 || !id.is_empty();
         let by = is_member.then(|| Committer::Member { generation: generation.cast_unsigned(), id, instance_id });
         let offsets = TransactionOffsets { group: group.clone(), by, offsets };
-        let producer = producer(request.producer_id, request.producer_epoch);
-        let turn = seen.turns(producer).offsets;
+        let producer = to_producer_epoch(request.producer_id, request.producer_epoch);
+        let turn = turns.of_producer(producer).offsets;
 
         let outcome = transaction.change(TransactionChange::Offsets { producer, turn, offsets }).await;
-        seen.note(Some(producer), &outcome);
+        turns.record_outcome(Some(producer), &outcome);
         if let Err(error) = outcome {
-            commits::complete(&mut results, handler.code(offsets_error(handler, error, &group)));
+            commits::set_remaining_codes(&mut results, handler.report_code(offsets_error(handler, error, &group)));
         }
     }
     TxnOffsetCommitResponse { topics: results, ..TxnOffsetCommitResponse::default() }
 }
 
-fn plain_offsets(topic: ByTopic<TxnOffset>) -> ByTopic<OffsetToCommit> {
+fn to_commit_offsets(topic: ByTopic<TxnOffset>) -> ByTopic<OffsetToCommit> {
     let plain = |TxnOffset { partition, offset, metadata, .. }| OffsetToCommit {
         partition,
         offset,
@@ -182,41 +197,42 @@ fn plain_offsets(topic: ByTopic<TxnOffset>) -> ByTopic<OffsetToCommit> {
     ByTopic { name: topic.name, partitions: topic.partitions.into_iter().map(plain).collect() }
 }
 
-fn offsets_error(handler: &Handler, error: ProduceError, group: &str) -> KafkaError {
+fn offsets_error(handler: &Handler, error: ProposeError, group: &str) -> KafkaError {
     match error {
-        ProduceError::Refused(Refusal::Group(_)) => commits::commit_error(handler, error, group),
-        error => unknown_as_fenced(translate(handler, error)),
+        ProposeError::Refused(Refusal::Group(_)) => commits::commit_error(handler, error, group),
+        error => unknown_as_fenced(transaction_error(handler, error)),
     }
 }
 
-/// A negative number becomes one that no producer has.
-fn producer(id: i64, epoch: i16) -> ProducerEpoch {
+/// Converts the signed fields of a request. A negative value maps to an id or epoch that no producer has.
+fn to_producer_epoch(id: i64, epoch: i16) -> ProducerEpoch {
     ProducerEpoch { id: id.cast_unsigned(), epoch: epoch.cast_unsigned() }
 }
 
-/// An unknown outcome gets a code that clients retry, and never a final one.
-fn translate(handler: &Handler, error: ProduceError) -> KafkaError {
+/// Translates a failed proposal. An unknown outcome gets a code that clients retry, and never a final one.
+fn transaction_error(handler: &Handler, error: ProposeError) -> KafkaError {
     let is_out_of_turn = matches!(
         error,
-        ProduceError::Refused(Refusal::Transaction(BadTransaction::OutOfTurn { .. } | BadTransaction::LateInit { .. }))
+        ProposeError::Refused(Refusal::Transaction(BadTransaction::OutOfTurn { .. } | BadTransaction::LateInit { .. }))
     );
-    let error = KafkaError::from(handler.service.produce_error(error, ""));
+    let error = KafkaError::from(handler.service.propose_error(error, ""));
     if is_out_of_turn {
         // After this code, clients retry on the same connection.
         return KafkaError { code: ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ..error };
     }
-    error.retried_as(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+    error.with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE)
 }
 
-/// Flink and Kafka Streams recover when they are fenced. After Kafka's code for a forgotten id, Flink restarts for ever
-/// and Kafka Streams stops.
+/// Reports an unknown producer id as a fenced producer, from which Flink and Kafka Streams recover. After
+/// INVALID_PRODUCER_ID_MAPPING, Flink would restart endlessly and Kafka Streams would stop.
 fn unknown_as_fenced(error: KafkaError) -> KafkaError {
-    error.replacing(ErrorCode::INVALID_PRODUCER_ID_MAPPING, ErrorCode::INVALID_PRODUCER_EPOCH)
+    error.replace_code(ErrorCode::INVALID_PRODUCER_ID_MAPPING, ErrorCode::INVALID_PRODUCER_EPOCH)
 }
 
-fn fenced_from(version: i16, handler: &Handler, error: KafkaError) -> KafkaError {
+/// Reports an old epoch as PRODUCER_FENCED if the request has at least this `version`.
+fn fenced_from_version(version: i16, handler: &Handler, error: KafkaError) -> KafkaError {
     if handler.version < version {
         return error;
     }
-    error.replacing(ErrorCode::INVALID_PRODUCER_EPOCH, ErrorCode::PRODUCER_FENCED)
+    error.replace_code(ErrorCode::INVALID_PRODUCER_EPOCH, ErrorCode::PRODUCER_FENCED)
 }

@@ -1,53 +1,59 @@
-//! Numbers the requests of transactions, which Kafka's protocol leaves unnumbered.
+//! Protects transactions from delayed requests by giving each request a number, its *turn*.
 //!
-//! EndTxn does not say which transaction it ends, so a delayed copy could end the next one halfway (KAFKA-17754). Each
-//! request therefore gets the number that its *connection* has last seen, and the state machine refuses an old number.
-//! A living client retries on this connection with the new number. On an abandoned connection, nobody does.
+//! Kafka's EndTxn does not say which transaction it ends, so a delayed duplicate could end the next one halfway
+//! (KAFKA-17754). The node therefore proposes each request with the turn that its *connection* last saw, and the state
+//! machine refuses an outdated turn. The refusal tells the connection the current turn, so a live client succeeds when
+//! it retries. A request on an abandoned connection is never retried.
 //!
-//! A number must never come from the node's state: that would make a delayed copy look current.
+//! A turn must never be read from the node's state, because that would make a delayed duplicate look current.
 
-use seedlog_raft::ProduceError;
+use seedlog_raft::ProposeError;
 use seedlog_state::refusal::{BadTransaction, Refusal};
 use seedlog_state::transactions::{ProducerEpoch, TransactionProgress, Turns};
 use std::collections::VecDeque;
 
-/// A proxy may send the requests of many producers on one connection. A forgotten producer needs one retry.
+/// How many producers a connection remembers; a proxy may use one connection for many. An evicted producer just needs
+/// one retry.
 const PRODUCERS_MAX: usize = 1024;
 
-/// What one connection has seen in the outcomes of its requests.
-pub struct Seen {
+/// The turns that one connection has learned from the outcomes of its own requests.
+pub struct ConnectionTurns {
     index: u64,
     /// The most recently used producer comes first.
     turns: VecDeque<(ProducerEpoch, Turns)>,
 }
 
-impl Seen {
+impl ConnectionTurns {
     /// `applied_index` is the node's last applied entry when the connection begins.
-    pub fn new(applied_index: u64) -> Seen {
-        Seen { index: applied_index, turns: VecDeque::new() }
+    pub fn new(applied_index: u64) -> ConnectionTurns {
+        ConnectionTurns { index: applied_index, turns: VecDeque::new() }
     }
 
-    /// The number for an InitProducerId.
-    pub fn index(&self) -> u64 {
+    /// The highest Raft index that the connection has seen. It takes the place of a turn for InitProducerId.
+    pub fn seen_index(&self) -> u64 {
         self.index
     }
 
-    /// The numbers for the next requests of a producer.
-    pub fn turns(&self, producer: ProducerEpoch) -> Turns {
+    /// The turns for the next requests of `producer`.
+    pub fn of_producer(&self, producer: ProducerEpoch) -> Turns {
         self.turns.iter().find(|(known, _)| *known == producer).map(|(_, turns)| *turns).unwrap_or_default()
     }
 
-    /// Notes the outcome of a request that `sender` has sent, before its response is.
-    pub fn note(&mut self, sender: Option<ProducerEpoch>, outcome: &Result<TransactionProgress, ProduceError>) {
+    /// Learns from the outcome of a request of `sender`. Call this before the response is sent.
+    pub fn record_outcome(
+        &mut self,
+        sender: Option<ProducerEpoch>,
+        outcome: &Result<TransactionProgress, ProposeError>,
+    ) {
         match (outcome, sender) {
             (Ok(progress), _) => {
                 self.index = self.index.max(progress.index);
                 self.remember(progress.producer, progress.turns);
             }
-            (Err(ProduceError::Refused(Refusal::Transaction(BadTransaction::LateInit { index }))), _) => {
+            (Err(ProposeError::Refused(Refusal::Transaction(BadTransaction::LateInit { index }))), _) => {
                 self.index = self.index.max(*index);
             }
-            (Err(ProduceError::Refused(Refusal::Transaction(BadTransaction::OutOfTurn { turns }))), Some(sender)) => {
+            (Err(ProposeError::Refused(Refusal::Transaction(BadTransaction::OutOfTurn { turns }))), Some(sender)) => {
                 self.remember(sender, *turns);
             }
             (Err(_), _) => {}

@@ -1,6 +1,6 @@
 //! The requests of `kafka-configs --entity-type users`: SCRAM credentials (KIP-554), and quotas.
 
-use super::duplicates::{Duplicates, distinct};
+use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
@@ -24,7 +24,7 @@ pub async fn describe(
     let access = match handler.service.read_access(Permission::DESCRIBE_ACCESS).await {
         Ok(access) => access,
         Err(error) => {
-            (response.error, response.error_message) = handler.report(Some(KafkaError::from(error).of_cluster()));
+            (response.error, response.error_message) = handler.report(Some(KafkaError::from(error).for_cluster()));
             return response;
         }
     };
@@ -34,7 +34,7 @@ pub async fn describe(
         names.extend(access.users().map(|(name, _)| name));
         handler.charge_memory(names.len() * ELEMENT_BYTES).await;
     }
-    let duplicates = Duplicates::among(names.iter());
+    let duplicates = DuplicateKeys::among(names.iter());
     for name in distinct(&names, |name| name) {
         let found = match duplicates.check(name, "user") {
             Ok(()) => access.user(name).ok_or_else(|| not_found(name, "SCRAM")),
@@ -45,12 +45,12 @@ pub async fn describe(
             iterations: credential.iterations.cast_signed(),
         });
         let credentials = credentials.collect();
-        response.users.push(DescribedUser { result: result(handler, name, found.err()), credentials });
+        response.users.push(DescribedUser { result: user_result(handler, name, found.err()), credentials });
     }
     response
 }
 
-/// What a request asks for one user. It applies together or not at all.
+/// The changes that a request makes to one user. They are applied atomically.
 #[derive(Default)]
 struct UserChanges<'a> {
     deletions: Vec<&'a CredentialDeletion>,
@@ -66,7 +66,7 @@ pub async fn alter(handler: &Handler, request: AlterUserScramCredentialsRequest)
         by_user.entry(&upsertion.user).or_default().upsertions.push(upsertion);
     }
 
-    let iterations_min = handler.service.node().passwords.iterations_min;
+    let iterations_min = handler.service.guarded_broker().passwords.iterations_min;
     let altered = handler.service.change_access(|access, changes| {
         let mut failures = Vec::new();
         for (user, asked) in &by_user {
@@ -78,11 +78,12 @@ pub async fn alter(handler: &Handler, request: AlterUserScramCredentialsRequest)
     });
     let failures = altered.await.unwrap_or_else(|error| vec![Some(error.into()); by_user.len()]);
 
-    let results = by_user.keys().zip(failures).map(|(user, failure)| result(handler, user, failure));
+    let results = by_user.keys().zip(failures).map(|(user, failure)| user_result(handler, user, failure));
     AlterUserScramCredentialsResponse { throttle_time_ms: 0, results: results.collect() }
 }
 
 impl UserChanges<'_> {
+    /// Validates the changes against `access`, and converts them for the state machine.
     fn plan(&self, user: &str, access: &Access, iterations_min: u32) -> Result<Vec<AccessChange>, KafkaError> {
         check_user_name(user).map_err(unacceptable)?;
         let deleted = self.deletions.iter().map(|it| it.mechanism);
@@ -93,7 +94,8 @@ impl UserChanges<'_> {
         }
 
         let mut changes = Vec::new();
-        // Otherwise the password from `seedlog user add` would stay valid with the mechanism that is not named.
+        // `seedlog user add` stores a pair of credentials for one password, one for each mechanism. If the request
+        // changes only one of them, delete the other, so that the old password stops working.
         for existing in access.user(user).into_iter().flat_map(Credentials::iter) {
             if existing.is_paired && !mechanisms.contains(&(existing.mechanism as i8)) {
                 changes.push(AccessChange::DeleteCredential { user: user.to_owned(), mechanism: existing.mechanism });
@@ -157,7 +159,7 @@ fn not_found(user: &str, mechanism: &str) -> KafkaError {
     KafkaError::new(ErrorCode::RESOURCE_NOT_FOUND, format!("the user \"{user:.255}\" has no {mechanism} credential"))
 }
 
-fn result(handler: &Handler, user: &str, error: Option<KafkaError>) -> UserResult {
-    let (error, error_message) = handler.report(error.map(|error| error.of_cluster().of_controller()));
+fn user_result(handler: &Handler, user: &str, error: Option<KafkaError>) -> UserResult {
+    let (error, error_message) = handler.report(error.map(|error| error.for_cluster().for_controller_api()));
     UserResult { user: user.to_owned(), error, error_message }
 }

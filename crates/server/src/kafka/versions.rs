@@ -1,7 +1,7 @@
 //! ApiVersions, and the error for a request whose API or version the node lacks.
 
 use super::error::KafkaError;
-use super::frame::invalid;
+use super::frame::protocol_error;
 use super::handler::Handler;
 use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
@@ -12,9 +12,9 @@ const SOFTWARE_FROM_VERSION: i16 = 3;
 
 /// The name and version of the client's library, once it has sent them.
 #[derive(Default)]
-pub struct Software(Option<String>);
+pub struct ClientSoftware(Option<String>);
 
-impl Software {
+impl ClientSoftware {
     /// Whether the library is known to return to the leader when its preferred read replica fails. franz-go, KafkaJS
     /// and Sarama, for example, can keep trying a dead follower for minutes.
     pub fn returns_from_followers(&self) -> bool {
@@ -30,24 +30,30 @@ impl Software {
     }
 }
 
-pub fn api_versions(handler: &Handler, request: ApiVersionsRequest, software: &mut Software) -> ApiVersionsResponse {
+pub fn api_versions(
+    handler: &Handler,
+    request: ApiVersionsRequest,
+    software: &mut ClientSoftware,
+) -> ApiVersionsResponse {
     if handler.version >= SOFTWARE_FROM_VERSION {
         let ApiVersionsRequest { software_name, software_version } = request;
         if !is_valid_name(&software_name) || !is_valid_name(&software_version) {
             let error = KafkaError::new(ErrorCode::INVALID_REQUEST, "the client's software name or version is invalid");
-            return ApiVersionsResponse { error: handler.code(error), ..ApiVersionsResponse::default() };
+            return ApiVersionsResponse { error: handler.report_code(error), ..ApiVersionsResponse::default() };
         }
         software.0 = Some(format!("{software_name:.64} {software_version:.64}"));
     }
     supported(ErrorCode::NONE)
 }
 
+/// Lists the supported versions of all APIs.
 pub fn supported(error: ErrorCode) -> ApiVersionsResponse {
-    let of = |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
-    ApiVersionsResponse { error, apis: Api::ALL.iter().map(of).collect(), throttle_time_ms: 0 }
+    let version_range =
+        |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
+    ApiVersionsResponse { error, apis: Api::ALL.iter().map(version_range).collect(), throttle_time_ms: 0 }
 }
 
-/// Letters and digits, with dots and hyphens between them.
+/// Whether `name` consists of letters and digits, optionally with dots and hyphens between them.
 fn is_valid_name(name: &str) -> bool {
     let is_alphanumeric = |c: char| c.is_ascii_alphanumeric();
     name.starts_with(is_alphanumeric)
@@ -55,8 +61,9 @@ fn is_valid_name(name: &str) -> bool {
         && name.chars().all(|c| is_alphanumeric(c) || c == '.' || c == '-')
 }
 
-/// The protocol has no response for such a request, so only the node's log can tell an operator about it.
-pub fn unsupported(header: &RequestHeader, software: &Software) -> io::Error {
+/// The error for a request with an unsupported API or version. The protocol has no response for this case, so the
+/// connection is closed and this text is logged for the operator.
+pub fn unsupported(header: &RequestHeader, software: &ClientSoftware) -> io::Error {
     let RequestHeader { api_key, version, .. } = *header;
     let request = match Api::with_key(api_key) {
         Some(api) => {
@@ -67,5 +74,5 @@ pub fn unsupported(header: &RequestHeader, software: &Software) -> io::Error {
     };
     let client_id = format!("{:.64}", header.client_id.as_deref().unwrap_or_default());
     let software = software.0.as_ref().map(|software| format!(" ({software})")).unwrap_or_default();
-    invalid(format!("the client {client_id:?}{software} sent {request}"))
+    protocol_error(format!("the client {client_id:?}{software} sent {request}"))
 }

@@ -1,6 +1,9 @@
-//! `log.v1.AdminService.Backup`: sends the committed entries of the log.
+//! `log.v1.AdminService.Backup`: streams the committed entries of the log to a backup client.
+//!
+//! The first response announces the index at which the backup ends. If requested entries have been purged, the stream
+//! sends a checkpoint in their place and continues after it.
 
-use crate::native::servers::shown_cluster_id;
+use crate::native::servers::format_cluster_id;
 use crate::service::Service;
 use bytes::BytesMut;
 use futures_util::Stream;
@@ -12,6 +15,8 @@ use seedlog_raft::{BackupPart, Node};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+/// Starts a task that reads the log from `request.from_index` on, and returns the stream of its responses.
+///
 /// The stream ends after the last entry, when the node stops or its disk hangs, or when the client no longer listens.
 ///
 /// # Errors
@@ -23,7 +28,7 @@ pub fn backup(
     let node = service.open_cluster_for(Permission::BACKUP)?.node().clone();
     let (responses, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
-        // One response is in the channel, and the next one waits for it.
+        // Account for two responses: one in the channel and one waiting to enter it.
         let _charge = service.caller().account.charge(2 * service.limits().batch_bytes_max);
         let done = seedlog_runtime::select! {
             () = responses.closed() => return,
@@ -46,12 +51,12 @@ async fn send(
     responses: &mpsc::Sender<Result<BackupResponse, ApiError>>,
 ) -> Result<(), ApiError> {
     let (mut end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
-    let cluster_id = shown_cluster_id(service.cluster_id());
+    let cluster_id = format_cluster_id(service.cluster_id());
     let mut response = BackupResponse { cluster_id, end_index, confirmed, ..BackupResponse::default() };
     let mut next = from_index;
-    // If the client is gone, the caller notices it.
+    // A send fails only if the client has disconnected, which needs no error.
     while responses.send(Ok(response)).await.is_ok() && next < end_index {
-        // The caller has the first entry already, and compares it.
+        // An incremental backup already has the first entry, and compares it with its own copy.
         let reading = node.backup_part(next, end_index, next == from_index);
         let part = seedlog_runtime::select! {
             part = reading => part.map_err(|what| ApiError::Internal { what }),
@@ -61,7 +66,7 @@ async fn send(
         match part {
             BackupPart::Start { next_index, checkpoint } => {
                 next = next_index;
-                // The purge relied on relocations, which may come after the end so far.
+                // Extend the backup: live records of the purged segments may have been relocated past its end.
                 (end_index, response.confirmed) =
                     node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
                 response.end_index = end_index;

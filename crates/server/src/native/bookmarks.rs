@@ -1,5 +1,7 @@
-//! Refuses the requests of a client that has seen changes which the cluster has lost. `Bookmark` in `log.proto` has the
-//! contract.
+//! Detects that the cluster has lost changes which a client has already seen, as after a restore from a backup.
+//!
+//! Responses carry a bookmark of the last change, and the client sends it with later requests. A request is refused if
+//! its bookmark is not in the cluster's history. `Bookmark` in `log.proto` specifies the contract.
 //!
 //! A handler checks bookmarks right after the permission. Any other error, such as a missing topic or offset, may be a
 //! consequence of the rollback, and would mislead the client.
@@ -33,7 +35,7 @@ impl Service {
                 continue;
             }
 
-            // The box keeps the future small for the calls that do not come here.
+            // Boxing keeps the future small for the calls that do not take this path.
             let confirmed = Box::pin(self.monitor().confirm_bookmark(bookmark)).await;
             if !confirmed.map_err(|error| self.read_error(error, ""))? {
                 return Err(ApiError::OtherHistory { bookmark: given.to_string() });

@@ -1,7 +1,8 @@
-//! `log.v1.Consume`: reads records once, and waits for them if the request says so. `consume_stream.rs` is the tail.
+//! `log.v1.Consume`: a single read from one partition, which optionally waits for records (a long poll). The streaming
+//! variant in `consume_stream.rs` builds on this module.
 
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
-use crate::read::{ReadLimits, Reader, records_from};
+use crate::read::{ReadLimits, Reader, record_count_from};
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
@@ -27,13 +28,14 @@ impl Service {
 }
 
 /// The result of a read. It has no record if the read has found only a gap.
-pub(crate) struct Fetched {
+pub(crate) struct ChargedResponse {
     pub response: ConsumeResponse,
     /// Counts the memory of the response.
     pub charge: Charge,
 }
 
 impl Reader {
+    /// Checks the caller's permission and the request, and returns a reader for the requested partition.
     pub async fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
         let opened = service.open(Permission::READ, &request.topic)?;
         service.check_bookmarks(&request.bookmarks).await?;
@@ -43,7 +45,7 @@ impl Reader {
     }
 
     pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        let shape = Shape::of(&request, READ_BYTES_MAX)?;
+        let shape = ResponseShape::of(&request, READ_BYTES_MAX)?;
         let may_wait = request.wait_ms > 0;
 
         // A long poll at an offset needs the leader only if no record arrives.
@@ -66,7 +68,7 @@ impl Reader {
         &self,
         offset: u64,
         request: &ConsumeRequest,
-        shape: Shape,
+        shape: ResponseShape,
     ) -> Result<ConsumeResponse, ApiError> {
         let wait_ms = request.wait_ms.min(self.service.limits().wait_ms_max);
         let wait_max = Duration::from_millis(wait_ms.into());
@@ -85,7 +87,7 @@ impl Reader {
         self.read_at(offset, shape).await
     }
 
-    async fn read_now(&self, request: &ConsumeRequest, shape: Shape) -> Result<ConsumeResponse, ApiError> {
+    async fn read_now(&self, request: &ConsumeRequest, shape: ResponseShape) -> Result<ConsumeResponse, ApiError> {
         loop {
             match self.read_at_start(request, shape).await {
                 // A trim came between finding the start and reading there: find the start again.
@@ -95,7 +97,7 @@ impl Reader {
         }
     }
 
-    async fn read_at_start(&self, request: &ConsumeRequest, shape: Shape) -> Result<ConsumeResponse, ApiError> {
+    async fn read_at_start(&self, request: &ConsumeRequest, shape: ResponseShape) -> Result<ConsumeResponse, ApiError> {
         if request.start() != Start::Time {
             let start = self.start(request).await?;
             return self.read_at(start, shape).await;
@@ -109,10 +111,11 @@ impl Reader {
         self.read_at(offsets.start, shape).await
     }
 
-    async fn read_at(&self, mut offset: u64, shape: Shape) -> Result<ConsumeResponse, ApiError> {
+    /// Reads one response at `offset`. A read of a single record skips gaps, unless the client named the offset.
+    async fn read_at(&self, mut offset: u64, shape: ResponseShape) -> Result<ConsumeResponse, ApiError> {
         loop {
-            let Fetched { response, .. } = self.fetch(offset, shape).await?;
-            if shape.field != Field::Record {
+            let ChargedResponse { response, .. } = self.fetch(offset, shape).await?;
+            if shape.field != ResponseField::Record {
                 return Ok(response);
             }
 
@@ -127,10 +130,12 @@ impl Reader {
         }
     }
 
-    /// The read is a task, because the transport stops polling when a client does not read its responses. The read
-    /// would then keep one of the few read permits, and its records would not be charged. The task ends as soon as its
-    /// connection must close.
-    pub(crate) async fn fetch(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
+    /// Reads once from the offset `from`, and builds a response of the given shape.
+    ///
+    /// The read runs in its own task, because the transport stops polling this future when a client does not read its
+    /// responses. A suspended read would hold one of the few read permits, as well as memory that is not charged yet.
+    /// The task ends as soon as its connection must close.
+    pub(crate) async fn fetch(&self, from: u64, shape: ResponseShape) -> Result<ChargedResponse, ApiError> {
         let reader = self.clone();
         let reading = async move {
             let read = pin!(reader.fetch_in_task(from, shape));
@@ -142,7 +147,7 @@ impl Reader {
         }
     }
 
-    async fn fetch_in_task(&self, from: u64, shape: Shape) -> Result<Fetched, ApiError> {
+    async fn fetch_in_task(&self, from: u64, shape: ResponseShape) -> Result<ChargedResponse, ApiError> {
         let limits = ReadLimits::for_response(shape.records_max, shape.bytes_max);
         let account = &self.service.caller().account;
         // A read past the end asks the leader, and must not delay the other reads of the connection.
@@ -162,13 +167,13 @@ impl Reader {
         };
         let bytes: usize;
         let record_count: u64;
-        if shape.field == Field::Batches {
+        if shape.field == ResponseField::Batches {
             bytes = batches.iter().map(|it| it.batch.len() - HEADER_BYTES).sum();
-            record_count = read.batches.iter().map(|stored| records_from(stored, from)).sum();
+            record_count = read.batches.iter().map(|stored| record_count_from(stored, from)).sum();
             response.batches = batches;
         } else {
             // Decoded records can take far more memory than their batches, and are charged only afterwards.
-            account.turn().await;
+            account.wait_for_memory().await;
             let decoder = self.service.decoder();
             let decoded = decoder.records(self.partition.id(), &batches, limits.records_max, limits.bytes_max);
             let undecodable =
@@ -189,14 +194,14 @@ impl Reader {
         let elements = response.batches.len() + response.records.len() + headers;
         charge.set(bytes + elements * size_of::<Record>());
 
-        if shape.field == Field::Record {
+        if shape.field == ResponseField::Record {
             response.record = response.records.pop();
         } else {
             response.end_offset = read.partition.stable_end();
             response.clean_end = read.partition.compaction.clean_end;
             response.tombstones_end = read.partition.compaction.tombstones_end;
         }
-        Ok(Fetched { response, charge })
+        Ok(ChargedResponse { response, charge })
     }
 
     /// The offset at which the request starts.
@@ -211,7 +216,8 @@ impl Reader {
     }
 }
 
-/// Refuses a field that the start of the request does not use. The reader would miss the records that it has asked for.
+/// Refuses an `offset` or `start_time_ms` that does not apply to the request's `start`. Ignoring it would silently
+/// start the read somewhere else than the client intended.
 fn check_start(request: &ConsumeRequest) -> Result<(), ApiError> {
     let start = request.start();
     let unused =
@@ -225,7 +231,8 @@ fn check_start(request: &ConsumeRequest) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Whether a trim removed the start that was found for the request. A client that asked for an offset gets the error.
+/// Whether a trim has removed the start offset that the node looked up, so that the lookup should be repeated. Always
+/// false if the client named the offset itself.
 pub(crate) fn is_start_trimmed(error: &ApiError, request: &ConsumeRequest) -> bool {
     let trimmed = matches!(error, ApiError::OffsetOutOfRange { asked, first, .. } if asked < first);
     trimmed && request.start() != Start::Offset
@@ -233,36 +240,36 @@ pub(crate) fn is_start_trimmed(error: &ApiError, request: &ConsumeRequest) -> bo
 
 /// How many records one response carries, and in which field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Shape {
-    pub field: Field,
+pub(crate) struct ResponseShape {
+    pub field: ResponseField,
     pub records_max: usize,
     pub bytes_max: usize,
     /// Whether the client has named an offset. A read of one record must then return no other one.
     pub is_by_offset: bool,
 }
 
-/// A field of `ConsumeResponse`.
+/// The field of `ConsumeResponse` that carries the records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Field {
-    /// Clients of the book expect this one.
+pub(crate) enum ResponseField {
+    /// A single record, as the clients of *Distributed Services with Go* expect.
     Record,
     Records,
     Batches,
 }
 
-impl Shape {
+impl ResponseShape {
     /// `bytes` is the approximate size of a response if the request sets no limit.
-    pub fn of(request: &ConsumeRequest, bytes: usize) -> Result<Shape, ApiError> {
+    pub fn of(request: &ConsumeRequest, bytes: usize) -> Result<ResponseShape, ApiError> {
         let bytes_max = if request.max_bytes == 0 { bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
-        let field = if request.batches { Field::Batches } else { Field::Records };
+        let field = if request.batches { ResponseField::Batches } else { ResponseField::Records };
         let is_by_offset = request.start == i32::from(Start::Offset);
         match request.max_records as usize {
-            0 if request.batches => Ok(Shape { field, records_max: READ_RECORDS_MAX, bytes_max, is_by_offset }),
+            0 if request.batches => Ok(ResponseShape { field, records_max: READ_RECORDS_MAX, bytes_max, is_by_offset }),
             0 if request.max_bytes == 0 => {
-                Ok(Shape { field: Field::Record, records_max: 1, bytes_max: 1, is_by_offset })
+                Ok(ResponseShape { field: ResponseField::Record, records_max: 1, bytes_max: 1, is_by_offset })
             }
             0 => Err(ApiError::Malformed { what: "max_bytes is set without max_records".into() }),
-            records => Ok(Shape { field, records_max: records.min(READ_RECORDS_MAX), bytes_max, is_by_offset }),
+            records => Ok(ResponseShape { field, records_max: records.min(READ_RECORDS_MAX), bytes_max, is_by_offset }),
         }
     }
 }

@@ -1,15 +1,15 @@
 //! `log.v1.ConsumeStream`, a tail: sends the records from an offset on, then each new record.
 //!
-//! The stream has no task. It reads when the transport asks for more, so flow control slows it to the speed of its
-//! reader, and a slow reader holds at most one read in memory ([`AHEAD_BYTES`] or one batch). At the end of the log
-//! the stream waits until an entry is applied. It does not poll.
+//! The stream reads only when the transport asks for more, so flow control slows it to the speed of its client, and a
+//! slow client holds at most one read in memory ([`READ_AHEAD_BYTES`] or one batch). At the end of the partition, the
+//! stream sleeps until an entry is applied.
 //!
 //! The stream ends only with an error: OUT_OF_RANGE with the new start if a trim removed the next record, NOT_FOUND if
 //! the topic is deleted, and UNAVAILABLE when the node stops or is out of service. An offset past the end is no error:
 //! the stream waits until the partition reaches it.
 
 use crate::diagnostics::traffic::OpenTail;
-use crate::native::consume::{Fetched, Field, Shape, is_start_trimmed};
+use crate::native::consume::{ChargedResponse, ResponseField, ResponseShape, is_start_trimmed};
 use crate::read::{Reader, while_serving};
 use futures_util::Stream;
 use futures_util::stream::unfold;
@@ -21,26 +21,28 @@ use std::collections::VecDeque;
 
 /// How much one read fetches, and one message carries if the request sets `max_records` but no `max_bytes`. A larger
 /// message costs less per record; a smaller one limits what a slow reader holds in memory.
-const AHEAD_BYTES: usize = 64 << 10;
-const AHEAD_RECORDS: usize = 512;
+const READ_AHEAD_BYTES: usize = 64 << 10;
+const READ_AHEAD_RECORDS: usize = 512;
 
 struct Tail {
     reader: Reader,
     request: ConsumeRequest,
-    shape: Shape,
+    shape: ResponseShape,
     /// The next offset to read. None until the start is found.
     next: Option<u64>,
-    /// Whether a trim may move the start. It may only while the stream has neither waited for a record nor read one.
-    may_move: bool,
+    /// Whether the start is looked up again if a trim removes it. Once the stream has read or waited for a record, that
+    /// would skip records, so the trim is reported as an error instead.
+    may_move_start: bool,
     /// Records that are read and not sent yet, for the shape with one record per message.
-    ahead: VecDeque<Record>,
-    /// The memory of `ahead`.
+    buffered: VecDeque<Record>,
+    /// The memory of `buffered`.
     charge: Charge,
     ended: bool,
-    open: OpenTail,
+    metrics: OpenTail,
 }
 
-/// A stream from the end gets its offset at once, so it has each record that its client appends after the headers.
+/// Starts a tail. `Start::Latest` is resolved before this returns, so the stream includes every record that is appended
+/// after the client has received the response headers.
 ///
 /// # Errors
 /// If the request is invalid, or if no leader confirms the end. Nothing is read then.
@@ -48,12 +50,21 @@ pub(crate) async fn consume_stream(
     reader: Reader,
     request: ConsumeRequest,
 ) -> Result<impl Stream<Item = Result<ConsumeResponse, ApiError>> + Send + 'static, ApiError> {
-    let shape = Shape::of(&request, AHEAD_BYTES)?;
+    let shape = ResponseShape::of(&request, READ_AHEAD_BYTES)?;
     let next = if request.start() == Start::Latest { Some(reader.start(&request).await?) } else { None };
-    let open = reader.service.traffic().begin_tail(reader.partition.id());
-    let ahead = VecDeque::new();
-    let tail =
-        Tail { reader, request, shape, next, may_move: false, ahead, charge: Charge::default(), ended: false, open };
+    let metrics = reader.service.traffic().begin_tail(reader.partition.id());
+    let buffered = VecDeque::new();
+    let tail = Tail {
+        reader,
+        request,
+        shape,
+        next,
+        may_move_start: false,
+        buffered,
+        charge: Charge::default(),
+        ended: false,
+        metrics,
+    };
 
     Ok(unfold(tail, |mut tail| async move {
         let item = tail.next_item().await?;
@@ -62,41 +73,45 @@ pub(crate) async fn consume_stream(
 }
 
 impl Tail {
-    /// `None` after an error.
+    /// Returns the next response, or `None` once an error has ended the stream.
     async fn next_item(&mut self) -> Option<Result<ConsumeResponse, ApiError>> {
         if self.ended {
             return None;
         }
-        let response = self.response().await;
+        let response = self.next_response().await;
         self.ended = response.is_err();
 
-        if self.ahead.is_empty() {
+        if self.buffered.is_empty() {
             // An idle tail keeps no buffer.
-            self.ahead = VecDeque::new();
+            self.buffered = VecDeque::new();
             self.charge = Charge::default();
         }
         if let Some(next) = self.position() {
-            self.open.is_at(next);
+            self.metrics.set_next_offset(next);
         }
         Some(response)
     }
 
     /// Where the client continues after the messages that were sent.
     fn position(&self) -> Option<u64> {
-        self.ahead.front().map(|record| record.offset).or(self.next)
+        self.buffered.front().map(|record| record.offset).or(self.next)
     }
 
-    async fn response(&mut self) -> Result<ConsumeResponse, ApiError> {
-        if self.shape.field != Field::Record {
+    async fn next_response(&mut self) -> Result<ConsumeResponse, ApiError> {
+        if self.shape.field != ResponseField::Record {
             return self.read(self.shape).await;
         }
-        while self.ahead.is_empty() {
-            let shape =
-                Shape { field: Field::Records, records_max: AHEAD_RECORDS, bytes_max: AHEAD_BYTES, ..self.shape };
-            self.ahead = self.read(shape).await?.records.into();
+        while self.buffered.is_empty() {
+            let shape = ResponseShape {
+                field: ResponseField::Records,
+                records_max: READ_AHEAD_RECORDS,
+                bytes_max: READ_AHEAD_BYTES,
+                ..self.shape
+            };
+            self.buffered = self.read(shape).await?.records.into();
         }
 
-        let record = self.ahead.pop_front();
+        let record = self.buffered.pop_front();
         Ok(ConsumeResponse {
             record,
             next_offset: self.position().unwrap_or_default(),
@@ -106,8 +121,8 @@ impl Tail {
         })
     }
 
-    /// Advances by at least one offset, and waits for it if necessary.
-    async fn read(&mut self, shape: Shape) -> Result<ConsumeResponse, ApiError> {
+    /// Reads the next records or gap, waiting for them if necessary. Fails when the node shuts down.
+    async fn read(&mut self, shape: ResponseShape) -> Result<ConsumeResponse, ApiError> {
         let stopping = self.reader.service.stopping().clone();
         seedlog_runtime::select! {
             () = stopping.wait() => Err(ApiError::ShuttingDown),
@@ -115,10 +130,10 @@ impl Tail {
         }
     }
 
-    async fn wait_and_read(&mut self, shape: Shape) -> Result<ConsumeResponse, ApiError> {
+    async fn wait_and_read(&mut self, shape: ResponseShape) -> Result<ConsumeResponse, ApiError> {
         let mut from = match self.next {
             Some(next) => next,
-            None => self.begin().await?,
+            None => self.find_start().await?,
         };
         loop {
             // Records that this node has applied can be read without asking the leader. For later ones, wait.
@@ -126,13 +141,15 @@ impl Tail {
                 self.reader.wait(from).await?;
             }
             match self.reader.fetch(from, shape).await {
-                Ok(Fetched { response, charge }) => {
+                Ok(ChargedResponse { response, charge }) => {
                     self.charge = charge;
                     self.next = Some(response.next_offset);
-                    self.may_move = false;
+                    self.may_move_start = false;
                     return Ok(response);
                 }
-                Err(error) if self.may_move && is_start_trimmed(&error, &self.request) => from = self.begin().await?,
+                Err(error) if self.may_move_start && is_start_trimmed(&error, &self.request) => {
+                    from = self.find_start().await?
+                }
                 // Woken too early: wait again.
                 Err(ApiError::OffsetOutOfRange { next, .. }) if next <= from => {}
                 Err(error) => return Err(error),
@@ -141,7 +158,7 @@ impl Tail {
     }
 
     /// Sets and returns the offset to start from. Waits if the log has no record of the requested time yet.
-    async fn begin(&mut self) -> Result<u64, ApiError> {
+    async fn find_start(&mut self) -> Result<u64, ApiError> {
         let Tail { reader, request, .. } = self;
         let mut has_records = false;
         let start = match request.start() {
@@ -165,7 +182,7 @@ impl Tail {
         };
 
         self.next = Some(start);
-        self.may_move = has_records;
+        self.may_move_start = has_records;
         Ok(start)
     }
 }

@@ -1,4 +1,4 @@
-//! The calls of seedlog's own API, `log.v1`. gRPC and HTTP both end here; Kafka's requests are in `kafka/`.
+//! The handlers of seedlog's own API, `log.v1`, which both `grpc/` and `http/` call. Kafka's handlers are in `kafka/`.
 
 pub(crate) mod admin;
 pub(crate) mod backup;

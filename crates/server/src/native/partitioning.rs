@@ -1,4 +1,4 @@
-//! Chooses the partition for a write that names none: by the keys of its records, or one partition after the other.
+//! Chooses the partition for a write that names none: by the hash of its keys, or round-robin if it has no keys.
 
 use seedlog_api::{ApiError, partition_of_key};
 use seedlog_records::Batch;
@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// If two keys belong to different partitions: a request writes all its records to one partition.
 pub fn of_keys(batch: &Batch, partitions: u32, bytes_max: usize) -> Result<Option<u32>, ApiError> {
     let mut first = None;
-    for record in batch.records(bytes_max)?.from(0) {
+    for record in batch.records(bytes_max)?.iter_from(0) {
         let record = record?;
         let Some(partition) = record.key.map(|key| partition_of_key(key, partitions)) else { continue };
         let (index, chosen) = *first.get_or_insert((record.offset_delta, partition));
@@ -27,8 +27,8 @@ pub fn of_keys(batch: &Batch, partitions: u32, bytes_max: usize) -> Result<Optio
     Ok(first.map(|(_, partition)| partition))
 }
 
-/// Counts the writes without a key, by topic id. With a single counter, a client that writes to two topics in turn
-/// would use only half of their partitions.
+/// Round-robin counters for writes without a key, indexed by topic id modulo their number. With a single counter, a
+/// client that alternates between two topics could reach only half of their partitions.
 pub struct RoundRobin([AtomicU32; 1024]);
 
 impl Default for RoundRobin {

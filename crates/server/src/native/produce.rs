@@ -5,13 +5,13 @@ use crate::error::malformed;
 use crate::limits::Limits;
 use crate::native::bookmarks::bookmark_message;
 use crate::native::partitioning;
-use crate::open::{Opened, Target};
+use crate::open::{AuthorizedTopic, TargetPartition};
 use crate::service::Service;
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC, encode};
 use seedlog_auth::Permission;
-use seedlog_broker::{Produced, Topic};
+use seedlog_broker::{ProducedBatch, Topic};
 use seedlog_records::{Batch, Compression, ProducerSequence};
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::Charge;
@@ -21,16 +21,16 @@ use seedlog_state::topics::TopicId;
 /// With this limit, a gap and the span of a batch fit into 32 bits together.
 const GAP_MAX: u32 = i32::MAX as u32;
 
-/// A request whose fields and records have passed their checks. Finding its target checks the limits of the topic.
-pub(crate) struct ValidRequest<'a> {
+/// A produce request with valid fields and records. The topic's limits are checked later, when the partition is chosen.
+pub(crate) struct ValidProduceRequest<'a> {
     service: &'a Service,
-    opened: Opened<'a>,
+    opened: AuthorizedTopic<'a>,
     topic_id: Option<TopicId>,
     partition: Option<u32>,
     valid: ValidBatch,
     pub append: Append,
-    /// An empty record has two bytes in a request, and about 16 in the batch. Nothing else counts the difference.
-    _growth: Charge,
+    /// Accounts for the growth by encoding: an empty record takes two bytes in the request, but about 16 in the batch.
+    _encoding_charge: Charge,
 }
 
 impl Service {
@@ -52,7 +52,8 @@ impl Service {
         let write = Write::new(self, &name, request.append.clone());
         let mut outcome = write.commit_with_retries(&target.partition).await;
 
-        // This node still knew a deleted topic, and nothing was appended. Without an id, the current topic is meant.
+        // The locally known topic had been deleted, so nothing was appended. A request without a topic id refers to
+        // whichever topic has the name now, so look that up and retry.
         if matches!(outcome, Err(ApiError::TopicDeleted { .. })) && request.topic_id.is_none() {
             target = Box::pin(request.confirmed_target()).await?;
             outcome = write.commit_with_retries(&target.partition).await;
@@ -60,6 +61,8 @@ impl Service {
         Ok(produce_response(outcome?, &target))
     }
 
+    /// Allocates an id for an idempotent producer.
+    ///
     /// # Errors
     /// Any [`ApiError`]. A caller can always try again, since an unused id does no harm.
     pub async fn register_producer(
@@ -72,30 +75,30 @@ impl Service {
     /// Checks the bookmarks, the fields and the records of a request to the topic `opened`.
     pub(crate) async fn validate<'a>(
         &'a self,
-        opened: Opened<'a>,
+        opened: AuthorizedTopic<'a>,
         request: ProduceRequest,
-    ) -> Result<ValidRequest<'a>, ApiError> {
+    ) -> Result<ValidProduceRequest<'a>, ApiError> {
         let ProduceRequest { topic_id, partition, mirror_claim, .. } = request;
         if mirror_claim.is_some() {
             self.open(Permission::ALTER, opened.name())?;
         }
         self.check_bookmarks(&request.bookmarks).await?;
 
-        let _growth = self.caller().account.charge(16 * request.records.len());
-        let append = unchecked(request)?;
+        let _encoding_charge = self.caller().account.charge(16 * request.records.len());
+        let append = parse_append(request)?;
         let has_gaps = append.gap > 0 || append.batch.span() != append.batch.count();
         if has_gaps && opened.name() == DEFAULT_TOPIC {
             return Err(malformed("the records leave a gap, but the topic `default` has consecutive offsets"));
         }
         let check = if mirror_claim.is_some() { ValidBatch::from_mirror } else { ValidBatch::new::<ApiError> };
-        let valid = self.examine(append.batch, check).await?;
+        let valid = self.inspect_batch(append.batch, check).await?;
 
         let append = Append { batch: valid.batch.clone(), ..append };
-        Ok(ValidRequest { service: self, opened, topic_id, partition, valid, append, _growth })
+        Ok(ValidProduceRequest { service: self, opened, topic_id, partition, valid, append, _encoding_charge })
     }
 }
 
-pub(crate) fn produce_response(produced: Produced, target: &Target) -> ProduceResponse {
+pub(crate) fn produce_response(produced: ProducedBatch, target: &TargetPartition) -> ProduceResponse {
     ProduceResponse {
         offset: produced.first_offset,
         count: produced.count,
@@ -107,10 +110,10 @@ pub(crate) fn produce_response(produced: Produced, target: &Target) -> ProduceRe
     }
 }
 
-impl ValidRequest<'_> {
-    /// The partition according to this node. If its topic is deleted, the log will refuse the records. Only an error
-    /// needs the leader.
-    pub async fn target(&self) -> Result<Target, ApiError> {
+impl ValidProduceRequest<'_> {
+    /// Chooses the partition from local state, and asks the leader only if that fails. Stale state is safe here,
+    /// because the state machine refuses records for a deleted topic.
+    pub async fn target(&self) -> Result<TargetPartition, ApiError> {
         if let Some(topic) = self.opened.local(self.topic_id)
             && let Ok(target) = self.target_in(&topic).await
         {
@@ -119,8 +122,9 @@ impl ValidRequest<'_> {
         Box::pin(self.confirmed_target()).await
     }
 
-    /// The partition according to the leader. Creates a missing topic only if a new topic would accept this request.
-    pub async fn confirmed_target(&self) -> Result<Target, ApiError> {
+    /// Chooses the partition after catching up with the leader. A missing topic is created only if a new topic would
+    /// accept this request.
+    pub async fn confirmed_target(&self) -> Result<TargetPartition, ApiError> {
         let conditions = &self.append.conditions;
         let producer = self.append.batch.producer();
         let fits_new_topic = self.valid.check_for(None, self.service.limits());
@@ -142,8 +146,10 @@ impl ValidRequest<'_> {
         self.target_in(&topic?).await
     }
 
-    async fn target_in(&self, topic: &Topic) -> Result<Target, ApiError> {
-        // All partitions have the same limits, and a batch with a sequence names its partition.
+    /// Checks the batch against the limits of `topic`, and chooses one of its partitions.
+    async fn target_in(&self, topic: &Topic) -> Result<TargetPartition, ApiError> {
+        // The limits are the same for all partitions. The partition matters only for recognizing a producer's retry,
+        // and such a request has to name it.
         let partition = topic.partition(self.partition.unwrap_or(0));
         self.valid.check_for(partition.as_ref(), self.service.limits())?;
 
@@ -157,14 +163,15 @@ impl ValidRequest<'_> {
         }
 
         let of_keys = move |batch, limits: &Limits| partitioning::of_keys(&batch, partitions, limits.batch_bytes_max);
-        let number = self.service.examine(batch.clone(), of_keys).await?;
+        let number = self.service.inspect_batch(batch.clone(), of_keys).await?;
         let number = number.unwrap_or_else(|| self.service.round_robin().next(topic.id(), partitions));
         self.opened.partition_of(topic, Some(number))
     }
 }
 
-/// Reads the fields of a request, and encodes its records if the client has not. [`ValidBatch::new`] must follow.
-fn unchecked(request: ProduceRequest) -> Result<Append, ApiError> {
+/// Converts a request to an [`Append`], encoding its records as a batch if the client has not done so. The batch must
+/// still be checked with [`ValidBatch`].
+fn parse_append(request: ProduceRequest) -> Result<Append, ApiError> {
     let ProduceRequest { expected_offset, fencing_token, mirror_claim, gap, .. } = request;
     if mirror_claim.is_some() && expected_offset.is_none() {
         return Err(malformed("mirror_claim is set without expected_offset"));
@@ -221,7 +228,7 @@ mod tests {
     use seedlog_api::v1::{Header, Record};
 
     fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
-        let append = unchecked(request)?;
+        let append = parse_append(request)?;
         let valid = ValidBatch::new::<ApiError>(append.batch, limits)?;
         valid.check_for(None, limits)?;
         Ok(Append { batch: valid.batch, ..append })

@@ -3,18 +3,17 @@
 //! A request does not wait for the responses to earlier ones, so the requests of one stream share writes and syncs with
 //! each other and with those of other clients. At most `in_flight_max` requests are outstanding.
 //!
-//! **Errors.** If a request set `errors_in_answers`, its response carries the `error`, and the stream continues. The
-//! clients of the book do not know this field and would read such a response as success at offset 0. For them the
-//! stream ends with the error as its status, after the responses to all earlier requests. Requests after a refused one
-//! are not proposed. Requests that were already in flight when an earlier one failed get no response: the client does
-//! not know their outcome.
+//! **Errors.** If a request sets `errors_in_answers`, its response carries the `error` and the stream continues.
+//! Clients of *Distributed Services with Go* do not know this field, and would take such a response for a success at
+//! offset 0. So by default, the stream answers all earlier requests and then ends with the error as its status. No
+//! further requests are proposed, and later ones that are already in flight get no response.
 //!
-//! **Topics.** For the whole stream, a name means the topic that had it at its first use. A second try with another
-//! topic would change the order of the records. So the leader confirms the name at its first use.
+//! **Topics.** A topic name is resolved with the leader at its first use, and refers to that topic for the rest of the
+//! stream. Retrying on a recreated topic, as a single write does, could reorder the records.
 
 use crate::call::{Call, Method};
 use crate::native::produce::produce_response;
-use crate::open::Target;
+use crate::open::TargetPartition;
 use crate::service::Service;
 use crate::write::{ProposedWrite, Write};
 use futures_util::{Stream, StreamExt as _};
@@ -32,27 +31,27 @@ use tokio::sync::mpsc::error::TrySendError;
 use tonic::Status;
 
 /// The memory of an outstanding request, without its records.
-const QUEUED_BYTES: usize = 1 << 10;
+const QUEUED_REQUEST_BYTES: usize = 1 << 10;
 
 type StreamItem = Result<ProduceResponse, Status>;
 
-/// A request whose response is due. Most are outcomes, and a box for each would cost more than the space.
+/// A response that the stream still owes its client. The large variant is the common one, so it is not boxed.
 #[allow(clippy::large_enum_variant)]
-enum Due {
-    /// Raft has the request.
-    Outcome { proposed: Proposed, topic: String, errors_in_answers: bool, call: Call },
+enum PendingResponse {
+    /// The request has been proposed, and its outcome is awaited.
+    Proposed { proposed: ProposedRequest, topic: String, errors_in_answers: bool, call: Call },
     /// The response is known already, because the request was refused.
     Refused(StreamItem),
 }
 
-struct Proposed {
+struct ProposedRequest {
     write: ProposedWrite,
-    target: Target,
+    target: TargetPartition,
 }
 
-impl Due {
+impl PendingResponse {
     fn ends_stream(&self) -> bool {
-        matches!(self, Due::Refused(Err(_)))
+        matches!(self, PendingResponse::Refused(Err(_)))
     }
 }
 
@@ -63,30 +62,31 @@ impl Due {
 /// responses must not stop the progress of its proposals, since they may hold a place in a queue that all clients
 /// share.
 ///
-/// Proposed requests make progress by themselves. So the task waits only for the first one in flight: when that one is
-/// complete, most of the later ones are complete too, and they did not wake the task.
-pub(crate) async fn pump<S>(service: Service, requests: S, responses: mpsc::Sender<StreamItem>)
+/// A request passes through four places in order: `proposing`, `queued` (proposed), `oldest` (its outcome is being
+/// awaited) and `unsent` (the response waits for the transport). Proposals make progress without being polled, so
+/// awaiting only the oldest one saves wake-ups.
+pub(crate) async fn run_produce_stream<S>(service: Service, requests: S, responses: mpsc::Sender<StreamItem>)
 where
     S: Stream<Item = Result<ProduceRequest, Status>> + Send,
 {
     let mut requests = pin!(requests);
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
-    let mut proposing = pin!(none_from(|(request, call)| service.propose(request, call)));
-    let mut first = pin!(none_from(|due| service.respond(due)));
-    let mut behind: VecDeque<Due> = VecDeque::new();
+    let mut proposing = pin!(empty_slot_for(|(request, call)| service.propose(request, call)));
+    let mut oldest = pin!(empty_slot_for(|pending| service.respond(pending)));
+    let mut queued: VecDeque<PendingResponse> = VecDeque::new();
     let mut unsent: VecDeque<StreamItem> = VecDeque::new();
     let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
     // Whether the request in `proposing` is the first one for its name.
     let mut is_new_name = false;
-    let mut taking = true;
-    let mut queues = service.caller().account.charge(0);
+    let mut is_accepting = true;
+    let mut queue_charge = service.caller().account.charge(0);
 
     loop {
-        queues.set((behind.capacity() + unsent.capacity() + topic_ids.len()) * QUEUED_BYTES);
+        queue_charge.set((queued.capacity() + unsent.capacity() + topic_ids.len()) * QUEUED_REQUEST_BYTES);
         while let Some(response) = unsent.pop_front() {
-            let last = response.is_err();
+            let ends_stream = response.is_err();
             match responses.try_send(response) {
-                Ok(()) if !last => {}
+                Ok(()) if !ends_stream => {}
                 Ok(()) | Err(TrySendError::Closed(_)) => return,
                 Err(TrySendError::Full(response)) => {
                     unsent.push_front(response);
@@ -95,33 +95,33 @@ where
             }
         }
 
-        if first.is_none()
-            && let Some(due) = behind.pop_front()
+        if oldest.is_none()
+            && let Some(pending) = queued.pop_front()
         {
-            first.set(Some(service.respond(due)));
+            oldest.set(Some(service.respond(pending)));
         }
-        if taking && proposing.is_none() && service.stopping().is_set() {
-            taking = false;
-            behind.push_back(Due::Refused(Err(ApiError::ShuttingDown.into())));
+        if is_accepting && proposing.is_none() && service.stopping().is_set() {
+            is_accepting = false;
+            queued.push_back(PendingResponse::Refused(Err(ApiError::ShuttingDown.into())));
             continue;
         }
-        if !taking && proposing.is_none() && first.is_none() && unsent.is_empty() {
+        if !is_accepting && proposing.is_none() && oldest.is_none() && unsent.is_empty() {
             return;
         }
 
-        let in_flight = behind.len() + unsent.len() + usize::from(first.is_some());
+        let in_flight = queued.len() + unsent.len() + usize::from(oldest.is_some());
         let has_capacity = in_flight < service.limits().in_flight_max;
         seedlog_runtime::select! {
-            due = in_place(&mut proposing), if proposing.is_some() => {
+            pending = poll_slot(&mut proposing), if proposing.is_some() => {
                 proposing.set(None);
                 // The refusal ends the stream: propose nothing after it.
-                taking &= !due.ends_stream();
-                if is_new_name && let Due::Outcome { proposed, topic, .. } = &due {
+                is_accepting &= !pending.ends_stream();
+                if is_new_name && let PendingResponse::Proposed { proposed, topic, .. } = &pending {
                     topic_ids.insert(topic.clone(), proposed.target.topic_id);
                 }
-                behind.push_back(due);
+                queued.push_back(pending);
             }
-            request = requests.next(), if taking && proposing.is_none() && has_capacity => match request {
+            request = requests.next(), if is_accepting && proposing.is_none() && has_capacity => match request {
                 Some(Ok(mut request)) => {
                     let header = |name| Some(if name == TRACEPARENT { &*request.traceparent } else { &request.tracestate });
                     let call = service.begin_call(Method::ProduceStream, header);
@@ -134,38 +134,38 @@ where
                     if let Some(error) = ApiError::from_status(&status) {
                         service.begin_call(Method::ProduceStream, |_| None).end(Some(&error));
                     }
-                    taking = false;
-                    behind.push_back(Due::Refused(Err(status)));
+                    is_accepting = false;
+                    queued.push_back(PendingResponse::Refused(Err(status)));
                 }
-                None => taking = false,
+                None => is_accepting = false,
             },
-            response = in_place(&mut first), if first.is_some() => {
-                first.set(None);
-                taking &= response.is_ok();
+            response = poll_slot(&mut oldest), if oldest.is_some() => {
+                oldest.set(None);
+                is_accepting &= response.is_ok();
                 unsent.push_back(response);
             }
             permit = responses.reserve(), if !unsent.is_empty() => {
                 let Ok(permit) = permit else { return };
                 let Some(response) = unsent.pop_front() else { return };
-                let last = response.is_err();
+                let ends_stream = response.is_err();
                 permit.send(response);
-                if last {
+                if ends_stream {
                     return;
                 }
             }
-            () = service.stopping().wait(), if taking && proposing.is_none() => {}
+            () = service.stopping().wait(), if is_accepting && proposing.is_none() => {}
             () = responses.closed() => return,
         }
     }
 }
 
-/// An empty slot for the future that `make` returns, whose type has no name.
-fn none_from<T, F>(_make: impl FnOnce(T) -> F) -> Option<F> {
+/// Returns `None`, typed as the future that `_make` would return. That type cannot be written down.
+fn empty_slot_for<T, F>(_make: impl FnOnce(T) -> F) -> Option<F> {
     None
 }
 
 /// Polls the future in the slot, which must not be empty, and leaves it there.
-async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
+async fn poll_slot<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
     poll_fn(|context| match slot.as_mut().as_pin_mut() {
         Some(future) => future.poll(context),
         None => Poll::Pending,
@@ -174,17 +174,17 @@ async fn in_place<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
 }
 
 impl Service {
-    /// Proposes the batch. Returns the response that is due.
-    async fn propose(&self, mut request: ProduceRequest, call: Call) -> Due {
+    /// Validates and proposes one request, without waiting for its commit.
+    async fn propose(&self, mut request: ProduceRequest, call: Call) -> PendingResponse {
         let mut topic = std::mem::take(&mut request.topic);
         let errors_in_answers = request.errors_in_answers;
-        // The name outlives the request's reservation. If the message has the field twice, the name has the capacity of
-        // the longer value.
+        // The name is kept after the request's memory reservation is released, so drop its spare capacity. That can be
+        // large if the message contained the field twice.
         topic.shrink_to_fit();
 
         match self.validate_and_propose(&topic, request, &call).await {
-            Ok(proposed) => Due::Outcome { proposed, topic, errors_in_answers, call },
-            Err(refused) => Due::Refused(failure(refused, errors_in_answers, call)),
+            Ok(proposed) => PendingResponse::Proposed { proposed, topic, errors_in_answers, call },
+            Err(refused) => PendingResponse::Refused(fail_call(refused, errors_in_answers, call)),
         }
     }
 
@@ -193,26 +193,27 @@ impl Service {
         topic: &str,
         request: ProduceRequest,
         call: &Call,
-    ) -> Result<Proposed, ApiError> {
+    ) -> Result<ProposedRequest, ApiError> {
         let opened = call.log_span().in_scope(|| self.open(Permission::WRITE, topic))?;
-        let is_certain = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
+        let is_unambiguous = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
         let request = self.validate(opened, request).await?;
-        let target = if is_certain { request.target().await? } else { Box::pin(request.confirmed_target()).await? };
+        let target =
+            if is_unambiguous { request.target().await? } else { Box::pin(request.confirmed_target()).await? };
 
         let write = Write::new(self, topic, request.append).propose(&target.partition, call.trace()).await?;
-        Ok(Proposed { write, target })
+        Ok(ProposedRequest { write, target })
     }
 
-    async fn respond(&self, due: Due) -> StreamItem {
-        match due {
-            Due::Refused(response) => response,
-            Due::Outcome { proposed, topic, errors_in_answers, call } => {
+    async fn respond(&self, pending: PendingResponse) -> StreamItem {
+        match pending {
+            PendingResponse::Refused(response) => response,
+            PendingResponse::Proposed { proposed, topic, errors_in_answers, call } => {
                 match proposed.write.outcome(self, &topic).await {
                     Ok(produced) => {
                         call.end(None::<&ApiError>);
                         Ok(produce_response(produced, &proposed.target))
                     }
-                    Err(error) => failure(error, errors_in_answers, call),
+                    Err(error) => fail_call(error, errors_in_answers, call),
                 }
             }
         }
@@ -220,7 +221,7 @@ impl Service {
 }
 
 /// Ends the call, and returns its response.
-fn failure(error: ApiError, errors_in_answers: bool, call: Call) -> StreamItem {
+fn fail_call(error: ApiError, errors_in_answers: bool, call: Call) -> StreamItem {
     call.end(Some(&error));
     if errors_in_answers {
         Ok(ProduceResponse { error: Some(error.to_stream_error()), ..ProduceResponse::default() })

@@ -6,11 +6,13 @@ use crate::service::Service;
 use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ScrubRequest, ScrubResponse};
-use seedlog_raft::Scrubbing;
-use seedlog_runtime::in_turn;
+use seedlog_raft::ScrubProgress;
+use seedlog_runtime::blocking_with_permit;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+/// Starts a scrub in a new task, and returns the stream of its progress reports.
+///
 /// The stream ends when the scrub is done, when the node stops or its disk hangs, or when the client no longer listens.
 ///
 /// # Errors
@@ -22,18 +24,18 @@ pub fn scrub(
     let node = service.open_cluster()?.clone();
     let (responses, receiver) = mpsc::channel(1);
     drop(seedlog_runtime::spawn(async move {
-        let report = |seen| {
+        let report = |progress| {
             // A client that reads slowly misses this message and gets a later one.
-            let _ = responses.try_send(Ok(shown(seen)));
+            let _ = responses.try_send(Ok(progress_response(progress)));
         };
         let done = seedlog_runtime::select! {
             () = responses.closed() => return,
             () = service.stopping().wait() => Err(ApiError::ShuttingDown),
             revoked = service.revoked() => Err(revoked),
             scrubbed = node.scrub(report) => match scrubbed {
-                Ok((seen, mut lost)) => {
+                Ok((progress, mut lost)) => {
                     lost.extend(damaged_files(&service).await);
-                    Ok(ScrubResponse { lost, done: true, ..shown(seen) })
+                    Ok(ScrubResponse { lost, done: true, ..progress_response(progress) })
                 }
                 Err(reason) => Err(error::stopped(reason)),
             },
@@ -45,13 +47,14 @@ pub fn scrub(
     Ok(ReceiverStream::new(receiver))
 }
 
+/// Describes damage to the other files that the node needs at startup.
 async fn damaged_files(service: &Service) -> Vec<String> {
     let Some(program) = service.program().cloned() else { return Vec::new() };
     let reserve_bytes = service.monitor().reserve_bytes();
-    let found = in_turn(service.diagnoses(), move || program.findings(reserve_bytes)).await;
+    let found = blocking_with_permit(service.diagnosis_lock(), move || program.findings(reserve_bytes)).await;
     found.into_iter().filter(|it| it.reason == FILE_DAMAGED).map(|it| it.what).collect()
 }
 
-fn shown(Scrubbing { bytes, damaged, repaired }: Scrubbing) -> ScrubResponse {
+fn progress_response(ScrubProgress { bytes, damaged, repaired }: ScrubProgress) -> ScrubResponse {
     ScrubResponse { bytes, damaged_segments: damaged, repaired_segments: repaired, ..ScrubResponse::default() }
 }

@@ -4,24 +4,26 @@ use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{AccessControl, GetServersResponse, Role, Server};
 use seedlog_auth::Acl;
-use seedlog_raft::{Status, SyncLatency, Unready};
+use seedlog_raft::{NotReadyReason, Status, SyncLatency};
 use seedlog_runtime::memory::Budget;
 use std::time::Duration;
 
 /// How long a call waits until this node is ready and knows the members.
-const READY_MAX: Duration = Duration::from_secs(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Service {
-    /// Waits a moment on a node that has just started, since it does not know the members yet.
+    /// Lists the nodes, with a detailed status for this one. A node that has just started waits briefly first, since it
+    /// does not know the members yet.
     ///
     /// # Errors
     /// If the caller may do nothing with any topic.
     pub async fn get_servers(&self) -> Result<GetServersResponse, ApiError> {
         self.open_status()?;
-        // The command line begins with this call, and sends its command only once.
+        // After a pause of the process, the node briefly refuses commands. Wait that out here, because the CLI makes
+        // this call first and does not retry the command that follows.
         self.monitor().recovered_from_pause().await;
         let is_lasting = self.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
-        let ready = seedlog_runtime::clock::timeout(READY_MAX, self.monitor().ready());
+        let ready = seedlog_runtime::clock::timeout(READY_TIMEOUT, self.monitor().ready());
         if is_lasting || !matches!(ready.await, Ok(Ok(()))) {
             tracing::debug!("this node is not ready, so its list of the nodes may be incomplete");
         }
@@ -32,19 +34,20 @@ impl Service {
         let mut servers = servers(&status, self.cluster_id(), self.rpc_addr());
         let SyncLatency { heartbeat, sync } = self.monitor().sync_latency();
         let disk_free_bytes = self.monitor().disk_free_bytes();
-        let least = self.monitor().sync_latency().heartbeat_least().unwrap_or_default();
+        let heartbeat_min = self.monitor().sync_latency().recommended_heartbeat().unwrap_or_default();
         for server in &mut servers {
-            if server.id == shown_id(status.node_id) {
+            if server.id == format_node_id(status.node_id) {
                 server.disk_free_bytes = disk_free_bytes;
                 server.problems = crate::diagnostics::findings::problems(self.monitor());
                 server.problems.extend(self.program().and_then(|program| program.damaged_file()));
                 let compaction =
                     crate::diagnostics::compaction::findings(&self.broker_status().compaction(), |topic| {
-                        self.may_see(topic)
+                        self.may_see_topic(topic)
                     });
                 server.problems.extend(compaction.into_iter().map(|finding| finding.what));
                 server.held_back = self.held_back();
-                server.limit_warnings = self.limit_warnings().current(self.monitor(), |user| self.may_see_user(user));
+                server.limit_warnings =
+                    self.limit_warnings().current(self.monitor(), |user| self.may_see_limit_user(user));
                 server.access_control = Some(AccessControl {
                     policy_digest: self.acl().map(Acl::digest).unwrap_or_default(),
                     accepts_passwords: self.accepts_passwords(),
@@ -52,34 +55,34 @@ impl Service {
                 server.memory_bytes = Budget::current().bytes() as u64;
                 server.heartbeat_ms = heartbeat.as_millis() as u64;
                 server.sync_us = sync.map(|sync| sync.as_micros() as u64);
-                server.heartbeat_ms_least = least.as_millis() as u64;
-                server.not_ready = why_not_ready.as_ref().map(Unready::to_string).unwrap_or_default();
+                server.heartbeat_ms_least = heartbeat_min.as_millis() as u64;
+                server.not_ready = why_not_ready.as_ref().map(NotReadyReason::to_string).unwrap_or_default();
             }
             server.gossip = gossip.iter().find(|known| known.id == server.id).and_then(|known| known.gossip.clone());
         }
 
         let is_listed = |known: &Server| servers.iter().any(|server| server.id == known.id);
         let mut non_members: Vec<Server> = gossip.into_iter().filter(|known| !is_listed(known)).collect();
-        if let Some(Unready::Removed { node_id }) = why_not_ready
-            && let Some(at) = servers.iter().position(|server| server.id == shown_id(node_id))
+        if let Some(NotReadyReason::Removed { node_id }) = why_not_ready
+            && let Some(at) = servers.iter().position(|server| server.id == format_node_id(node_id))
         {
             // The node may not have received the entry that removed it.
             non_members.insert(0, Server { role: Role::Unspecified.into(), is_leader: false, ..servers.remove(at) });
         }
 
-        if let Some(addrs) = self.addrs_outside() {
+        if let Some(addrs) = self.external_addrs() {
             for server in servers.iter_mut().chain(&mut non_members) {
-                server.rpc_addr = addrs.of(&server.name).unwrap_or_default();
+                server.rpc_addr = addrs.of_node(&server.name).unwrap_or_default();
             }
         }
         Ok(GetServersResponse { servers, non_members })
     }
 
-    /// A list that tells nothing about the cluster: it names this node's address as that of the leader.
+    /// The response for a caller without permissions. It reveals only this node's address, presented as the leader's.
     pub(crate) fn only_this_server(&self) -> GetServersResponse {
         let status = self.monitor().status();
         let own = status.members.iter().find(|member| member.node_id == status.node_id);
-        let outside = self.addrs_outside().and_then(|addrs| addrs.of(&own?.name));
+        let outside = self.external_addrs().and_then(|addrs| addrs.of_node(&own?.name));
         let rpc_addr = outside.unwrap_or_else(|| self.rpc_addr().to_owned());
         GetServersResponse {
             servers: vec![Server { rpc_addr, is_leader: true, ..Server::default() }],
@@ -89,21 +92,21 @@ impl Service {
 }
 
 /// A node's id in the API: 16 hex digits.
-pub fn shown_id(node_id: u64) -> String {
+pub fn format_node_id(node_id: u64) -> String {
     format!("{node_id:016x}")
 }
 
 /// A cluster's id in the API: 32 hex digits.
-pub fn shown_cluster_id(cluster_id: u128) -> String {
+pub fn format_cluster_id(cluster_id: u128) -> String {
     format!("{cluster_id:032x}")
 }
 
 /// # Errors
-/// If `id` does not have the form of [`shown_id`]. Capital letters are accepted.
-pub fn parse_id(id: &str) -> Result<u64, ApiError> {
+/// If `id` does not have the form of [`format_node_id`]. Capital letters are accepted.
+pub fn parse_node_id(id: &str) -> Result<u64, ApiError> {
     let digits = id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     let node_id = u64::from_str_radix(id, 16).ok().filter(|_| digits);
-    // The response does not repeat a very long text.
+    // The id is truncated because the error message quotes it.
     match node_id.ok_or_else(|| ApiError::BadServerId { id: id.chars().take(64).collect() })? {
         // No node has the id 0: between peers it means "none".
         0 => Err(ApiError::UnknownServer { id: id.to_owned() }),
@@ -111,17 +114,17 @@ pub fn parse_id(id: &str) -> Result<u64, ApiError> {
     }
 }
 
-/// The members that this node has applied, and this node itself, which has no role until it knows that it is a member.
-/// Counts and indexes are set only for this node, since it does not know those of the others.
+/// Lists the applied membership. This node is always included, without a role if it is not a member yet. Counts and
+/// indexes are set only for this node, since it does not know those of the others.
 fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
     let listed = |node_id: u64, name: &str, rpc_addr: &str, role: Role| {
         let server = Server {
-            id: shown_id(node_id),
+            id: format_node_id(node_id),
             name: name.to_owned(),
             rpc_addr: rpc_addr.to_owned(),
             is_leader: role == Role::Leader,
             role: role.into(),
-            cluster_id: shown_cluster_id(cluster_id),
+            cluster_id: format_cluster_id(cluster_id),
             cluster_feature_level: status.level.0,
             ..Server::default()
         };
@@ -188,14 +191,14 @@ mod tests {
             appended_records: 0,
             level: FeatureLevel::FIRST,
             members: members.collect(),
-            halfway_to: None,
+            joint_target_voters: None,
         };
         servers(&status, 1, "here:1")
     }
 
     fn listed(leader_id: Option<u64>, members: &[(u64, bool)]) -> Vec<(u64, Role, bool)> {
         let servers = all(leader_id, members);
-        servers.iter().map(|server| (parse_id(&server.id).unwrap(), server.role(), server.term == 7)).collect()
+        servers.iter().map(|server| (parse_node_id(&server.id).unwrap(), server.role(), server.term == 7)).collect()
     }
 
     #[test]
@@ -211,14 +214,14 @@ mod tests {
     #[test]
     fn an_id_is_sixteen_hex_digits_and_whatever_else_is_told_so() {
         for node_id in [1, 0xc0ffee, u64::MAX] {
-            assert_eq!(parse_id(&shown_id(node_id)), Ok(node_id));
+            assert_eq!(parse_node_id(&format_node_id(node_id)), Ok(node_id));
         }
-        assert_eq!(parse_id("00C0FFEE00C0FFEE"), Ok(0x00c0_ffee_00c0_ffee));
+        assert_eq!(parse_node_id("00C0FFEE00C0FFEE"), Ok(0x00c0_ffee_00c0_ffee));
         for id in ["", "1", "node-1", "+000000000000001", "000000000000000g", "00000000000000001", " 00000000000000a"] {
-            assert_eq!(parse_id(id), Err(ApiError::BadServerId { id: id.to_owned() }));
+            assert_eq!(parse_node_id(id), Err(ApiError::BadServerId { id: id.to_owned() }));
         }
         let unknown_id = "0".repeat(16);
-        assert_eq!(parse_id(&unknown_id), Err(ApiError::UnknownServer { id: unknown_id }));
+        assert_eq!(parse_node_id(&unknown_id), Err(ApiError::UnknownServer { id: unknown_id }));
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! The calls of `log.v1.AdminService` that list, describe and change topics.
 
 use crate::batches::by_time::timestamp_ms_max;
-use crate::limits::LIST_BYTES;
-use crate::open::{Opened, Target};
+use crate::limits::LIST_PAGE_BYTES;
+use crate::open::{AuthorizedTopic, TargetPartition};
 use crate::service::Service;
 use crate::topics::configs::key_named;
 use prost::Message as _;
@@ -21,28 +21,32 @@ use seedlog_state::topics::TopicInfo;
 const NO_CLEANUP: &str = "none";
 
 impl Service {
+    /// Creates a topic with the given settings.
+    ///
     /// # Errors
     /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be
     /// made.
     pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
         let opened = self.open(Permission::CREATE, &request.topic)?;
-        let settings = change(self, request.settings)?;
+        let settings = parse_change(self, request.settings)?;
         let created = opened.create(settings).await?;
-        Ok(CreateTopicResponse { topic: Some(shown(created)) })
+        Ok(CreateTopicResponse { topic: Some(topic_message(created)) })
     }
 
+    /// Returns one page of the topics that the caller may see, and the disk usage of the log.
+    ///
     /// # Errors
     /// If the caller may use no topic, or if there is no leader.
     pub async fn list_topics(&self, request: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
         let disk = self.open_status()?.disk_use().await.map_err(|error| self.read_error(error, ""))?;
-        // The list can be large, so no call holds it while waiting for the disk.
+        // The list can be large, so it is built only after all waiting is done.
         self.confirm().await?;
         let all = self.monitor().state().topics;
-        let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && self.may_see(&topic.name));
+        let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && self.may_see_topic(&topic.name));
         let mut topics = Vec::new();
         let mut list_bytes = 0;
-        while list_bytes <= LIST_BYTES
-            && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(shown)
+        while list_bytes <= LIST_PAGE_BYTES
+            && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(topic_message)
         {
             list_bytes += topic.encoded_len();
             topics.push(topic);
@@ -60,6 +64,9 @@ impl Service {
         })
     }
 
+    /// Returns a topic's partitions, settings and limits, and optionally the position of a producer. With
+    /// `for_produce`, a missing topic may be created. With `local`, the node answers from its own state.
+    ///
     /// # Errors
     /// Any [`ApiError`].
     pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
@@ -93,7 +100,7 @@ impl Service {
         Ok(DescribeTopicResponse {
             configs: self.describe_configs(&info.settings),
             blocking_transactions: self.blocking_transactions(info.id),
-            topic: Some(shown(info)),
+            topic: Some(topic_message(info)),
             producer: positions.collect(),
             record_bytes_max: limits.record_bytes_max as u64,
             batch_bytes_max: limits.batch_bytes_max as u64,
@@ -102,17 +109,19 @@ impl Service {
         })
     }
 
+    /// Changes a topic's settings or adds partitions.
+    ///
     /// # Errors
     /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
     pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
         let topic = self.open_to_change(&request)?.topic(request.topic_id).await?;
-        let change = change(self, request.change)?;
-        let set = topic.set(change).await.map_err(|error| self.produce_error(error, &request.topic))?;
-        Ok(SetTopicResponse { topic: Some(shown(set)) })
+        let change = parse_change(self, request.change)?;
+        let set = topic.set(change).await.map_err(|error| self.propose_error(error, &request.topic))?;
+        Ok(SetTopicResponse { topic: Some(topic_message(set)) })
     }
 
-    /// As in Kafka, more partitions and other settings need different permissions.
-    fn open_to_change<'a>(&'a self, request: &'a SetTopicRequest) -> Result<Opened<'a>, ApiError> {
+    /// Checks the permissions for a change. As in Kafka, adding partitions needs `ALTER`, and the rest `ALTER_CONFIGS`.
+    fn open_to_change<'a>(&'a self, request: &'a SetTopicRequest) -> Result<AuthorizedTopic<'a>, ApiError> {
         let mut change = request.change.clone().unwrap_or_default();
         if change.partitions.take().is_some() {
             let opened = self.open(Permission::ALTER, &request.topic)?;
@@ -123,21 +132,25 @@ impl Service {
         self.open(Permission::ALTER_CONFIGS, &request.topic)
     }
 
+    /// Deletes a topic with all its records.
+    ///
     /// # Errors
     /// As [`Service::create_topic`].
     pub async fn delete_topic(&self, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
         let topic = self.open(Permission::DELETE, &request.topic)?.topic(request.topic_id).await?;
-        let deleted = topic.delete().await.map_err(|error| self.produce_error(error, &request.topic))?;
+        let deleted = topic.delete().await.map_err(|error| self.propose_error(error, &request.topic))?;
         tracing::info!(topic = request.topic, "a client has deleted a topic");
-        Ok(DeleteTopicResponse { topic: Some(shown(deleted)) })
+        Ok(DeleteTopicResponse { topic: Some(topic_message(deleted)) })
     }
 
+    /// Deletes the records of a partition before `first_offset`.
+    ///
     /// # Errors
     /// As [`Service::create_topic`]; [`ApiError::OffsetOutOfRange`] if the offset is past the end of the partition.
     pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
         let opened = self.open(Permission::DELETE, &request.topic)?;
         let target = opened.partition(request.topic_id, request.partition).await?;
-        // Such an offset is a mistake, for example that of another partition. It must not delete all records.
+        // An offset past the end is probably meant for another partition. Refuse it instead of deleting all records.
         let asked = request.first_offset;
         if asked > target.partition.range().1 {
             opened.confirmed(Some(target.topic_id)).await?;
@@ -149,8 +162,13 @@ impl Service {
         Ok(TrimResponse { first_offset: self.trim_partition(opened.name(), &target, asked).await? })
     }
 
-    /// Returns the new first offset. The line in the node's log has what an operator needs to restore the records.
-    pub(crate) async fn trim_partition(&self, topic: &str, target: &Target, offset: u64) -> Result<u64, ApiError> {
+    /// Trims a partition and returns its new first offset. Logs the offsets that an operator needs for a restore.
+    pub(crate) async fn trim_partition(
+        &self,
+        topic: &str,
+        target: &TargetPartition,
+        offset: u64,
+    ) -> Result<u64, ApiError> {
         // The stable end only grows, so the trim cannot stop early after this check.
         let blocked_at = || target.partition.state().ok()?.first_open_offset.filter(|open| *open < offset);
         if blocked_at().is_some() {
@@ -170,6 +188,8 @@ impl Service {
         Ok(first_offset)
     }
 
+    /// For mirrors: moves the end of a partition forward, and deletes all its records.
+    ///
     /// # Errors
     /// As [`Service::create_topic`]; [`ApiError::ExpectedOffset`] if the partition ends after the offset.
     pub async fn continue_at(&self, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
@@ -185,12 +205,17 @@ impl Service {
                 request.source_clean_end,
             )
             .await
-            .map_err(|error| self.produce_error(error, &request.topic))?;
+            .map_err(|error| self.propose_error(error, &request.topic))?;
         Ok(ContinueAtResponse {})
     }
 }
 
-fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_state::settings::TopicChange, ApiError> {
+/// Validates a topic change from the API and converts it to the state machine's form, in which retention and the
+/// cleanup policy are Kafka topic settings.
+fn parse_change(
+    service: &Service,
+    given: Option<TopicChange>,
+) -> Result<seedlog_state::settings::TopicChange, ApiError> {
     let TopicChange {
         partitions,
         bytes_max,
@@ -245,7 +270,7 @@ fn change(service: &Service, given: Option<TopicChange>) -> Result<seedlog_state
     Ok(change)
 }
 
-fn shown(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
+fn topic_message(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Topic {
     let retention = settings.retention();
     let cleanup_policy = match settings.cleanup() {
         CleanupPolicy { compacts: false, deletes: true } => "delete",

@@ -1,6 +1,6 @@
-//! Shows operators the open transactions, and aborts one for them. Only Kafka clients write transactions.
+//! The calls with which operators list open transactions and abort one. Only Kafka clients can start transactions.
 
-use crate::limits::LIST_BYTES;
+use crate::limits::LIST_PAGE_BYTES;
 use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;
@@ -9,7 +9,7 @@ use seedlog_api::v1::{
     ListTransactionsResponse, Transaction, TransactionTopic,
 };
 use seedlog_auth::Permission;
-use seedlog_raft::ProduceError;
+use seedlog_raft::ProposeError;
 use seedlog_runtime::clock;
 use seedlog_state::State;
 use seedlog_state::refusal::{BadTransaction, Refusal};
@@ -35,7 +35,7 @@ impl Service {
 
         let mut transactions = Vec::new();
         let mut list_bytes = 0;
-        while list_bytes <= LIST_BYTES
+        while list_bytes <= LIST_PAGE_BYTES
             && let Some((name, transactional, open)) = wanted.next()
         {
             let transaction = Transaction {
@@ -68,11 +68,11 @@ impl Service {
                 tracing::info!(transactional_id, "a client has aborted a transaction");
                 Ok(AbortTransactionResponse {})
             }
-            Err(ProduceError::Refused(Refusal::Transaction(BadTransaction::NotOpen))) => {
+            Err(ProposeError::Refused(Refusal::Transaction(BadTransaction::NotOpen))) => {
                 let what = format!("this transaction of {transactional_id:?} is not open; it may have committed");
                 Err(ApiError::UnknownTransaction { what })
             }
-            Err(error) => Err(self.produce_error(error, "")),
+            Err(error) => Err(self.propose_error(error, "")),
         }
     }
 
@@ -101,15 +101,15 @@ impl Service {
 
         let mut oldest: Vec<BlockingTransaction> = by_name.into_values().collect();
         oldest.sort_by_key(|blocking| std::cmp::Reverse(blocking.age_ms));
-        oldest.truncate(BLOCKING_MAX);
+        oldest.truncate(BLOCKING_TRANSACTIONS_MAX);
         oldest
     }
 }
 
 /// The most transactions in the description of a topic.
-const BLOCKING_MAX: usize = 1000;
+const BLOCKING_TRANSACTIONS_MAX: usize = 1000;
 
-/// For how long the transaction has been open, by the clocks of the leader and of this node.
+/// How long the transaction has been open. Its start comes from the leader's clock, so clock skew affects the result.
 pub(crate) fn age_ms(open: &OpenTransaction) -> u64 {
     clock::wall_ms().saturating_sub(open.began_ms)
 }
@@ -126,6 +126,6 @@ pub(crate) fn topics_of(service: &Service, state: &State, open: &OpenTransaction
         }
     }
 
-    let visible = by_name.into_iter().filter(|(name, _)| service.may_see(name));
+    let visible = by_name.into_iter().filter(|(name, _)| service.may_see_topic(name));
     visible.map(|(name, partitions)| TransactionTopic { name: name.to_owned(), partitions }).collect()
 }

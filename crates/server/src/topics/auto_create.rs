@@ -2,7 +2,7 @@
 
 use seedlog_state::settings::{ConfigChange, ConfigKey, TopicChange};
 
-/// Applies to the clients of all protocols. A topic that a client creates explicitly gets none of these limits.
+/// The settings for automatic topic creation, in all protocols. They do not affect explicitly created topics.
 #[derive(Debug, Clone, Copy)]
 pub struct AutoCreate {
     /// Whether a first write creates its topic.

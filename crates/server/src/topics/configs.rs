@@ -1,32 +1,33 @@
 //! Checks and describes Kafka's topic settings for all APIs. [`ConfigKey`] has the table of them.
 
 use crate::service::Service;
-use crate::topics::similar_names::similar;
+use crate::topics::similar_names::similar_names;
 use seedlog_api::ApiError;
 use seedlog_api::v1::TopicConfig;
 use seedlog_records::HEADER_BYTES;
-use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigChange, ConfigKey, Settings, Support};
+use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigChange, ConfigKey, ConfigSupport, Settings};
 
 fn invalid(what: String) -> ApiError {
     ApiError::InvalidConfig { what }
 }
 
+/// Looks up a topic setting by name. The error suggests a similar name if there is one.
 pub(crate) fn key_named(name: &str) -> Result<ConfigKey, ApiError> {
     ConfigKey::named(name).ok_or_else(|| {
         let name = format!("{name:.64}");
         let names: Vec<&str> = ConfigKey::ALL.iter().map(|key| key.definition().name).collect();
-        let hint = similar(&name, &names).next().map(|known| format!("; did you mean {known}?"));
+        let hint = similar_names(&name, &names).next().map(|known| format!("; did you mean {known}?"));
         invalid(format!("there is no topic setting {name:?}{}", hint.unwrap_or_default()))
     })
 }
 
 impl Service {
-    pub(crate) fn voters(&self) -> usize {
+    pub(crate) fn voter_count(&self) -> usize {
         self.monitor().status().members.iter().filter(|member| member.voter).count()
     }
 
     fn majority(&self) -> usize {
-        self.voters() / 2 + 1
+        self.voter_count() / 2 + 1
     }
 
     /// The value for a topic that has not set its own.
@@ -63,13 +64,13 @@ impl Service {
         };
 
         // As in Kafka, a number above the replication factor means all replicas.
-        let is_above_majority = |replicas: usize| replicas.min(self.voters()) > self.majority();
+        let is_above_majority = |replicas: usize| replicas.min(self.voter_count()) > self.majority();
         let reason = definition.support.reason().unwrap_or_default();
         match definition.support {
-            Support::Refused(_) if value != definition.default => {
+            ConfigSupport::Refused(_) if value != definition.default => {
                 refuse(format!("expected {}, because {reason}", definition.default))
             }
-            Support::RefusedAboveMajority if value.parse().is_ok_and(is_above_majority) => {
+            ConfigSupport::RefusedAboveMajority if value.parse().is_ok_and(is_above_majority) => {
                 refuse(format!("expected at most {}, because {reason}", self.majority()))
             }
             _ => Ok(value),
@@ -88,7 +89,7 @@ impl Service {
                 }
                 _ => definition.support.reason().unwrap_or_default().to_owned(),
             };
-            let has_effect = definition.support == Support::Enforced;
+            let has_effect = definition.support == ConfigSupport::Enforced;
             TopicConfig { name: definition.name.to_owned(), value: value.clone(), has_effect, note }
         };
         let mut configs: Vec<TopicConfig> = settings.configs.iter().map(describe).collect();

@@ -1,4 +1,4 @@
-//! What the topic requests of all protocols share. The handlers are `native/topics.rs` and `kafka/topics.rs`.
+//! Topic logic that the handlers in `native/` and `kafka/` share: automatic creation, settings and name suggestions.
 
 pub(crate) mod auto_create;
 pub(crate) mod configs;

@@ -1,4 +1,5 @@
-//! An ACL binding, as Kafka defines it (KIP-11, KIP-290). Here every binding allows, and applies to all hosts.
+//! An ACL binding, as Kafka defines it (KIP-11, KIP-290). Unlike Kafka, seedlog has neither deny rules nor host
+//! filters.
 
 use super::names::{check_name, check_user_name};
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,9 @@ use std::str::FromStr;
 /// The name of the only resource of the type [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// Allows a principal one operation on some resources. Lookups rely on the order of the fields.
+/// Allows a principal to perform one operation on the matching resources.
+///
+/// Do not reorder the fields: range lookups rely on the derived sort order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Binding {
     pub principal: Principal,
@@ -30,7 +33,7 @@ pub enum Principal {
     Certificate(String),
 }
 
-/// The number of a variant is that of Kafka's protocol.
+/// The discriminants are the codes in Kafka's protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ResourceType {
     Topic = 2,
@@ -39,7 +42,7 @@ pub enum ResourceType {
     TransactionalId = 5,
 }
 
-/// The number of a variant is that of Kafka's protocol.
+/// The discriminants are the codes in Kafka's protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Operation {
     All = 2,
@@ -56,7 +59,7 @@ pub enum Operation {
 }
 
 impl Binding {
-    /// The literal binding that is sorted before all others with these fields.
+    /// Returns the smallest literal binding with these fields, for use as the lower bound of a range lookup.
     pub(super) fn first_for(principal: &Principal, resource_type: ResourceType, name: &str) -> Binding {
         let principal = principal.clone();
         Binding { principal, resource_type, is_prefix: false, name: name.to_owned(), operation: Operation::ALL[0] }

@@ -19,7 +19,7 @@ pub const BINDINGS_MAX: usize = 10_000;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Access {
     revision: u64,
-    /// How many credentials were ever stored.
+    /// The serial number of the most recently stored credential.
     serial: u64,
     decoy_key: Secret,
     #[serde(with = "codec::map")]
@@ -31,7 +31,8 @@ pub struct Access {
 /// Changes that apply together or not at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessUpdate {
-    /// The [`Access::revision`] for which the changes were planned. So a delayed update cannot undo a later one.
+    /// The [`Access::revision`] on which the changes are based. The update is refused at any other revision, so a
+    /// delayed update cannot undo a later one.
     pub revision: u64,
     /// Random bytes. Those of the first update become the [`Access::decoy_key`].
     pub random: Secret,
@@ -45,7 +46,7 @@ pub enum AccessChange {
         user: String,
         credential: Credential,
     },
-    /// A user ends with its last credential.
+    /// Deleting a user's last credential deletes the user.
     DeleteCredential {
         user: String,
         mechanism: Mechanism,
@@ -60,7 +61,8 @@ impl Access {
         self.revision
     }
 
-    /// From this key, all nodes compute the same salt for a user that does not exist.
+    /// The key from which all nodes derive the same fake salt for an unknown user, so that a login attempt does not
+    /// reveal whether the user exists.
     pub fn decoy_key(&self) -> &Secret {
         &self.decoy_key
     }
@@ -69,12 +71,12 @@ impl Access {
         self.users.get(name)
     }
 
-    /// By name.
+    /// Returns all users, sorted by name.
     pub fn users(&self) -> impl ExactSizeIterator<Item = (&String, &Credentials)> {
         self.users.iter()
     }
 
-    /// By principal and resource.
+    /// Returns all bindings, sorted by principal and resource.
     pub fn bindings(&self) -> impl ExactSizeIterator<Item = &Binding> {
         self.bindings.keys()
     }
@@ -89,7 +91,8 @@ impl Access {
         self.bindings.range(first..).map(|(binding, ())| binding).take_while(move |it| it.principal == *principal)
     }
 
-    /// The bindings of exactly this principal that apply to a resource. Visits few others, however many there are.
+    /// Returns the wildcard, literal and prefix bindings of exactly this principal that apply to a resource. Uses range
+    /// lookups instead of scanning all bindings.
     pub fn bindings_for(&self, principal: &Principal, resource_type: ResourceType, name: &str) -> Vec<&Binding> {
         let mut found = Vec::new();
         let mut key = Binding::first_for(principal, resource_type, "*");
@@ -99,7 +102,8 @@ impl Access {
             found.extend(self.with_pattern_of(&key));
         }
 
-        // Each shorter prefix of the name is also a prefix of the binding that is sorted just before the name.
+        // Find the prefix bindings from longest to shortest. Any shorter match must also be a prefix of the binding
+        // that sorts just before `key`, so `key` can be cut to the part that the two have in common.
         key.is_prefix = true;
         loop {
             found.extend(self.with_pattern_of(&key));

@@ -1,9 +1,9 @@
 //! The rules for the names in users and bindings.
 
-/// For the name of a user, of a certificate in a principal, and of a resource.
+/// The maximum length of a user name, a certificate name or a resource name.
 const NAME_BYTES_MAX: usize = 255;
 
-/// `what` names the kind of name in the error.
+/// Checks the length and characters of a name. `what` describes the name in the error message.
 pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
         return Err(format!("the {what} has {} bytes, expected 1 to {NAME_BYTES_MAX}", name.len()));

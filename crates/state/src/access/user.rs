@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The number of a variant is that of Kafka's protocol.
+/// A SCRAM mechanism. The discriminants are the codes in Kafka's protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Mechanism {
     Sha256 = 1,
@@ -40,7 +40,8 @@ pub struct Credential {
     pub salt: Vec<u8>,
     pub stored_key: Secret,
     pub server_key: Secret,
-    /// The node has derived this credential and that of the other mechanism from one password. They end together.
+    /// Whether this credential and the one for the other mechanism were derived from the same password. Such
+    /// credentials are revoked together.
     pub is_paired: bool,
 }
 
@@ -60,12 +61,13 @@ impl Credentials {
         self.0.iter().find(|stored| stored.credential.mechanism == mechanism)
     }
 
-    /// By mechanism.
+    /// Returns the credentials, sorted by mechanism.
     pub fn iter(&self) -> impl Iterator<Item = &Credential> {
         Mechanism::ALL.into_iter().filter_map(|mechanism| self.get(mechanism)).map(|stored| &stored.credential)
     }
 
-    /// The one that was set last. Kafka's tools can give each mechanism another password.
+    /// Returns the most recently set credential. The order matters because Kafka's tools can set a different password
+    /// for each mechanism.
     pub fn newest(&self) -> Option<&StoredCredential> {
         self.0.last()
     }

@@ -3,24 +3,24 @@
 pub(crate) mod pieces;
 pub(crate) mod sections;
 
-pub use pieces::{BadPiece, Pieces, ReceivedPieces};
+pub use pieces::{BadPiece, CheckpointPieces, ReceivedPieces};
 
 use crate::cleaner::extents::Extents;
-use crate::entry::{BadPayload, Entry, EntryId, Kind};
+use crate::entry::{BadPayload, Entry, EntryId, EntryKind};
 use crate::groups::Groups;
 use crate::producers::Producers;
 use crate::topics::{NUMBER_MAX, PartitionId, Topics};
 use crate::transactions::Transactions;
-use crate::{Command, FeatureLevel, Outcome, State, Step};
+use crate::{Command, EntryDecision, FeatureLevel, Outcome, State};
 use bytes::Bytes;
-use sections::Tag;
+use sections::SectionTag;
 use serde::{Deserialize, Serialize};
 
 /// The state, and the membership, after the entry `last`. `last` is `None` before the first entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Checkpoint {
     pub last: Option<EntryId>,
-    /// Payload of the last [`Kind::Membership`] entry; empty if there was none. This crate does not interpret it.
+    /// Payload of the last [`EntryKind::Membership`] entry; empty if there was none. This crate does not interpret it.
     pub membership: Bytes,
     pub membership_id: Option<EntryId>,
     pub state: State,
@@ -32,29 +32,32 @@ impl Checkpoint {
     /// # Errors
     /// As [`State::apply`]. The checkpoint is unchanged then.
     pub fn apply(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
-        let step = self.state.decide(entry)?;
-        Ok(self.apply_step(entry, step))
+        let decision = self.state.decide(entry)?;
+        Ok(self.apply_decision(entry, decision))
     }
 
-    /// Applies a step that [`State::decide`] computed from this state and `entry`.
-    pub fn apply_step(&mut self, entry: &Entry, step: Step) -> Outcome {
+    /// Applies the decision that [`State::decide`] computed from this state and `entry`.
+    pub fn apply_decision(&mut self, entry: &Entry, decision: EntryDecision) -> Outcome {
         self.last = Some(entry.id);
-        if entry.kind == Kind::Membership {
-            // The payload may be a part of a whole store in memory.
+        if entry.kind == EntryKind::Membership {
+            // Copy the payload, because it may be a slice that keeps a whole store file in memory.
             self.membership = Bytes::copy_from_slice(&entry.payload);
             self.membership_id = Some(entry.id);
         }
-        self.state.apply_step(entry, step)
+        self.state.apply_decision(entry, decision)
     }
 
-    /// The partitions that lack records if the log begins after `start`, each with the offset from which it has all.
-    /// The purge that made `start` the beginning relied on later entries, so a log that lost these lacks records.
-    pub fn lacking(&self, start: &Checkpoint) -> Vec<(PartitionId, u64)> {
+    /// Finds the partitions whose records are not all present in a log that begins after `start`. Returns each with the
+    /// offset from which it is complete.
+    ///
+    /// This happens when the end of a log is cut off: the purge up to `start` relied on trims and relocations that may
+    /// have been in the lost part.
+    pub fn missing_records(&self, start: &Checkpoint) -> Vec<(PartitionId, u64)> {
         let topics = &self.state.topics;
         let mut lacking = Vec::new();
         for partition in topics.partitions() {
             let purged_end = start.state.topics.partition(partition.id).map(|before| before.next_offset);
-            let in_place_end = purged_end.filter(|end| *end > topics.first_in_place(partition));
+            let in_place_end = purged_end.filter(|end| *end > topics.first_unrelocated_offset(partition));
 
             let spans = topics.extents_of(partition.id).into_iter().flat_map(Extents::spans);
             let purged_spans = spans.filter(|span| span.extent.index() < start.next_index());
@@ -67,20 +70,22 @@ impl Checkpoint {
         lacking
     }
 
-    /// The next entry, which trims the [`Checkpoint::lacking`] records. A new cluster begins with it, so that it offers
-    /// no record that is in none of its files.
-    pub fn trim_of_lacking(&self, start: &Checkpoint) -> Option<Entry> {
-        let trims = self.lacking(start);
+    /// Builds the entry that trims the [`Checkpoint::missing_records`], if there are any. A restored or recovered
+    /// cluster appends it at the start, so that it does not advertise records that it cannot read.
+    pub fn trim_missing_records_entry(&self, start: &Checkpoint) -> Option<Entry> {
+        let trims = self.missing_records(start);
         if trims.is_empty() {
             return None;
         }
         self.next_entry(&Command::Trim(trims))
     }
 
-    /// The next entry, which aborts all transactions and forgets all transactional ids. A new cluster begins with it:
-    /// its log may end inside a transaction, and a surviving client could commit that half. The entry must precede
-    /// [`Checkpoint::trim_of_lacking`], because a trim stops at an open transaction.
-    pub fn reset_of_transactions(&self) -> Option<Entry> {
+    /// Builds the entry that aborts all transactions and forgets all transactional ids, if there are any.
+    ///
+    /// A restored or recovered cluster appends it first, because its log may end in the middle of a transaction, and a
+    /// surviving client could commit the incomplete part. It must precede [`Checkpoint::trim_missing_records_entry`],
+    /// because a trim stops at an open transaction.
+    pub fn reset_transactions_entry(&self) -> Option<Entry> {
         if self.state.transactions.is_empty() {
             return None;
         }
@@ -90,7 +95,7 @@ impl Checkpoint {
     fn next_entry(&self, command: &Command) -> Option<Entry> {
         let last = self.last?;
         let id = EntryId { index: last.index + 1, ..last };
-        Some(Entry { id, kind: Kind::Command, time_ms: self.state.time_ms, payload: command.encode().into() })
+        Some(Entry { id, kind: EntryKind::Command, time_ms: self.state.time_ms, payload: command.encode().into() })
     }
 
     /// Index of the next entry to apply.
@@ -102,10 +107,11 @@ impl Checkpoint {
     /// | version u8 | feature level u32, little endian |
     /// | sections: head, ages, topics, producers, groups, history, transactions, access |
     /// ```
-    /// `sections.rs` has the format of a section. Any version can read the level, to say that it is too old.
+    /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
+    /// read it and report that it needs an upgrade.
     pub fn encode(&self) -> Bytes {
         let state = &self.state;
-        let head = Head {
+        let head = HeadSection {
             last: self.last,
             membership_id: self.membership_id,
             membership: self.membership.to_vec(),
@@ -118,18 +124,18 @@ impl Checkpoint {
         };
 
         let mut out = [&[VERSION][..], &state.level.0.to_le_bytes()].concat();
-        sections::put(&mut out, Tag::Head, &head);
-        sections::put(&mut out, Tag::Ages, &state.ages);
-        sections::put(&mut out, Tag::Topics, &state.topics);
-        sections::put(&mut out, Tag::Producers, &state.producers);
-        sections::put(&mut out, Tag::Groups, &state.groups);
-        sections::put(&mut out, Tag::History, &state.history);
-        sections::put(&mut out, Tag::Transactions, &state.transactions);
-        sections::put(&mut out, Tag::Access, &state.access);
+        sections::put(&mut out, SectionTag::Head, &head);
+        sections::put(&mut out, SectionTag::Ages, &state.ages);
+        sections::put(&mut out, SectionTag::Topics, &state.topics);
+        sections::put(&mut out, SectionTag::Producers, &state.producers);
+        sections::put(&mut out, SectionTag::Groups, &state.groups);
+        sections::put(&mut out, SectionTag::History, &state.history);
+        sections::put(&mut out, SectionTag::Transactions, &state.transactions);
+        sections::put(&mut out, SectionTag::Access, &state.access);
         out.into()
     }
 
-    /// The feature level of an encoded checkpoint. This version may be too old for the other fields.
+    /// Reads the feature level of an encoded checkpoint, even if this version cannot decode the rest.
     pub fn level(bytes: &[u8]) -> Option<FeatureLevel> {
         Some(FeatureLevel(u32::from_le_bytes(*bytes.strip_prefix(&[VERSION])?.first_chunk()?)))
     }
@@ -139,11 +145,11 @@ impl Checkpoint {
     pub fn decode(bytes: &[u8]) -> Result<Checkpoint, BadPayload> {
         let bad = || BadPayload { what: "checkpoint", length: bytes.len() };
         let level = Checkpoint::level(bytes).filter(|level| *level <= FeatureLevel::SUPPORTED).ok_or_else(bad)?;
-        Checkpoint::of_sections(level, &bytes[PREFIX_BYTES..]).filter(Checkpoint::is_consistent).ok_or_else(bad)
+        Checkpoint::from_sections(level, &bytes[PREFIX_BYTES..]).filter(Checkpoint::is_consistent).ok_or_else(bad)
     }
 
-    fn of_sections(level: FeatureLevel, mut rest: &[u8]) -> Option<Checkpoint> {
-        let head: Head = sections::take(&mut rest, Tag::Head)?;
+    fn from_sections(level: FeatureLevel, mut rest: &[u8]) -> Option<Checkpoint> {
+        let head: HeadSection = sections::take(&mut rest, SectionTag::Head)?;
         let state = State {
             level,
             time_ms: head.time_ms,
@@ -152,19 +158,19 @@ impl Checkpoint {
             deleted_end: head.deleted_end,
             relocated_end: head.relocated_end,
             relocated_bytes: head.relocated_bytes,
-            ages: sections::take(&mut rest, Tag::Ages)?,
-            topics: sections::take::<Topics>(&mut rest, Tag::Topics)?.with_derived().into(),
-            producers: sections::take::<Producers>(&mut rest, Tag::Producers)?.with_derived().into(),
-            groups: sections::take::<Groups>(&mut rest, Tag::Groups)?.with_derived()?.into(),
-            history: sections::take(&mut rest, Tag::History)?,
-            transactions: sections::take::<Transactions>(&mut rest, Tag::Transactions)?.with_derived()?.into(),
-            access: sections::take(&mut rest, Tag::Access)?,
+            ages: sections::take(&mut rest, SectionTag::Ages)?,
+            topics: sections::take::<Topics>(&mut rest, SectionTag::Topics)?.with_derived().into(),
+            producers: sections::take::<Producers>(&mut rest, SectionTag::Producers)?.with_derived().into(),
+            groups: sections::take::<Groups>(&mut rest, SectionTag::Groups)?.with_derived()?.into(),
+            history: sections::take(&mut rest, SectionTag::History)?,
+            transactions: sections::take::<Transactions>(&mut rest, SectionTag::Transactions)?.with_derived()?.into(),
+            access: sections::take(&mut rest, SectionTag::Access)?,
         };
-        let Head { last, membership, membership_id, .. } = head;
+        let HeadSection { last, membership, membership_id, .. } = head;
         rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
     }
 
-    /// As [`Checkpoint::decode`], whatever the checksums of the sections are. Only for fuzzing.
+    /// Like [`Checkpoint::decode`], but ignores the section checksums. Only for fuzzing.
     #[doc(hidden)]
     pub fn decode_unchecked(bytes: &[u8]) -> Result<Checkpoint, BadPayload> {
         let mut bytes = bytes.to_vec();
@@ -172,7 +178,8 @@ impl Checkpoint {
         Checkpoint::decode(&bytes)
     }
 
-    /// After any other checkpoint, an entry could overflow a number or miss its partition.
+    /// Validates a decoded checkpoint. Applying entries to an inconsistent one could overflow a number or look up a
+    /// partition that does not exist.
     fn is_consistent(&self) -> bool {
         let State { topics, ages, appended_records, .. } = &self.state;
         let numbers = [self.last.map_or(0, |last| last.index), *appended_records, topics.kept_records()];
@@ -186,7 +193,8 @@ const PREFIX_BYTES: usize = 5;
 
 /// The section with the small fields of [`Checkpoint`] and [`State`].
 #[derive(Serialize, Deserialize)]
-pub(super) struct Head {
+#[serde(rename = "Head")]
+pub(super) struct HeadSection {
     last: Option<EntryId>,
     membership_id: Option<EntryId>,
     membership: Vec<u8>,
@@ -210,16 +218,16 @@ mod tests {
         let settings = TopicChange { partitions: Some(2), ..TopicChange::default() }.with(ConfigKey::RetentionBytes, 7);
         let batch = Batch::from_iter(["a", "b"]).with_producer(Some(ProducerSequence { id: 9, epoch: 1, sequence: 0 }));
         let payloads = [
-            (Kind::Membership, Bytes::from("abc")),
-            (Kind::Command, Command::DeleteTopic { topic: 1 }.encode()),
-            (Kind::Command, Command::CreateTopic { name: "t".into(), settings }.encode()),
-            (Kind::Command, Command::RegisterProducer { id: 9 }.encode()),
-            (Kind::Records, Append { partition: 2, conditions: Default::default(), gap: 0, batch }.encode()),
-            (Kind::Command, Relocation { partition: 2, to: 2, ..Relocation::default() }.payload(&[])),
-            (Kind::Command, Command::Trim(vec![(0, 1), (2, 1)]).encode()),
-            (Kind::Command, Command::CountTime { term: 1, ms: 8 }.encode()),
+            (EntryKind::Membership, Bytes::from("abc")),
+            (EntryKind::Command, Command::DeleteTopic { topic: 1 }.encode()),
+            (EntryKind::Command, Command::CreateTopic { name: "t".into(), settings }.encode()),
+            (EntryKind::Command, Command::RegisterProducer { id: 9 }.encode()),
+            (EntryKind::Records, Append { partition: 2, conditions: Default::default(), gap: 0, batch }.encode()),
+            (EntryKind::Command, Relocation { partition: 2, to: 2, ..Relocation::default() }.payload(&[])),
+            (EntryKind::Command, Command::Trim(vec![(0, 1), (2, 1)]).encode()),
+            (EntryKind::Command, Command::CountTime { term: 1, ms: 8 }.encode()),
         ];
-        let entry = |(index, (kind, payload)): (u64, (Kind, Bytes))| Entry {
+        let entry = |(index, (kind, payload)): (u64, (EntryKind, Bytes))| Entry {
             id: EntryId { term: 1, index },
             kind,
             time_ms: 5,

@@ -14,15 +14,15 @@ const HEADER_BYTES: usize = 20;
 
 /// An encoded checkpoint on the sending side. Cheap to clone.
 #[derive(Clone)]
-pub struct Pieces {
+pub struct CheckpointPieces {
     whole: CheckedBytes,
     piece_bytes: usize,
 }
 
-impl Pieces {
-    /// Each piece but the last has `piece_bytes` bytes of the checkpoint, at least 1.
-    pub fn of(checkpoint: &Checkpoint, piece_bytes: usize) -> Pieces {
-        Pieces { whole: checkpoint.encode().into(), piece_bytes }
+impl CheckpointPieces {
+    /// Encodes the checkpoint for sending in pieces of `piece_bytes`, which must be at least 1.
+    pub fn of(checkpoint: &Checkpoint, piece_bytes: usize) -> CheckpointPieces {
+        CheckpointPieces { whole: checkpoint.encode().into(), piece_bytes }
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = CheckedBytes> {
@@ -65,7 +65,7 @@ pub enum BadPiece {
 #[derive(Default)]
 pub struct ReceivedPieces {
     bytes: Vec<u8>,
-    /// That of the whole checkpoint.
+    /// The checksum of the whole checkpoint, which also tells the pieces of different checkpoints apart.
     crc: u32,
 }
 
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn only_all_pieces_of_one_checkpoint_in_their_order_give_a_checkpoint() {
-        let [own, other] = [1, 2].map(|byte| Pieces::of(&checkpoint(byte), 50).iter().collect::<Vec<_>>());
+        let [own, other] = [1, 2].map(|byte| CheckpointPieces::of(&checkpoint(byte), 50).iter().collect::<Vec<_>>());
         assert_eq!(joined(&own), Ok(Some(checkpoint(1).encode())));
         assert_eq!(joined(other[..2].iter().chain(&own)), joined(&own));
         assert_eq!(joined(other[..2].iter().chain(&own[2..])), Err(BadPiece::Checksum));

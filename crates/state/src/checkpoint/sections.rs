@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 const HEADER_BYTES: usize = 10;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Tag {
+pub(crate) enum SectionTag {
     Head = 1,
     Ages = 2,
     Topics = 3,
@@ -26,7 +26,8 @@ pub(crate) enum Tag {
     Access = 8,
 }
 
-pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {
+/// Encodes `value` as a section, and appends it to `out`.
+pub(crate) fn put(out: &mut Vec<u8>, tag: SectionTag, value: &impl Serialize) {
     let start = out.len();
     out.put_bytes(0, HEADER_BYTES);
     codec::append(out, value);
@@ -38,7 +39,7 @@ pub(crate) fn put(out: &mut Vec<u8>, tag: Tag, value: &impl Serialize) {
 }
 
 /// Decodes the section at the start of `bytes`, and moves past it. `None` if it has another tag, or is damaged.
-pub(crate) fn take<T: Serialize + DeserializeOwned>(bytes: &mut &[u8], tag: Tag) -> Option<T> {
+pub(crate) fn take<T: Serialize + DeserializeOwned>(bytes: &mut &[u8], tag: SectionTag) -> Option<T> {
     let found = bytes.try_get_u16_le().ok()?;
     let length = bytes.try_get_u32_le().ok()? as usize;
     let crc = bytes.try_get_u32_le().ok()?;
@@ -46,7 +47,7 @@ pub(crate) fn take<T: Serialize + DeserializeOwned>(bytes: &mut &[u8], tag: Tag)
     (found == tag as u16 && crc == crc32c(body)).then(|| codec::decode(body))?
 }
 
-/// Corrects the checksums of all sections, so that changed bytes reach the decoder.
+/// Recomputes the checksums of all sections, so that bytes mutated by a fuzzer reach the decoder.
 pub(crate) fn correct_checksums(mut bytes: &mut [u8]) {
     while let Some(header) = bytes.split_off_mut(..HEADER_BYTES)
         && let Some(body) = bytes.split_off_mut(..(&header[2..]).get_u32_le() as usize)

@@ -1,14 +1,14 @@
 //! What the state machine knows about compaction. A compaction is a relocation that leaves records out, so only the
 //! leader reads keys, and all replicas hold the same records. docs/internals/compaction.md has the design.
 
-use crate::retention::Ages;
+use crate::retention::EntryAges;
 use serde::{Deserialize, Serialize};
 
 /// How far a partition is compacted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CompactionState {
-    /// The index of the last entry that compacted the partition or changed its compaction settings. A relocation must
-    /// name it. Otherwise a delayed copy could bring removed records back.
+    /// The index of the last entry that compacted the partition or changed its compaction settings. A relocation that
+    /// was read at another revision is refused, because it could bring removed records back.
     pub revision: u64,
     /// No key occurs twice before this offset. The records from here on are dirty.
     pub clean_end: u64,
@@ -22,17 +22,20 @@ pub struct CompactionState {
     pub source_clean_end: u64,
 }
 
-/// The older values of all tombstones before `end` are gone since the entry `index`. The retention of these tombstones
-/// begins there, because a consumer may have read an older value until then.
+/// The tombstones before the offset `end`, which are waiting for `delete.retention.ms` to pass.
+///
+/// The period starts at the entry `index`, which completed the removal of their keys' older values. Until then, a
+/// consumer could still have read such a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitingTombstones {
     pub end: u64,
     pub index: u64,
 }
 
-/// What a [`Relocation`](crate::cleaner::Relocation) has left out.
+/// Describes what compaction has removed from the records of a [`Relocation`](crate::cleaner::Relocation).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Compacted {
+#[serde(rename = "Compacted")]
+pub struct CompactionSummary {
     /// The length of the old frames minus that of the new ones. Negative if the records compress less well now.
     pub removed_bytes: i64,
     /// The offset after the last expired tombstone, or 0.
@@ -43,6 +46,7 @@ pub struct Compacted {
     pub pass_end: Option<PassEnd>,
 }
 
+/// The result of a whole pass, carried by its last entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PassEnd {
     pub clean_end: u64,
@@ -54,13 +58,14 @@ pub struct PassEnd {
 
 impl CompactionState {
     /// The offset before which tombstones have been kept for `retention_ms`. 0 if none has expired.
-    pub fn expired_end(&self, ages: &Ages, retention_ms: u64) -> u64 {
-        let expired = self.waiting_tombstones.filter(|waiting| waiting.index < ages.older_than(retention_ms));
+    pub fn expired_end(&self, ages: &EntryAges, retention_ms: u64) -> u64 {
+        let expired = self.waiting_tombstones.filter(|waiting| waiting.index < ages.aged_index(retention_ms));
         expired.map_or(0, |waiting| waiting.end)
     }
 
-    /// Applies the entry `index`, after which the partition has `bytes_before_to` live bytes before the offset `to`.
-    pub(crate) fn apply(&mut self, compacted: Compacted, index: u64, to: u64, bytes_before_to: u64) {
+    /// Applies the compaction entry at `index`, whose records end at the offset `to`. `bytes_before_to` is the
+    /// partition's size up to that offset after the compaction.
+    pub(crate) fn apply(&mut self, compacted: CompactionSummary, index: u64, to: u64, bytes_before_to: u64) {
         self.revision = index;
         self.tombstones_end = self.tombstones_end.max(compacted.tombstones_end);
 
@@ -75,7 +80,7 @@ impl CompactionState {
 
         self.clean_end = end.clean_end.min(to);
         self.clean_bytes = bytes_before_to;
-        // Tombstones that already wait keep their time. Later ones begin to wait when those are gone.
+        // Only one set of tombstones waits at a time. Newer ones start their retention period once that set is removed.
         if self.waiting_tombstones.is_none() || end.has_expired_tombstones {
             let waiting = WaitingTombstones { end: self.clean_end, index };
             self.waiting_tombstones = end.has_kept_tombstones.then_some(waiting);

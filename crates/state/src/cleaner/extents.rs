@@ -1,8 +1,11 @@
-//! Where the relocated records of a partition are.
+//! Extents map the offsets of a partition's relocated records to the entries that now contain them.
+//!
+//! Relocated records always form a prefix of the partition. Later records are still in the entries that appended them.
+//! Extents also track byte positions ([`BytePosition`]), from which the sizes of offset ranges are computed.
 
 use crate::cleaner::Relocation;
 use crate::topics::{BytePosition, PartitionId, PartitionState};
-use crate::transactions::Ranges;
+use crate::transactions::TransactionRanges;
 use seedlog_records::Batch;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -11,27 +14,28 @@ use std::sync::Arc;
 /// Consecutive records in one relocation entry. They end where the next extent begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extent {
-    /// A frame begins here.
+    /// The first offset of the extent, which is always at a frame boundary.
     pub first_offset: u64,
-    /// The position of this frame.
+    /// The byte position of `first_offset` in the partition.
     pub bytes_before: BytePosition,
-    /// What compaction has added to the positions that the entry itself gives.
+    /// The correction to add to the byte positions stored in the entry, because compaction has moved them since.
     pub shift: i64,
     /// No record has a larger timestamp.
     pub timestamp_ms_max: u64,
-    pub place: Place,
+    pub place: ExtentPlace,
 }
 
 /// Where the frames of an extent are. The enum leaves room in the data format for places outside the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Place {
+#[serde(rename = "Place")]
+pub enum ExtentPlace {
     Entry { index: u64 },
 }
 
 impl Extent {
     /// The index of the relocation entry.
     pub fn index(&self) -> u64 {
-        let Place::Entry { index } = self.place;
+        let ExtentPlace::Entry { index } = self.place;
         index
     }
 
@@ -45,7 +49,7 @@ impl Extent {
 }
 
 /// An extent with the range that it covers.
-pub struct Span<'a> {
+pub struct ExtentSpan<'a> {
     pub extent: &'a Extent,
     pub offsets: Range<u64>,
     /// The positions of these offsets.
@@ -64,25 +68,25 @@ pub struct Extents {
 /// Where the records of a partition are, according to one version of the state. A later relocation and a purge can make
 /// it outdated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Location {
+pub struct PartitionLocation {
     pub partition: PartitionId,
     pub extents: Option<Arc<Extents>>,
     /// From the same state as the extents, because the entry that drops a range also replaces its batches.
-    pub(crate) ranges: Option<Arc<Ranges>>,
+    pub(crate) ranges: Option<Arc<TransactionRanges>>,
 }
 
 /// A partition without relocated records and transactions.
-impl From<PartitionId> for Location {
-    fn from(partition: PartitionId) -> Location {
-        Location { partition, extents: None, ranges: None }
+impl From<PartitionId> for PartitionLocation {
+    fn from(partition: PartitionId) -> PartitionLocation {
+        PartitionLocation { partition, extents: None, ranges: None }
     }
 }
 
-impl Location {
-    /// A read from this location also returns the batches of aborted transactions.
+impl PartitionLocation {
+    /// Returns a location from which reads also return the batches of aborted transactions.
     #[must_use]
-    pub fn with_aborted(self) -> Location {
-        Location { ranges: None, ..self }
+    pub fn with_aborted(self) -> PartitionLocation {
+        PartitionLocation { ranges: None, ..self }
     }
 
     /// Whether the batch with this base offset belongs to an aborted transaction.
@@ -91,16 +95,16 @@ impl Location {
         batch.is_transactional() && batch.producer().is_some_and(|it| ranges.is_aborted(it.id, base_offset))
     }
 
-    /// The extents, unless the record is in the entry that appended it.
+    /// Returns the extents if the record at `offset` has been relocated.
     pub fn relocated(&self, offset: u64) -> Option<&Extents> {
         self.extents.as_deref().filter(|extents| offset < extents.end_offset)
     }
 }
 
 impl Extents {
-    pub fn spans(&self) -> impl Iterator<Item = Span<'_>> {
+    pub fn spans(&self) -> impl Iterator<Item = ExtentSpan<'_>> {
         let ends = self.starts().skip(1);
-        self.list.iter().zip(ends).map(|(extent, (end_offset, end_bytes))| Span {
+        self.list.iter().zip(ends).map(|(extent, (end_offset, end_bytes))| ExtentSpan {
             extent,
             offsets: extent.first_offset..end_offset,
             bytes: extent.bytes_before..end_bytes,
@@ -120,9 +124,9 @@ impl Extents {
         (offset < end).then_some((*extent, end))
     }
 
-    /// The extents after the relocation in the entry `index`: the newest copy counts. `None` if the partition does not
-    /// have these records, or if they would leave a gap.
-    pub fn with(&self, partition: &PartitionState, relocation: &Relocation, index: u64) -> Option<Extents> {
+    /// Returns the extents after applying the relocation in the entry `index`, whose records supersede any earlier
+    /// copies. Returns `None` if the partition does not have these records, or if the extents would have a gap.
+    pub fn with_relocation(&self, partition: &PartitionState, relocation: &Relocation, index: u64) -> Option<Extents> {
         let &Relocation { from, to, bytes_before, bytes, timestamp_ms_max, .. } = relocation;
         let is_live = from < to && partition.first_offset < to && to <= partition.next_offset;
         if !is_live || from > self.end_offset.max(partition.first_offset) {
@@ -133,8 +137,13 @@ impl Extents {
         let removed_bytes = relocation.compacted.map_or(0, |compacted| compacted.removed_bytes);
         let earlier = self.list.iter().copied().take_while(|extent| extent.first_offset < from);
         let earlier = earlier.map(|extent| extent.shifted(removed_bytes));
-        let new =
-            Extent { first_offset: from, bytes_before, shift: 0, timestamp_ms_max, place: Place::Entry { index } };
+        let new = Extent {
+            first_offset: from,
+            bytes_before,
+            shift: 0,
+            timestamp_ms_max,
+            place: ExtentPlace::Entry { index },
+        };
         let new = new.shifted(removed_bytes);
 
         let bytes_after = new.bytes_before.saturating_add_unsigned(bytes);
@@ -155,7 +164,7 @@ impl Extents {
         self.list.drain(..trimmed);
     }
 
-    /// Whether the state machine can have computed these decoded extents.
+    /// Validates extents that were decoded from a checkpoint.
     pub fn is_consistent(&self, partition: &PartitionState) -> bool {
         self.spans().next().is_some_and(|span| span.offsets.contains(&partition.first_offset))
             && self.spans().all(|span| !span.offsets.is_empty())
@@ -184,7 +193,7 @@ mod tests {
                 let first = partition.first_offset as usize;
                 let has_no_gap = model.iter().take(from as usize).skip(first).all(Option::is_some);
                 let is_valid = has_no_gap && from.max(first as u64) < to && to <= 20;
-                let changed = extents.with(&partition, &Relocation { from, to, ..Relocation::default() }, index);
+                let changed = extents.with_relocation(&partition, &Relocation { from, to, ..Relocation::default() }, index);
                 prop_assert_eq!(changed.is_some(), is_valid);
                 if let Some(changed) = changed {
                     prop_assert!(changed.is_consistent(&partition));

@@ -5,6 +5,6 @@ pub(crate) mod compaction;
 pub(crate) mod extents;
 pub(crate) mod relocation;
 
-pub use compaction::{Compacted, CompactionState, PassEnd, WaitingTombstones};
-pub use extents::{Extent, Extents, Location, Span};
+pub use compaction::{CompactionState, CompactionSummary, PassEnd, WaitingTombstones};
+pub use extents::{Extent, ExtentSpan, Extents, PartitionLocation};
 pub use relocation::{RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, RELOCATION_TARGET_BYTES_MIN, Relocation};

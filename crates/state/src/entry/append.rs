@@ -30,15 +30,15 @@ pub struct Conditions {
     pub expected_offset: Option<u64>,
     /// The state machine refuses the batch if the topic's fencing token is newer.
     pub fencing_token: Option<u64>,
-    /// The topic must be mirrored, and have this [claim number](crate::settings::Settings::mirror_claim). Without a number, it
-    /// must not be mirrored.
+    /// If set, the topic must be mirrored and have this [claim number](crate::settings::Settings::mirror_claim).
+    /// Otherwise it must not be mirrored.
     pub mirror_claim: Option<u32>,
     /// If the state machine has lost track of the producer in this partition, the batch may have any sequence. Kafka
     /// clients expect this.
     pub any_start: bool,
 }
 
-/// All that the state machine reads of an [`Append`].
+/// The fields of an [`Append`] that the state machine needs. It never looks at the records themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendHeader {
     pub partition: PartitionId,
@@ -60,10 +60,10 @@ const MIRROR_CLAIM: u8 = 4;
 const ANY_START: u8 = 8;
 const GAP: u8 = 16;
 /// All flags that this version knows.
-const KNOWN: u8 = 31;
+const KNOWN_FLAGS: u8 = 31;
 
 impl Append {
-    /// The most bytes that a payload has before its batch.
+    /// The maximum size of the fields that precede the batch.
     pub const PREFIX_BYTES_MAX: usize = 29;
 
     pub fn encode(&self) -> Bytes {
@@ -95,24 +95,26 @@ impl Append {
     /// If the bytes are not a valid batch. Unknown flags are an error, because the meaning of the entry depends on
     /// them.
     pub fn decode(payload: &Bytes) -> Result<Append, BadPayload> {
-        let Parts { partition, conditions, gap, batch } = split(payload).ok_or(bad(payload))?;
-        let batch = Batch::parse(payload.slice_ref(batch)).map_err(|_| bad(payload))?;
-        gap.checked_add(batch.span()).ok_or(bad(payload))?;
+        let RawAppend { partition, conditions, gap, batch } = split_payload(payload).ok_or(bad_payload(payload))?;
+        let batch = Batch::parse(payload.slice_ref(batch)).map_err(|_| bad_payload(payload))?;
+        gap.checked_add(batch.span()).ok_or(bad_payload(payload))?;
         Ok(Append { partition, conditions, gap, batch })
     }
 
+    /// Decodes only the header fields of a payload.
+    ///
     /// # Errors
     /// As [`Append::decode`].
     pub fn inspect(payload: &[u8]) -> Result<AppendHeader, BadPayload> {
-        let Parts { partition, conditions, gap, batch } = split(payload).ok_or(bad(payload))?;
-        let span = Batch::span_of(batch).map_err(|_| bad(payload))?;
-        let count = gap.checked_add(span).ok_or(bad(payload))?;
+        let RawAppend { partition, conditions, gap, batch } = split_payload(payload).ok_or(bad_payload(payload))?;
+        let span = Batch::span_of(batch).map_err(|_| bad_payload(payload))?;
+        let count = gap.checked_add(span).ok_or(bad_payload(payload))?;
         let timestamp_ms_max = Batch::timestamp_ms_max_of(batch).try_into().unwrap_or(0);
         Ok(AppendHeader {
             partition,
             conditions,
             producer: Batch::producer_of(batch),
-            is_transactional: Batch::is_transactional_of(batch),
+            is_transactional: Batch::has_transactional_flag(batch),
             count,
             has_gap: gap > 0,
             batch_bytes: batch.len(),
@@ -122,7 +124,7 @@ impl Append {
 }
 
 impl Conditions {
-    /// The level to which the newest of these conditions belongs.
+    /// The feature level that is required to write these conditions.
     pub fn level(&self) -> FeatureLevel {
         FeatureLevel::FIRST
     }
@@ -130,25 +132,25 @@ impl Conditions {
 
 /// The flags of a payload that this version does not know.
 pub(crate) fn unknown_flags(payload: &[u8]) -> Option<u8> {
-    let unknown = payload.first()? & !KNOWN;
+    let unknown = payload.first()? & !KNOWN_FLAGS;
     (unknown != 0).then_some(unknown)
 }
 
-fn bad(payload: &[u8]) -> BadPayload {
+fn bad_payload(payload: &[u8]) -> BadPayload {
     BadPayload { what: "record batch", length: payload.len() }
 }
 
 /// A payload whose batch is not parsed yet.
-struct Parts<'a> {
+struct RawAppend<'a> {
     partition: PartitionId,
     conditions: Conditions,
     gap: u32,
     batch: &'a [u8],
 }
 
-fn split(mut payload: &[u8]) -> Option<Parts<'_>> {
+fn split_payload(mut payload: &[u8]) -> Option<RawAppend<'_>> {
     let flags = payload.try_get_u8().ok()?;
-    if flags & !KNOWN != 0 {
+    if flags & !KNOWN_FLAGS != 0 {
         return None;
     }
     let has = |flag: u8| flags & flag != 0;
@@ -159,7 +161,7 @@ fn split(mut payload: &[u8]) -> Option<Parts<'_>> {
     let mirror_claim = if has(MIRROR_CLAIM) { Some(payload.try_get_u32_le().ok()?) } else { None };
     let gap = if has(GAP) { payload.try_get_u32_le().ok().filter(|gap| *gap > 0)? } else { 0 };
     let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start: has(ANY_START) };
-    Some(Parts { partition, conditions, gap, batch: payload })
+    Some(RawAppend { partition, conditions, gap, batch: payload })
 }
 
 /// Records with these values for the topic `default`, without conditions.

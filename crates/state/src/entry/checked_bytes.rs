@@ -1,4 +1,4 @@
-//! Bytes with the checksum that they had when a node accepted them.
+//! [`CheckedBytes`]: an entry payload with its end-to-end checksum.
 
 use bytes::Bytes;
 use std::ops::Deref;
@@ -21,7 +21,7 @@ impl CheckedBytes {
         (crc32c(&bytes) == crc).then_some(CheckedBytes { bytes, crc })
     }
 
-    /// `crc` belongs to `bytes`: both were read together, and compared.
+    /// Wraps bytes that were read from disk. The caller must already have verified them against `crc`.
     pub fn read(bytes: Bytes, crc: u32) -> CheckedBytes {
         CheckedBytes { bytes, crc }
     }

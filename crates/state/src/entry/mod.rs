@@ -1,4 +1,5 @@
-//! An entry of the Raft log.
+//! [`Entry`]: an entry of the Raft log, which consists of an id, a kind, a time and a payload. `append.rs` defines the
+//! payload of records, and [`crate::Command`] that of commands.
 
 pub(crate) mod append;
 pub(crate) mod checked_bytes;
@@ -6,13 +7,13 @@ pub(crate) mod payload;
 
 pub use append::{Append, AppendHeader, Conditions};
 pub use checked_bytes::{CheckedBytes, crc32c};
-pub use payload::{Decoded, Unreadable};
+pub use payload::{DecodedPayload, UnreadablePayload};
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of the payload of a relocation.
-pub(crate) const RELOCATE: u8 = 10;
+pub(crate) const RELOCATE_TAG: u8 = 10;
 
 /// Raft's log id. Two entries with the same id are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
@@ -25,7 +26,7 @@ pub struct EntryId {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Kind {
+pub enum EntryKind {
     /// The records of one produce call. The payload is a [`crate::entry::Append`].
     Records = 1,
     /// The entry that a new leader appends first. It has no payload.
@@ -36,16 +37,18 @@ pub enum Kind {
     Command = 4,
 }
 
-impl Kind {
-    pub fn from_u8(byte: u8) -> Option<Kind> {
-        [Kind::Records, Kind::Blank, Kind::Membership, Kind::Command].into_iter().find(|k| *k as u8 == byte)
+impl EntryKind {
+    pub fn from_u8(byte: u8) -> Option<EntryKind> {
+        [EntryKind::Records, EntryKind::Blank, EntryKind::Membership, EntryKind::Command]
+            .into_iter()
+            .find(|k| *k as u8 == byte)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub id: EntryId,
-    pub kind: Kind,
+    pub kind: EntryKind,
     /// Milliseconds since 1970. In a new entry, the leader's time when it proposed the entry. In an entry read from the
     /// log, the append time, which never decreases. The state machine gives the same result for both.
     pub time_ms: u64,
@@ -53,9 +56,10 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// See [`Relocation::begins_segment`](crate::cleaner::Relocation::begins_segment), which is the second byte.
+    /// Whether this is a relocation with [`begins_segment`](crate::cleaner::Relocation::begins_segment) set. That flag
+    /// is the second byte of the payload, so no decoding is needed.
     pub fn begins_segment(&self) -> bool {
-        self.kind == Kind::Command && self.payload.starts_with(&[RELOCATE, 1])
+        self.kind == EntryKind::Command && self.payload.starts_with(&[RELOCATE_TAG, 1])
     }
 }
 
@@ -67,7 +71,7 @@ pub struct BadPayload {
     pub length: usize,
 }
 
-/// The header of the frame in which the log stores an entry. The state counts the bytes of records with their frames.
+/// The size of the frame header with which the log stores an entry. Partition sizes in the state include it.
 pub const FRAME_HEADER_BYTES: usize = 64;
 
 /// The length of a payload in its frame: the next multiple of 8.

@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// More than the numbers and lengths of a member take in a checkpoint.
+/// An upper bound for the fixed overhead of a member in a checkpoint.
 const MEMBER_BYTES: usize = 32;
 
-/// The state machine does not interpret subscriptions and assignments: those of Kafka Connect, for example, name no
-/// partitions.
+/// One generation of a group: its members, their subscriptions and their assignments.
+///
+/// Subscriptions and assignments are opaque to the state machine, because they need not refer to partitions. Those of
+/// Kafka Connect, for example, do not.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Generation {
     /// Counts from 1. It is 0 in a group that never had a member.
@@ -37,7 +39,7 @@ pub struct GroupMember {
     pub rebalance_timeout_ms: u32,
     /// The strategies that the member supports, its favourite first.
     pub protocols: Vec<String>,
-    /// For the protocol of the generation.
+    /// The member's subscription for the generation's protocol.
     pub subscription: Vec<u8>,
     pub assignment: Vec<u8>,
     /// The member has left or was removed, and the group waits for the joins of the others.
@@ -50,7 +52,7 @@ impl Generation {
     }
 
     /// The members that are not gone.
-    pub fn present(&self) -> impl Iterator<Item = &GroupMember> {
+    pub fn present_members(&self) -> impl Iterator<Item = &GroupMember> {
         self.members.iter().filter(|member| !member.is_gone)
     }
 
@@ -62,7 +64,7 @@ impl Generation {
         self.members.iter().find(|member| member.instance_id.as_deref() == Some(instance_id))
     }
 
-    /// At least the size in a checkpoint.
+    /// An upper bound for the size in a checkpoint.
     pub fn bytes(&self) -> usize {
         let members: usize = self.members.iter().map(GroupMember::bytes).sum();
         members + self.protocol_type.len() + self.protocol.len() + self.leader.len()
@@ -70,7 +72,7 @@ impl Generation {
 }
 
 impl GroupMember {
-    /// At least the size in a checkpoint.
+    /// An upper bound for the size in a checkpoint.
     pub fn bytes(&self) -> usize {
         let names = [&self.id, &self.client_id, &self.client_host].into_iter().chain(&self.instance_id);
         let names: usize = names.chain(&self.protocols).map(|name| name.len() + 2).sum();

@@ -1,5 +1,8 @@
-//! The consumer groups of the log: their generations and their committed offsets. The state machine itself refuses the
-//! commit of a member that was replaced, so no leader has to remember anything for that.
+//! The replicated state of consumer groups: their current generations and committed offsets.
+//!
+//! The coordinator (`seedlog-groups`) proposes the membership changes. Offset commits are validated here, against the
+//! stored generation, so a replaced member is fenced no matter which node is the leader. Each group also *reserves*
+//! bytes, which the leader counts against its [limits](crate::limits).
 
 pub(crate) mod generation;
 mod pending;
@@ -17,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// More than the numbers and lengths of a group, and of a committed offset, take in a checkpoint.
+/// Upper bounds for the fixed overhead of a group and of a committed offset in a checkpoint.
 const GROUP_BYTES: usize = 128;
 pub const OFFSET_BYTES: usize = 18;
 pub const METADATA_BYTES_MAX: usize = 4096;
@@ -38,19 +41,20 @@ pub struct Groups {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Group {
     members: Members,
-    pub offsets: BTreeMap<PartitionId, Committed>,
-    pending: BTreeMap<pending::Key, pending::Pending>,
-    /// The append times of the last generations that followed one with members, in milliseconds since 1970.
+    pub offsets: BTreeMap<PartitionId, GroupOffset>,
+    pending: BTreeMap<pending::PendingOffsetKey, pending::PendingOffset>,
+    /// The times of the most recent rebalances, in milliseconds since 1970. A change from or to an empty group is not
+    /// counted.
     pub rebalances_ms: Vec<u64>,
-    /// The largest size that the group has had or expected. It keeps this space while it has members, so no other
-    /// group can stop its rebalances or commits.
+    /// The largest actual or forecast size of the group. The reservation does not shrink while the group has members,
+    /// so the growth of other groups cannot block its rebalances or commits.
     pub reserved_bytes: usize,
-    /// The topics and partitions with this id or a higher one are newer than the assignments. Before the first
-    /// generation, they are newer than the group.
+    /// The next unused partition id when the assignments were made or, before the first generation, when the group was
+    /// created. Topics and partitions with this id or a higher one were created later.
     pub topics_end: TopicId,
     /// The sum of the time counts at the last change.
     changed_ms: u64,
-    /// What the committed and the pending offsets count.
+    /// The total size of the committed and pending offsets.
     #[serde(skip)]
     offset_bytes: usize,
 }
@@ -67,8 +71,10 @@ impl Default for Members {
     }
 }
 
+/// A group's committed offset in one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Committed {
+#[serde(rename = "Committed")]
+pub struct GroupOffset {
     /// The offset of the next record to read. Kafka clients may commit a negative number, and expect it back.
     pub offset: i64,
     pub metadata: Box<str>,
@@ -94,7 +100,7 @@ pub enum GroupChange {
     /// `None` removes an offset.
     CommitOffsets {
         by: Committer,
-        offsets: BTreeMap<PartitionId, Option<Committed>>,
+        offsets: BTreeMap<PartitionId, Option<GroupOffset>>,
     },
     Delete,
     /// These members are gone. A new leader then does not wait for them.
@@ -104,6 +110,7 @@ pub enum GroupChange {
     },
 }
 
+/// Who commits offsets, which determines the conditions that the commit must meet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Committer {
     /// Generation and member must be current.
@@ -120,9 +127,9 @@ pub enum Committer {
     AdvancingMember { generation: u32, id: String, instance_id: Option<String> },
 }
 
-/// When a change is applied.
+/// The time at which a change is applied: the entry's append time, and the sum of the time counts.
 #[derive(Clone, Copy)]
-pub(crate) struct Now {
+pub(crate) struct ApplyTime {
     pub time_ms: u64,
     pub counted_ms: u64,
 }
@@ -136,7 +143,7 @@ impl GroupChange {
     }
 }
 
-fn check_metadata<'a>(offsets: impl Iterator<Item = &'a Committed>) -> Result<(), BadGroup> {
+fn check_metadata<'a>(offsets: impl Iterator<Item = &'a GroupOffset>) -> Result<(), BadGroup> {
     let longest = offsets.map(|committed| committed.metadata.len()).max();
     if let Some(bytes) = longest.filter(|bytes| *bytes > METADATA_BYTES_MAX) {
         return Err(BadGroup::Metadata { bytes, max: METADATA_BYTES_MAX });
@@ -144,7 +151,7 @@ fn check_metadata<'a>(offsets: impl Iterator<Item = &'a Committed>) -> Result<()
     Ok(())
 }
 
-impl Committed {
+impl GroupOffset {
     fn bytes(&self) -> usize {
         OFFSET_BYTES + self.metadata.len()
     }
@@ -192,7 +199,7 @@ impl Groups {
 
     /// The bytes that the group needs for `change`, besides its current offsets. `None` if the change cannot make the
     /// group larger.
-    pub(crate) fn needed_for(&self, name: &str, change: &GroupChange) -> Option<usize> {
+    pub(crate) fn bytes_needed_for(&self, name: &str, change: &GroupChange) -> Option<usize> {
         let group = self.get(name);
         let current = group.map(|group| group.generation().clone()).unwrap_or_default();
         match change {
@@ -202,18 +209,24 @@ impl Groups {
                 Some(current.bytes() + assignments.iter().map(Vec::len).sum::<usize>())
             }
             GroupChange::ReplaceMember { old_id, member, .. } => {
-                Some(replaced(&current, old_id, member.clone()).ok()?.bytes())
+                Some(with_replaced_member(&current, old_id, member.clone()).ok()?.bytes())
             }
             GroupChange::CommitOffsets { by, offsets } => {
-                let growth = growth_by(group, offsets);
+                let growth = commit_growth_bytes(group, offsets);
                 (growth > 0 && check_committer(&current, by).is_ok()).then(|| current.bytes() + growth)
             }
             GroupChange::Delete | GroupChange::RemoveMembers { .. } => None,
         }
     }
 
-    /// All checks come before the first effect.
-    pub(crate) fn change(&mut self, name: &str, change: GroupChange, topics: &Topics, now: Now) -> Result<(), Refusal> {
+    /// Applies a change to the group `name`. A refused change has no effect.
+    pub(crate) fn change(
+        &mut self,
+        name: &str,
+        change: GroupChange,
+        topics: &Topics,
+        now: ApplyTime,
+    ) -> Result<(), Refusal> {
         change.check()?;
 
         let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
@@ -229,7 +242,7 @@ impl Groups {
                 next
             }
             GroupChange::ReplaceMember { generation, old_id, member } if generation == current.number => {
-                replaced(&current, &old_id, member)?
+                with_replaced_member(&current, &old_id, member)?
             }
             GroupChange::RemoveMembers { generation, ids } if generation == current.number => {
                 let group = self.by_name.get_mut(name).map(Arc::make_mut).ok_or(BadGroup::Unknown)?;
@@ -264,7 +277,8 @@ impl Groups {
         Ok(())
     }
 
-    /// Kafka clients name a topic without its id. A member's offset may belong to a deleted topic of the same name.
+    /// Refuses a member's commit for a topic that is newer than its assignment. Kafka clients identify topics by name,
+    /// so the offset may belong to a deleted topic of the same name.
     fn check_topics_are_assigned<'a>(
         &self,
         name: &str,
@@ -283,7 +297,7 @@ impl Groups {
     fn check_no_offset_moves_back(
         &self,
         name: &str,
-        offsets: &BTreeMap<PartitionId, Option<Committed>>,
+        offsets: &BTreeMap<PartitionId, Option<GroupOffset>>,
     ) -> Result<(), BadGroup> {
         let Some(group) = self.get(name) else { return Ok(()) };
         for (partition, given) in offsets {
@@ -298,7 +312,14 @@ impl Groups {
     }
 
     /// Replaces the `current` generation of a group by a changed or a new one.
-    fn store_generation(&mut self, name: &str, current: &Generation, next: Generation, topics: &Topics, now: Now) {
+    fn store_generation(
+        &mut self,
+        name: &str,
+        current: &Generation,
+        next: Generation,
+        topics: &Topics,
+        now: ApplyTime,
+    ) {
         let is_new = next.number != current.number;
         let expected_bytes = if is_new { next.expected_bytes } else { 0 };
         let group = self.reserve(name, next.bytes().max(expected_bytes), now);
@@ -313,7 +334,7 @@ impl Groups {
         }
         group.members = Members::Classic(next.into());
 
-        let freed = group.release(name);
+        let freed = group.release_unused_bytes(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
     }
 
@@ -321,9 +342,9 @@ impl Groups {
         &mut self,
         name: &str,
         by: &Committer,
-        mut offsets: BTreeMap<PartitionId, Option<Committed>>,
+        mut offsets: BTreeMap<PartitionId, Option<GroupOffset>>,
         topics: &Topics,
-        now: Now,
+        now: ApplyTime,
     ) -> Result<(), Refusal> {
         for partition in offsets.keys() {
             let (partition, settings) = topics.with_settings(*partition).ok_or(Refusal::UnknownTopic)?;
@@ -337,7 +358,7 @@ impl Groups {
         let group = self.get(name);
         let old = |partition: &PartitionId| group?.offsets.get(partition);
         offsets.retain(|partition, _| !is_copied || old(partition).is_none_or(|old| old.is_copied));
-        let growth = growth_by(group, &offsets);
+        let growth = commit_growth_bytes(group, &offsets);
         if growth > 0 {
             let generation_bytes = group.map_or(0, |group| group.generation().bytes());
             let topics_end = group.map_or(topics.next_id(), |group| group.topics_end);
@@ -349,16 +370,16 @@ impl Groups {
         group.changed_ms = now.counted_ms;
         for (partition, committed) in offsets {
             group.drop_pending(partition, u64::MAX);
-            group.set_offset(partition, committed.map(|committed| Committed { is_copied, ..committed }));
+            group.set_offset(partition, committed.map(|committed| GroupOffset { is_copied, ..committed }));
         }
 
-        let freed = group.release(name);
+        let freed = group.release_unused_bytes(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
         Ok(())
     }
 
     /// Creates the group if it is new, and gives it space for `bytes` besides its current offsets.
-    fn reserve(&mut self, name: &str, bytes: usize, now: Now) -> &mut Group {
+    fn reserve(&mut self, name: &str, bytes: usize, now: ApplyTime) -> &mut Group {
         let bytes = self.size_with(name, bytes).min(RESERVED_BYTES_MAX);
         let group = Arc::make_mut(self.by_name.entry(name.into()).or_default());
         self.reserved_bytes += bytes.saturating_sub(group.reserved_bytes);
@@ -390,7 +411,7 @@ impl Groups {
                 let group = Arc::make_mut(&mut self.by_name[name]);
                 group.drop_pending(partition, u64::MAX);
                 group.set_offset(partition, None);
-                self.reserved_bytes -= group.release(name);
+                self.reserved_bytes -= group.release_unused_bytes(name);
             }
         }
     }
@@ -407,12 +428,11 @@ impl Groups {
         require(Some(self) == recomputed.as_ref(), "the byte counters of the groups equal the sums of their parts")
     }
 
-    /// Computes the fields that a checkpoint does not store. `None` if the state machine cannot have computed these
-    /// groups.
+    /// Computes the fields that a checkpoint does not store. Returns `None` if the decoded groups are invalid.
     pub(crate) fn with_derived(mut self) -> Option<Groups> {
         for (_, group) in self.by_name.iter_mut() {
-            let committed_bytes: usize = group.offsets.values().map(Committed::bytes).sum();
-            let pending_bytes: usize = group.pending.values().map(pending::Pending::bytes).sum();
+            let committed_bytes: usize = group.offsets.values().map(GroupOffset::bytes).sum();
+            let pending_bytes: usize = group.pending.values().map(pending::PendingOffset::bytes).sum();
             Arc::make_mut(group).offset_bytes = committed_bytes + pending_bytes;
             if group.reserved_bytes > RESERVED_BYTES_MAX {
                 return None;
@@ -429,8 +449,8 @@ impl Group {
         generation
     }
 
-    /// A group without members gives up the space that it does not need. Returns these bytes.
-    fn release(&mut self, name: &str) -> usize {
+    /// Shrinks the reservation of a group without members to its actual size. Returns the bytes released.
+    fn release_unused_bytes(&mut self, name: &str) -> usize {
         if !self.generation().members.is_empty() {
             return 0;
         }
@@ -441,21 +461,21 @@ impl Group {
     }
 
     /// `None` removes the offset.
-    fn set_offset(&mut self, partition: PartitionId, committed: Option<Committed>) {
-        self.offset_bytes += committed.as_ref().map_or(0, Committed::bytes);
+    fn set_offset(&mut self, partition: PartitionId, committed: Option<GroupOffset>) {
+        self.offset_bytes += committed.as_ref().map_or(0, GroupOffset::bytes);
         let old = match committed {
             Some(committed) => self.offsets.insert(partition, committed),
             None => self.offsets.remove(&partition),
         };
-        self.offset_bytes -= old.as_ref().map_or(0, Committed::bytes);
+        self.offset_bytes -= old.as_ref().map_or(0, GroupOffset::bytes);
     }
 }
 
 /// The bytes that a commit of `offsets` adds to a group.
-fn growth_by(group: Option<&Group>, offsets: &BTreeMap<PartitionId, Option<Committed>>) -> usize {
-    let added: usize = offsets.values().flatten().map(Committed::bytes).sum();
+fn commit_growth_bytes(group: Option<&Group>, offsets: &BTreeMap<PartitionId, Option<GroupOffset>>) -> usize {
+    let added: usize = offsets.values().flatten().map(GroupOffset::bytes).sum();
     let replaced = offsets.keys().filter_map(|partition| group?.offsets.get(partition));
-    added.saturating_sub(replaced.map(Committed::bytes).sum())
+    added.saturating_sub(replaced.map(GroupOffset::bytes).sum())
 }
 
 fn check_committer(current: &Generation, committer: &Committer) -> Result<(), BadGroup> {
@@ -482,7 +502,7 @@ fn check_committer(current: &Generation, committer: &Committer) -> Result<(), Ba
     if current.is_assigned { Ok(()) } else { Err(BadGroup::Rebalancing) }
 }
 
-fn replaced(current: &Generation, old_id: &str, member: GroupMember) -> Result<Generation, BadGroup> {
+fn with_replaced_member(current: &Generation, old_id: &str, member: GroupMember) -> Result<Generation, BadGroup> {
     let mut next = current.clone();
     if next.leader == old_id {
         next.leader.clone_from(&member.id);

@@ -1,47 +1,51 @@
-//! The offsets that open transactions have sent for a group. They become committed offsets with their transaction.
+//! Pending offsets: the offsets that open transactions have sent for a group with TxnOffsetCommit. They become
+//! committed offsets when the transaction commits, and are dropped when it aborts.
 
-use super::{Committed, Committer, Group, Groups, Now, check_committer, check_metadata};
+use super::{ApplyTime, Committer, Group, GroupOffset, Groups, check_committer, check_metadata};
 use crate::refusal::{BadGroup, Refusal};
 use crate::topics::{PartitionId, Topics};
-use crate::transactions::Ending;
+use crate::transactions::TransactionEnding;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What a pending offset takes in a checkpoint beyond a committed one, at most.
+/// An upper bound for the extra size of a pending offset in a checkpoint, compared with a committed one.
 const PENDING_BYTES: usize = 20;
 
 /// The offsets of a consumer group that a transaction commits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionOffsets {
     pub group: String,
-    /// `None` if the client names no member (before KIP-447). The offsets then pass even if the group has members.
+    /// The committing member, or `None` for clients that predate KIP-447, whose offsets are accepted without a
+    /// membership check.
     pub by: Option<Committer>,
-    pub offsets: BTreeMap<PartitionId, Committed>,
+    pub offsets: BTreeMap<PartitionId, GroupOffset>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Key {
+#[serde(rename = "Key")]
+pub(super) struct PendingOffsetKey {
     partition: PartitionId,
     producer_id: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Pending {
+#[serde(rename = "Pending")]
+pub(super) struct PendingOffset {
     /// The entry that sent the offset. Of two offsets of a partition, the later one wins, as in Kafka.
     index: u64,
-    committed: Committed,
+    committed: GroupOffset,
 }
 
-impl Pending {
+impl PendingOffset {
     pub fn bytes(&self) -> usize {
         PENDING_BYTES + self.committed.bytes()
     }
 }
 
 impl Groups {
-    /// As [`Groups::needed_for`], for the offsets of a transaction.
-    pub(crate) fn needed_for_pending(&self, sent: &TransactionOffsets) -> usize {
+    /// As [`Groups::bytes_needed_for`], for the offsets of a transaction.
+    pub(crate) fn bytes_needed_for_pending(&self, sent: &TransactionOffsets) -> usize {
         let generation_bytes = self.get(&sent.group).map_or(0, |group| group.generation().bytes());
         let offset_bytes: usize = sent.offsets.values().map(|committed| PENDING_BYTES + committed.bytes()).sum();
         generation_bytes + offset_bytes
@@ -54,7 +58,7 @@ impl Groups {
         sent: TransactionOffsets,
         index: u64,
         topics: &Topics,
-        now: Now,
+        now: ApplyTime,
     ) -> Result<(), Refusal> {
         check_metadata(sent.offsets.values())?;
         if let Some(by) = &sent.by {
@@ -66,11 +70,11 @@ impl Groups {
         }
 
         let topics_end = self.get(&sent.group).map_or(topics.next_id(), |group| group.topics_end);
-        let group = self.reserve(&sent.group, self.needed_for_pending(&sent), now);
+        let group = self.reserve(&sent.group, self.bytes_needed_for_pending(&sent), now);
         group.topics_end = topics_end;
         for (partition, committed) in sent.offsets {
-            let key = Key { partition, producer_id };
-            let pending = Pending { index, committed };
+            let key = PendingOffsetKey { partition, producer_id };
+            let pending = PendingOffset { index, committed };
             group.take_pending(key);
             group.offset_bytes += pending.bytes();
             group.pending.insert(key, pending);
@@ -78,8 +82,8 @@ impl Groups {
         Ok(())
     }
 
-    /// A member of the current generation may send offsets before it has its assignment, as in Kafka: the next owner of
-    /// a partition waits for them.
+    /// Checks the member as for an ordinary commit, except that it need not have its assignment yet. As in Kafka, this
+    /// is safe because the next owner of a partition waits for pending offsets.
     fn check_member(&self, name: &str, by: &Committer) -> Result<(), BadGroup> {
         let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
         match check_committer(&current, by) {
@@ -89,12 +93,13 @@ impl Groups {
     }
 
     /// Commits or drops the pending offsets of a producer. The group does not grow.
-    pub(crate) fn end_transaction(&mut self, name: &str, producer_id: u64, ending: Ending, now: Now) {
+    pub(crate) fn end_transaction(&mut self, name: &str, producer_id: u64, ending: TransactionEnding, now: ApplyTime) {
         let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return };
-        let keys: Vec<Key> = group.pending.keys().filter(|key| key.producer_id == producer_id).copied().collect();
+        let keys: Vec<PendingOffsetKey> =
+            group.pending.keys().filter(|key| key.producer_id == producer_id).copied().collect();
         for key in keys {
-            if let Some(Pending { index, committed }) = group.take_pending(key)
-                && ending == Ending::Commit
+            if let Some(PendingOffset { index, committed }) = group.take_pending(key)
+                && ending == TransactionEnding::Commit
             {
                 group.drop_pending(key.partition, index);
                 group.set_offset(key.partition, Some(committed));
@@ -102,7 +107,7 @@ impl Groups {
         }
 
         group.changed_ms = now.counted_ms;
-        let freed = group.release(name);
+        let freed = group.release_unused_bytes(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
     }
 }
@@ -123,20 +128,22 @@ impl Group {
         self.pending.keys().map(|key| key.producer_id)
     }
 
-    fn pending_in(&self, partition: PartitionId) -> impl Iterator<Item = (&Key, &Pending)> {
-        self.pending.range(Key { partition, producer_id: 0 }..=Key { partition, producer_id: u64::MAX })
+    fn pending_in(&self, partition: PartitionId) -> impl Iterator<Item = (&PendingOffsetKey, &PendingOffset)> {
+        self.pending.range(
+            PendingOffsetKey { partition, producer_id: 0 }..=PendingOffsetKey { partition, producer_id: u64::MAX },
+        )
     }
 
     /// Drops the pending offsets of a partition that were sent before the entry `index`.
     pub(super) fn drop_pending(&mut self, partition: PartitionId, index: u64) {
         let older = self.pending_in(partition).filter(|(_, pending)| pending.index < index);
-        let keys: Vec<Key> = older.map(|(key, _)| *key).collect();
+        let keys: Vec<PendingOffsetKey> = older.map(|(key, _)| *key).collect();
         for key in keys {
             self.take_pending(key);
         }
     }
 
-    fn take_pending(&mut self, key: Key) -> Option<Pending> {
+    fn take_pending(&mut self, key: PendingOffsetKey) -> Option<PendingOffset> {
         let pending = self.pending.remove(&key)?;
         self.offset_bytes -= pending.bytes();
         Some(pending)

@@ -12,7 +12,7 @@ impl Log {
     }
 
     fn change(&mut self, name: &str, change: GroupChange) -> Result<(), Refusal> {
-        self.0.change(name, change, &self.1, Now { time_ms: 0, counted_ms: 5 })
+        self.0.change(name, change, &self.1, ApplyTime { time_ms: 0, counted_ms: 5 })
     }
 
     fn begin(&mut self, name: &str, number: u32, ids: &[&str], bytes: usize) -> Result<(), Refusal> {
@@ -25,7 +25,7 @@ impl Log {
     }
 
     fn commit(&mut self, name: &str, by: Committer, partition: u32, offset: i64) -> Result<(), Refusal> {
-        let offsets = [(partition, Some(Committed { offset, ..Committed::default() }))].into();
+        let offsets = [(partition, Some(GroupOffset { offset, ..GroupOffset::default() }))].into();
         self.change(name, GroupChange::CommitOffsets { by, offsets })
     }
 
@@ -110,8 +110,8 @@ fn a_group_gives_back_the_space_of_members_that_have_all_left() {
 #[test]
 fn a_group_without_members_gives_back_the_space_of_deleted_offsets() {
     let mut log = Log::new();
-    let large = Some(Committed { metadata: "m".repeat(METADATA_BYTES_MAX).into(), ..Committed::default() });
-    let mut commit = |committed: Option<Committed>| {
+    let large = Some(GroupOffset { metadata: "m".repeat(METADATA_BYTES_MAX).into(), ..GroupOffset::default() });
+    let mut commit = |committed: Option<GroupOffset>| {
         let offsets = [0, 1].map(|partition| (partition, committed.clone())).into();
         log.change("g", GroupChange::CommitOffsets { by: Committer::NonMember, offsets }).unwrap();
         log.0.reserved_bytes

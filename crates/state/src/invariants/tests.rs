@@ -1,10 +1,10 @@
 use super::*;
 use crate::Command;
 use crate::checkpoint::Checkpoint;
-use crate::entry::{Append, Conditions, Entry, EntryId, Kind};
-use crate::groups::{Committed, Committer, GroupChange, TransactionOffsets};
+use crate::entry::{Append, Conditions, Entry, EntryId, EntryKind};
+use crate::groups::{Committer, GroupChange, GroupOffset, TransactionOffsets};
 use crate::settings::TopicChange;
-use crate::transactions::{Ending, ProducerEpoch, TransactionChange};
+use crate::transactions::{ProducerEpoch, TransactionChange, TransactionEnding};
 use bytes::Bytes;
 use proptest::prelude::*;
 use seedlog_records::{Batch, ProducerSequence};
@@ -19,7 +19,7 @@ enum Action {
     Begin,
     Write,
     SendOffset,
-    End(Ending),
+    End(TransactionEnding),
     CommitOffset,
     DeleteGroup,
 }
@@ -34,13 +34,13 @@ const ACTIONS: [Action; 11] = [
     Begin,
     Write,
     SendOffset,
-    End(Ending::Commit),
-    End(Ending::Abort),
+    End(TransactionEnding::Commit),
+    End(TransactionEnding::Abort),
     CommitOffset,
     DeleteGroup,
 ];
 
-fn apply(log: &mut Checkpoint, kind: Kind, payload: Bytes) {
+fn apply(log: &mut Checkpoint, kind: EntryKind, payload: Bytes) {
     let id = EntryId { term: 1, index: log.next_index() };
     log.apply(&Entry { id, kind, time_ms: 0, payload: payload.into() }).unwrap();
 }
@@ -61,12 +61,12 @@ fn perform(log: &mut Checkpoint, action: Action, name: &str, partition: Partitio
         Begin => transaction(TransactionChange::Begin { producer }),
         End(ending) => transaction(TransactionChange::End { producer, turn, ending }),
         SendOffset => {
-            let offsets = [(partition, Committed::default())].into();
+            let offsets = [(partition, GroupOffset::default())].into();
             let offsets = TransactionOffsets { group: "readers".into(), by: None, offsets };
             transaction(TransactionChange::Offsets { producer, turn, offsets })
         }
         CommitOffset => {
-            let offsets = [(partition, Some(Committed::default()))].into();
+            let offsets = [(partition, Some(GroupOffset::default()))].into();
             group(GroupChange::CommitOffsets { by: Committer::NonMember, offsets })
         }
         DeleteGroup => group(GroupChange::Delete),
@@ -74,10 +74,10 @@ fn perform(log: &mut Checkpoint, action: Action, name: &str, partition: Partitio
             let sequence = ProducerSequence { id: producer.id, epoch: producer.epoch, sequence: turn as u32 };
             let batch = Batch::from_iter(["record"]).in_transaction(sequence);
             let append = Append { partition, conditions: Conditions::default(), gap: 0, batch };
-            return apply(log, Kind::Records, append.encode());
+            return apply(log, EntryKind::Records, append.encode());
         }
     };
-    apply(log, Kind::Command, command.encode());
+    apply(log, EntryKind::Command, command.encode());
 }
 
 fn open_transaction(content: Action) -> Checkpoint {

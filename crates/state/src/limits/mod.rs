@@ -1,14 +1,16 @@
-//! How far a leader lets the state grow.
+//! Admission control: limits the size of the replicated state, which every node keeps in memory.
 //!
-//! The limits follow the leader's memory, so the leader checks them before it proposes an entry. The state machine
-//! never does: nodes with any memory compute the same state. Only growth is refused, so a leader with less memory keeps
-//! what exists. Newcomers are refused first, which leaves room for the producers and groups that were admitted.
+//! The limits depend on the leader's memory, so the leader checks them before it proposes an entry. The state machine
+//! never does, because all nodes must compute the same state regardless of their memory.
+//!
+//! Only growth is refused, so a leader with less memory keeps what already exists. New producers and groups
+//! (*newcomers*) have a lower limit, which leaves room for the existing ones to grow.
 
 pub(crate) mod usage;
 
-pub use usage::{Limit, Usage, User};
+pub use usage::{Limit, LimitUsage, LimitUser};
 
-use crate::entry::{AppendHeader, Decoded};
+use crate::entry::{AppendHeader, DecodedPayload};
 use crate::groups::{GroupChange, Groups};
 use crate::producers::PRODUCER_BYTES;
 use crate::refusal::{BadGroup, BadTopic, BadTransaction, Refusal};
@@ -17,39 +19,40 @@ use crate::transactions::TransactionChange;
 use crate::{Command, State};
 use std::ops::{AddAssign, SubAssign};
 
-/// A change of a group must fit into a message of 8 MiB.
+/// The maximum size of one group, chosen so that any change of it fits into a message of 8 MiB.
 pub const GROUP_BYTES_MAX: usize = 8_000_000;
 
-/// The last quarter of the limit of ranges is for partitions with fewer ranges than this. So one application that
-/// aborts all the time does not stop the others.
+/// The last quarter of the limit on transaction ranges is reserved for partitions with fewer ranges than this, so that
+/// one application that keeps aborting cannot block the others.
 const FEW_RANGES: usize = 100;
 
+/// The maximum count or size of each part of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateLimits {
     /// The topic `default` and its partition do not count.
     pub topics: usize,
     pub partitions: usize,
-    /// For [`Producers::bytes`](crate::producers::Producers::bytes).
+    /// The limit for [`Producers::bytes`](crate::producers::Producers::bytes).
     pub producer_bytes: usize,
     /// A producer can be forgotten when the sum of the time counts has grown by more than this since its last batch.
     pub producer_idle_ms: u64,
     pub groups: usize,
-    /// For [`Groups::bytes`].
+    /// The limit for [`Groups::bytes`].
     pub group_bytes: usize,
     pub extents: usize,
     /// How many distinct dirty keys one compaction pass covers.
     pub compaction_keys: usize,
-    /// For [`Transactions::bytes`](crate::transactions::Transactions::bytes).
+    /// The limit for [`Transactions::bytes`](crate::transactions::Transactions::bytes).
     pub transaction_bytes: usize,
     /// A transactional id is forgotten when the sum of the time counts has grown by more than this since its last use.
     pub transactional_id_idle_ms: u64,
-    /// For [`Topics::ranges`](crate::topics::Topics::ranges).
+    /// The limit for [`Topics::range_count`](crate::topics::Topics::range_count).
     pub ranges: usize,
 }
 
-/// What entries add to the state.
+/// The amounts that one or more entries add to the limited parts of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Growth {
+pub struct StateGrowth {
     topics: usize,
     partitions: usize,
     producer_bytes: usize,
@@ -60,35 +63,38 @@ pub struct Growth {
 }
 
 /// The part of a limit that new producers or new groups may fill.
-pub(crate) fn for_newcomers(bytes: usize) -> usize {
+pub(crate) fn newcomer_limit(bytes: usize) -> usize {
     bytes / 4 * 3
 }
 
 impl StateLimits {
     /// The most bytes of one group.
-    pub fn one_group_bytes(&self) -> usize {
+    pub fn one_group_bytes_max(&self) -> usize {
         (self.group_bytes / 4).min(GROUP_BYTES_MAX)
     }
 
-    /// Returns what an entry adds to `state`. `pending` is the growth of the entries that are proposed and not applied.
+    /// Checks an entry against the limits, and returns how much it adds to `state`. `pending` is the growth from
+    /// entries that have been proposed, but not yet applied.
     ///
     /// # Errors
     /// The limit that the entry would exceed.
-    pub fn admit(&self, state: &State, entry: &Decoded, pending: Growth) -> Result<Growth, Refusal> {
+    pub fn admit(&self, state: &State, entry: &DecodedPayload, pending: StateGrowth) -> Result<StateGrowth, Refusal> {
         match entry {
-            Decoded::Records(append) if append.is_transactional => Ok(self.admit_batch(state, append, pending)?),
-            Decoded::Records(append) => {
-                let Some(producer) = append.producer else { return Ok(Growth::default()) };
+            DecodedPayload::Records(append) if append.is_transactional => {
+                Ok(self.admit_transactional_batch(state, append, pending)?)
+            }
+            DecodedPayload::Records(append) => {
+                let Some(producer) = append.producer else { return Ok(StateGrowth::default()) };
                 let bytes = state.producers.growth(producer.id, append.partition);
-                // The state machine refuses any other batch of an unknown producer, and its error is the more useful
-                // one.
+                // Without `any_start`, the state machine will refuse the batch of an unknown producer anyway, and with
+                // a more useful error.
                 if bytes == 0 || !(append.conditions.any_start || state.producers.contains(producer.id)) {
-                    return Ok(Growth::default());
+                    return Ok(StateGrowth::default());
                 }
                 self.admit_producer(state, producer.id, bytes, pending)
             }
-            Decoded::Command(command) => self.admit_command(state, command, pending),
-            Decoded::Other => Ok(Growth::default()),
+            DecodedPayload::Command(command) => self.admit_command(state, command, pending),
+            DecodedPayload::Other => Ok(StateGrowth::default()),
         }
     }
 
@@ -96,32 +102,38 @@ impl StateLimits {
     ///
     /// # Errors
     /// The limit that the command would exceed.
-    pub fn admit_command(&self, state: &State, command: &Command, pending: Growth) -> Result<Growth, Refusal> {
+    pub fn admit_command(
+        &self,
+        state: &State,
+        command: &Command,
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, Refusal> {
         Ok(match command {
-            Command::CreateTopic { name, .. } if state.topics.find(name).is_some() => Growth::default(),
+            Command::CreateTopic { name, .. } if state.topics.find(name).is_some() => StateGrowth::default(),
             Command::CreateTopic { settings, .. } => {
-                if state.topics.created_topics() + pending.topics >= self.topics {
+                if state.topics.created_topic_count() + pending.topics >= self.topics {
                     return Err(BadTopic::TooManyTopics { max: self.topics }.into());
                 }
                 let growth = self.admit_partitions(state, 0, settings.partitions.unwrap_or(1), pending)?;
-                Growth { topics: 1, ..growth }
+                StateGrowth { topics: 1, ..growth }
             }
             Command::SetTopic { topic, change } => match state.topics.get(*topic).zip(change.partitions) {
                 Some((topic, wanted)) => self.admit_partitions(state, topic.partitions.len(), wanted, pending)?,
-                None => Growth::default(),
+                None => StateGrowth::default(),
             },
             Command::RegisterProducer { id } => self.admit_producer(state, *id, PRODUCER_BYTES, pending)?,
-            Command::Group { name, change } => match state.groups.needed_for(name, change) {
-                // A group without members reserves nothing for them, so offsets leave an eighth for their return.
+            Command::Group { name, change } => match state.groups.bytes_needed_for(name, change) {
+                // Offsets may fill only 7/8 of the limit. The rest lets members return to empty groups, which have no
+                // space reserved for them.
                 Some(bytes) if matches!(change, GroupChange::CommitOffsets { .. }) => {
                     self.admit_group_within(self.group_bytes / 8 * 7, &state.groups, name, bytes, pending)?
                 }
                 Some(bytes) => self.admit_group(&state.groups, name, bytes, pending)?,
-                None => Growth::default(),
+                None => StateGrowth::default(),
             },
             Command::Transaction { name, change } => self.admit_transaction(state, name, change, pending)?,
             // These limits do not depend on memory, so the state machine checks them.
-            Command::Access(_) => Growth::default(),
+            Command::Access(_) => StateGrowth::default(),
             // The leader keeps to the limit of extents when it plans a relocation.
             Command::Relocate(_)
             | Command::DeleteTopic { .. }
@@ -134,9 +146,9 @@ impl StateLimits {
             | Command::ForgetProducers { .. }
             | Command::ForgetTransactionalIds { .. }
             | Command::ResetTransactions
-            | Command::NewRun { .. } => Growth::default(),
+            | Command::NewRun { .. } => StateGrowth::default(),
             #[cfg(feature = "next_version")]
-            Command::Next => Growth::default(),
+            Command::Next => StateGrowth::default(),
         })
     }
 
@@ -145,20 +157,26 @@ impl StateLimits {
         state: &State,
         existing: usize,
         wanted: u32,
-        pending: Growth,
-    ) -> Result<Growth, BadTopic> {
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, BadTopic> {
         if wanted > TOPIC_PARTITIONS_MAX {
             return Err(BadTopic::TooWide { wanted, max: TOPIC_PARTITIONS_MAX });
         }
         let partitions = (wanted as usize).saturating_sub(existing);
-        let all = state.topics.created_partitions() + pending.partitions + partitions;
+        let all = state.topics.created_partition_count() + pending.partitions + partitions;
         if partitions > 0 && all > self.partitions {
             return Err(BadTopic::TooManyPartitions { wanted: all as u64, max: self.partitions });
         }
-        Ok(Growth { partitions, ..Growth::default() })
+        Ok(StateGrowth { partitions, ..StateGrowth::default() })
     }
 
-    fn admit_producer(&self, state: &State, id: u64, bytes: usize, pending: Growth) -> Result<Growth, Refusal> {
+    fn admit_producer(
+        &self,
+        state: &State,
+        id: u64,
+        bytes: usize,
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, Refusal> {
         let check = |used: usize, max: usize| {
             let total = used + pending.producer_bytes + bytes;
             if total > max { Err(Refusal::ProducerLimit { bytes: total, max }) } else { Ok(()) }
@@ -167,54 +185,61 @@ impl StateLimits {
         if !state.producers.contains(id) {
             // Idle producers do not block a new one: the leader forgets them at its next check.
             let active_bytes = state.producers.active_bytes(self.active_since_ms(state));
-            check(active_bytes, for_newcomers(self.producer_bytes))?;
+            check(active_bytes, newcomer_limit(self.producer_bytes))?;
         }
         check(state.producers.bytes(), self.producer_bytes)?;
-        Ok(Growth { producer_bytes: bytes, ..Growth::default() })
+        Ok(StateGrowth { producer_bytes: bytes, ..StateGrowth::default() })
     }
 
-    /// The first batch of a transaction in a partition takes the range that an abort would need.
-    fn admit_batch(&self, state: &State, append: &AppendHeader, pending: Growth) -> Result<Growth, BadTransaction> {
-        let Some(producer) = append.producer else { return Ok(Growth::default()) };
+    /// Admits a transactional batch. A transaction's first batch in a partition is charged for a range, so that an
+    /// abort never needs additional space.
+    fn admit_transactional_batch(
+        &self,
+        state: &State,
+        append: &AppendHeader,
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, BadTransaction> {
+        let Some(producer) = append.producer else { return Ok(StateGrowth::default()) };
         let own = state.topics.ranges_of(append.partition);
         if own.is_some_and(|ranges| ranges.is_open(producer.id)) {
-            return Ok(Growth::default());
+            return Ok(StateGrowth::default());
         }
 
         let has_few = own.is_none_or(|ranges| ranges.len() < FEW_RANGES);
-        let max = if has_few { self.ranges } else { for_newcomers(self.ranges) };
-        if state.topics.ranges() + pending.ranges >= max {
+        let max = if has_few { self.ranges } else { newcomer_limit(self.ranges) };
+        if state.topics.range_count() + pending.ranges >= max {
             return Err(BadTransaction::RangeLimit { max });
         }
 
         let transaction_bytes = state.transactions.sequences().growth(producer.id, append.partition);
         check_transaction_bytes(state, transaction_bytes, pending, self.transaction_bytes)?;
-        Ok(Growth { transaction_bytes, ranges: 1, ..Growth::default() })
+        Ok(StateGrowth { transaction_bytes, ranges: 1, ..StateGrowth::default() })
     }
 
-    /// Pending offsets take the space of the committed ones, so that the end of a transaction needs none.
+    /// Admits a transaction command. Offsets are charged when they are sent, so that the commit never needs additional
+    /// space.
     fn admit_transaction(
         &self,
         state: &State,
         name: &str,
         change: &TransactionChange,
-        pending: Growth,
-    ) -> Result<Growth, Refusal> {
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, Refusal> {
         let transaction_bytes = state.transactions.growth(name, change);
         let is_new = state.transactions.get(name).is_none();
         let max = if is_new { self.new_transactional_ids_bytes() } else { self.transaction_bytes };
         check_transaction_bytes(state, transaction_bytes, pending, max)?;
 
-        let mut growth = Growth::default();
+        let mut growth = StateGrowth::default();
         if let TransactionChange::Offsets { offsets, .. } = change {
-            let bytes = state.groups.needed_for_pending(offsets);
+            let bytes = state.groups.bytes_needed_for_pending(offsets);
             growth =
                 self.admit_group_within(self.group_bytes / 8 * 7, &state.groups, &offsets.group, bytes, pending)?;
         }
-        Ok(Growth { transaction_bytes, ..growth })
+        Ok(StateGrowth { transaction_bytes, ..growth })
     }
 
-    /// New ids may fill the state up to here. The leader begins to forget idle ids earlier.
+    /// The size of the transaction state above which new transactional ids are refused. Eviction starts earlier.
     pub(crate) fn new_transactional_ids_bytes(&self) -> usize {
         self.transaction_bytes / 8 * 7
     }
@@ -225,10 +250,10 @@ impl StateLimits {
         state.transactions.idle_since(since_ms).collect()
     }
 
-    /// The producers whose transactional ids must make space for new ones. They free an eighth of the limit more, so
-    /// that this is seldom needed.
+    /// Returns the producer ids of the transactional ids to evict to make room for new ones. An extra eighth of the
+    /// limit is freed, so that evictions are infrequent.
     pub fn evicted_transactional_ids(&self, state: &State) -> Vec<u64> {
-        let bytes_max = for_newcomers(self.transaction_bytes);
+        let bytes_max = newcomer_limit(self.transaction_bytes);
         if state.transactions.bytes() <= bytes_max {
             return Vec::new();
         }
@@ -236,7 +261,7 @@ impl StateLimits {
     }
 
     /// Above this number of ranges, the leader removes the batches of aborted transactions.
-    pub fn ranges_without_cleaning(&self) -> usize {
+    pub fn range_cleaning_threshold(&self) -> usize {
         self.ranges / 20
     }
 
@@ -244,49 +269,56 @@ impl StateLimits {
     ///
     /// # Errors
     /// The limit that the group would exceed.
-    pub fn admit_group(&self, groups: &Groups, name: &str, bytes: usize, pending: Growth) -> Result<Growth, BadGroup> {
+    pub fn admit_group(
+        &self,
+        groups: &Groups,
+        name: &str,
+        bytes: usize,
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, BadGroup> {
         self.admit_group_within(self.group_bytes, groups, name, bytes, pending)
     }
 
-    /// `all_max` is the limit for all groups if this one exists.
+    /// Like [`StateLimits::admit_group`], with `all_max` as the limit for all groups together. A new group is checked
+    /// against the newcomer limit instead.
     fn admit_group_within(
         &self,
         all_max: usize,
         groups: &Groups,
         name: &str,
         bytes: usize,
-        pending: Growth,
-    ) -> Result<Growth, BadGroup> {
+        pending: StateGrowth,
+    ) -> Result<StateGrowth, BadGroup> {
         let size = groups.size_with(name, bytes);
         let existing = groups.get(name);
         let group_bytes = size.saturating_sub(existing.map_or(0, |group| group.reserved_bytes));
         if group_bytes == 0 {
-            return Ok(Growth::default());
+            return Ok(StateGrowth::default());
         }
         if existing.is_none() && groups.len() + pending.groups >= self.groups {
             return Err(BadGroup::TooManyGroups { max: self.groups });
         }
-        if size > self.one_group_bytes() {
-            return Err(BadGroup::TooLarge { bytes: size, max: self.one_group_bytes() });
+        if size > self.one_group_bytes_max() {
+            return Err(BadGroup::TooLarge { bytes: size, max: self.one_group_bytes_max() });
         }
 
         let all = groups.bytes() + pending.group_bytes + group_bytes;
-        let max = if existing.is_some() { all_max } else { for_newcomers(self.group_bytes) };
+        let max = if existing.is_some() { all_max } else { newcomer_limit(self.group_bytes) };
         if all > max {
             return Err(BadGroup::AllTooLarge { bytes: all, max });
         }
-        Ok(Growth { groups: existing.is_none().into(), group_bytes, ..Growth::default() })
+        Ok(StateGrowth { groups: existing.is_none().into(), group_bytes, ..StateGrowth::default() })
     }
 
-    /// The command that forgets the longest idle producers, if newcomers need their space. It frees a sixteenth of the
-    /// limit more, so that it is seldom needed.
-    pub fn forget_producers(&self, state: &State) -> Option<Command> {
-        let newcomers_max = for_newcomers(self.producer_bytes);
+    /// Returns the command that forgets the least recently active producers, if newcomers need the space. An extra
+    /// sixteenth of the limit is freed, so that this happens infrequently.
+    pub fn forget_producers_command(&self, state: &State) -> Option<Command> {
+        let newcomers_max = newcomer_limit(self.producer_bytes);
         if state.producers.bytes() <= newcomers_max {
             return None;
         }
         let before_ms =
-            state.producers.cutoff(newcomers_max - self.producer_bytes / 16, self.active_since_ms(state))?;
+            state.producers.cutoff_ms(newcomers_max - self.producer_bytes / 16, self.active_since_ms(state))?;
         Some(Command::ForgetProducers { before_ms })
     }
 
@@ -296,13 +328,18 @@ impl StateLimits {
     }
 }
 
-fn check_transaction_bytes(state: &State, added: usize, pending: Growth, max: usize) -> Result<(), BadTransaction> {
+fn check_transaction_bytes(
+    state: &State,
+    added: usize,
+    pending: StateGrowth,
+    max: usize,
+) -> Result<(), BadTransaction> {
     let bytes = state.transactions.bytes() + pending.transaction_bytes + added;
     if added > 0 && bytes > max { Err(BadTransaction::IdLimit { bytes, max }) } else { Ok(()) }
 }
 
-impl AddAssign for Growth {
-    fn add_assign(&mut self, other: Growth) {
+impl AddAssign for StateGrowth {
+    fn add_assign(&mut self, other: StateGrowth) {
         self.topics += other.topics;
         self.partitions += other.partitions;
         self.producer_bytes += other.producer_bytes;
@@ -313,8 +350,8 @@ impl AddAssign for Growth {
     }
 }
 
-impl SubAssign for Growth {
-    fn sub_assign(&mut self, other: Growth) {
+impl SubAssign for StateGrowth {
+    fn sub_assign(&mut self, other: StateGrowth) {
         self.topics -= other.topics;
         self.partitions -= other.partitions;
         self.producer_bytes -= other.producer_bytes;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::Outcome;
-use crate::entry::{Append, Entry, EntryId, Kind};
-use crate::groups::{Committed, Committer, Generation, GroupChange, GroupMember};
+use crate::entry::{Append, Entry, EntryId, EntryKind};
+use crate::groups::{Committer, Generation, GroupChange, GroupMember, GroupOffset};
 use crate::producers::ProducerSequence;
 use crate::settings::TopicChange;
 use bytes::Bytes;
@@ -33,8 +33,8 @@ impl Leader {
         leader
     }
 
-    fn propose(&mut self, kind: Kind, payload: Bytes) -> Result<(), Refusal> {
-        self.limits.admit(&self.state, &Decoded::of(kind, &payload).unwrap(), Growth::default())?;
+    fn propose(&mut self, kind: EntryKind, payload: Bytes) -> Result<(), Refusal> {
+        self.limits.admit(&self.state, &DecodedPayload::of(kind, &payload).unwrap(), StateGrowth::default())?;
         match self.state.apply(&Entry { id: EntryId::default(), kind, time_ms: 0, payload: payload.into() }).unwrap() {
             Outcome::Refused(refusal) => Err(refusal),
             _ => Ok(()),
@@ -42,14 +42,14 @@ impl Leader {
     }
 
     fn run(&mut self, command: Command) -> Result<(), Refusal> {
-        self.propose(Kind::Command, command.encode())
+        self.propose(EntryKind::Command, command.encode())
     }
 
     fn write(&mut self, id: u64, partition: u32, sequence: u32) -> Result<(), Refusal> {
         let mut append = Append { partition, ..vec![Bytes::new()].into() };
         append.conditions.any_start = true;
         append.batch = append.batch.with_producer(Some(ProducerSequence { id, epoch: 0, sequence }));
-        self.propose(Kind::Records, append.encode())
+        self.propose(EntryKind::Records, append.encode())
     }
 
     fn change(&mut self, name: &str, change: GroupChange) -> Result<(), Refusal> {
@@ -57,7 +57,7 @@ impl Leader {
     }
 
     fn commit(&mut self, name: &str, by: Committer, partitions: u32) -> Result<(), Refusal> {
-        let offsets = (0..partitions).map(|partition| (partition, Some(Committed::default()))).collect();
+        let offsets = (0..partitions).map(|partition| (partition, Some(GroupOffset::default()))).collect();
         self.change(name, GroupChange::CommitOffsets { by, offsets })
     }
 }
@@ -74,7 +74,7 @@ fn topics_and_partitions_count_with_those_of_pending_entries() {
     let mut leader = Leader::new();
     let too_many = Refusal::from(BadTopic::TooManyPartitions { wanted: 101, max: 100 });
     assert_eq!(leader.run(create("a", 2)), Err(too_many));
-    let pending = LIMITS.admit_command(&leader.state, &create("a", 1), Growth::default()).unwrap();
+    let pending = LIMITS.admit_command(&leader.state, &create("a", 1), StateGrowth::default()).unwrap();
     assert_eq!(LIMITS.admit_command(&leader.state, &create("b", 1), pending), Err(too_many));
 
     leader.limits.topics = 1;
@@ -96,16 +96,16 @@ fn new_producers_are_refused_first_and_only_idle_ones_make_room() {
     assert_eq!(leader.write(1, 3, 0), Err(Refusal::ProducerLimit { bytes: 1344, max: 1280 }));
 
     leader.run(Command::CountTime { term: 0, ms: 100 }).unwrap();
-    assert_eq!(LIMITS.forget_producers(&leader.state), None);
+    assert_eq!(LIMITS.forget_producers_command(&leader.state), None);
     leader.run(Command::CountTime { term: 0, ms: 1 }).unwrap();
-    let forget = LIMITS.forget_producers(&leader.state).unwrap();
+    let forget = LIMITS.forget_producers_command(&leader.state).unwrap();
     leader.write(2, 0, 1).unwrap();
     leader.run(forget).unwrap();
     assert_eq!([1, 2].map(|id| leader.state.producers.contains(id)), [false, true]);
     assert_eq!(leader.write(7, 0, 0), Ok(()));
 
     leader.run(Command::CountTime { term: 0, ms: 1 << 40 }).unwrap();
-    assert_eq!(LIMITS.forget_producers(&leader.state), None, "nobody needs the space");
+    assert_eq!(LIMITS.forget_producers_command(&leader.state), None, "nobody needs the space");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn new_groups_are_refused_first() {
         |partitions| (0..).find_map(|it: u32| leader.commit(&it.to_string(), Committer::NonMember, partitions).err());
     assert!(matches!(refusal(40), Some(Refusal::Group(BadGroup::AllTooLarge { max: 6000, .. }))));
     assert!(matches!(refusal(100), Some(Refusal::Group(BadGroup::AllTooLarge { max: 7000, .. }))));
-    assert!(LIMITS.admit_group(&leader.state.groups, "3", 1100, Growth::default()).is_ok(), "members can return");
+    assert!(LIMITS.admit_group(&leader.state.groups, "3", 1100, StateGrowth::default()).is_ok(), "members can return");
     assert!(crate::codec::encode(&leader.state.groups).len() <= leader.state.groups.bytes());
 
     leader.limits.groups = 7;

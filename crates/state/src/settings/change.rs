@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 pub const CONFIG_BYTES_MAX: usize = 768;
 const MIRROR_OF_BYTES_MAX: usize = 64;
 
-/// `None` keeps a value. A new topic has one partition and the default [`Settings`](super::Settings).
+/// The changes to make to a topic; fields that are `None` stay as they are. When a topic is created, the changes apply
+/// to one partition and the default [`Settings`](super::Settings).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<StoredChange>", into = "Vec<StoredChange>")]
 pub struct TopicChange {
@@ -26,7 +27,7 @@ pub struct TopicChange {
 pub struct MirrorConditions {
     /// The [claim number](super::Settings::mirror_claim) before the change.
     pub claim: u32,
-    /// As for a batch.
+    /// The mirror's fencing token, which is checked like that of a batch.
     pub fencing_token: Option<u64>,
     /// The wrapping sum of the partitions' end offsets. They only grow, so the same sum means that none has moved.
     pub end_offset_sum: Option<u64>,

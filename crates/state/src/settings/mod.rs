@@ -8,7 +8,7 @@ mod tests;
 mod value;
 
 pub use change::{CONFIG_BYTES_MAX, ConfigChange, MirrorConditions, TopicChange};
-pub use table::{ConfigDefinition, ConfigKey, Support};
+pub use table::{ConfigDefinition, ConfigKey, ConfigSupport};
 pub use value::ValueType;
 
 use crate::refusal::{BadTopic, Refusal};
@@ -43,12 +43,13 @@ pub struct CleanupPolicy {
     pub deletes: bool,
 }
 
-/// When the leader compacts a topic. The times are ages as [`crate::retention::Ages`] counts them, in milliseconds.
+/// When the leader compacts a topic. The times are [counted ages](crate::retention) in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CompactionSettings {
     /// `delete.retention.ms`: how long a tombstone stays after the older values of its key are gone.
     pub tombstone_retention_ms: u64,
-    /// `min.compaction.lag.ms`: a younger record is not removed, and replaces no other one.
+    /// `min.compaction.lag.ms`: a younger record is never removed, and does not cause older values of its key to be
+    /// removed.
     pub lag_ms_min: u64,
     /// `max.compaction.lag.ms`: an older dirty record starts a pass.
     pub lag_ms_max: u64,
@@ -58,8 +59,8 @@ pub struct CompactionSettings {
 
 /// The newest records that compaction spares: those within both limits. In Kafka, they are in the active segment.
 ///
-/// This is not a part of [`CompactionSettings`], because a change of those is visible in the state, and version 0.1.0
-/// must compute the same state.
+/// These limits are separate from [`CompactionSettings`] for compatibility. Changing those settings updates the
+/// partitions' revisions, and version 0.1.0, which must compute the same state, does not do so for these limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SparedRecords {
     /// `segment.bytes`, counted from the end of the partition.
@@ -69,7 +70,7 @@ pub struct SparedRecords {
     pub age_ms_max: u64,
 }
 
-/// What a topic demands of a new batch. `None` means that the topic sets no limit.
+/// A topic's requirements for new batches. `None` means that the topic sets no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct WriteLimits {
     /// The size of the batch as it was sent: compressed, and with its header.
@@ -160,8 +161,8 @@ impl Settings {
         Retention { bytes_max: limit(ConfigKey::RetentionBytes), age_ms_max: limit(ConfigKey::RetentionMs) }
     }
 
-    /// The limits by which the leader trims.
-    pub fn limits(&self) -> Retention {
+    /// The retention limits that are enforced: none, unless the cleanup policy includes `delete`.
+    pub fn effective_retention(&self) -> Retention {
         if self.cleanup().deletes { self.retention() } else { Retention::default() }
     }
 
@@ -180,6 +181,7 @@ impl Settings {
         }
     }
 
+    /// Returns the settings after applying `change`, or the reason why it is refused.
     pub fn changed(&self, change: TopicChange) -> Result<Settings, Refusal> {
         change.check()?;
         let token = change.fencing_token.unwrap_or(self.fence.token);
@@ -230,7 +232,8 @@ impl Settings {
         }
     }
 
-    /// Either the mirror with the current claim writes the topic, or other programs do. The fence applies to both.
+    /// Checks that the caller may write to the topic. A mirrored topic accepts only the mirror with the current claim
+    /// number, and other topics accept no mirror. The fencing token is checked in both cases.
     pub(crate) fn check_writer(&self, mirror_claim: Option<u32>, fencing_token: Option<u64>) -> Result<(), Refusal> {
         let is_mirrored = !self.mirror_of.is_empty();
         match mirror_claim {

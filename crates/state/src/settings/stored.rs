@@ -4,7 +4,7 @@
 use super::{ConfigKey, Configs, Fence, Settings};
 use serde::{Deserialize, Serialize};
 
-/// The list has only the settings that a topic has set.
+/// One element of the stored list. Settings that the topic has not set are omitted.
 #[derive(Serialize, Deserialize)]
 pub(super) enum StoredSetting {
     Fence(Fence),

@@ -3,12 +3,12 @@
 //! Source of the names, types, ranges and defaults: `LogConfig` of Apache Kafka 4.4.
 
 use super::value::ValueType::{self, *};
-use Support::*;
+use ConfigSupport::*;
 use serde::{Deserialize, Serialize};
 
 /// What seedlog does with a setting. The texts give the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Support {
+pub enum ConfigSupport {
     Enforced,
     /// Clients can set the value and read it back, but it has no effect.
     Stored(&'static str),
@@ -18,7 +18,7 @@ pub enum Support {
     RefusedAboveMajority,
 }
 
-impl Support {
+impl ConfigSupport {
     /// Why the setting has no effect. `None` if it is enforced.
     pub fn reason(self) -> Option<&'static str> {
         match self {
@@ -35,7 +35,7 @@ pub struct ConfigDefinition {
     pub name: &'static str,
     /// The broker setting in which Kafka keeps the default.
     pub broker_name: Option<&'static str>,
-    pub support: Support,
+    pub support: ConfigSupport,
     pub value_type: ValueType,
     /// Empty for a number without a fixed default, such as one that depends on the node.
     pub default: &'static str,

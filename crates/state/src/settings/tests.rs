@@ -41,7 +41,7 @@ fn values_are_normalized_or_refused() {
 
 #[test]
 fn a_negative_retention_keeps_everything_and_zero_keeps_nothing() {
-    let limits = [-5, -1, 0, 7].map(|bytes| with(ConfigKey::RetentionBytes, bytes).limits().bytes_max);
+    let limits = [-5, -1, 0, 7].map(|bytes| with(ConfigKey::RetentionBytes, bytes).effective_retention().bytes_max);
     assert_eq!(limits, [0, 0, 1, 7]);
 }
 
@@ -56,7 +56,7 @@ fn retention_applies_only_while_the_cleanup_policy_has_delete() {
     ] {
         settings = change(&settings, ConfigKey::CleanupPolicy, step).unwrap();
         assert_eq!(settings.value(ConfigKey::CleanupPolicy), policy);
-        assert_eq!(settings.limits().age_ms_max, age_ms_max);
+        assert_eq!(settings.effective_retention().age_ms_max, age_ms_max);
     }
 }
 

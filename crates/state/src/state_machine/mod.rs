@@ -1,13 +1,17 @@
-//! The state machine: computes the state of the log from its entries, in order. [`State::apply`] uses no clock, no I/O
-//! and no randomness, so all replicas get the same state.
+//! The state machine: computes the replicated state by applying the log's entries in order. It uses no clock, no I/O
+//! and no randomness, so all replicas reach the same state.
+//!
+//! An entry is applied in two phases. [`State::decide`] assigns offsets and the append time without changing anything,
+//! because the log stores both in the entry's frame. `apply_decision` then updates the state. [`State::apply`] does
+//! both.
 
 use crate::access::Access;
-use crate::entry::{Append, AppendHeader, BadPayload, Entry, EntryId, FRAME_HEADER_BYTES, Kind, padded};
-use crate::groups::{Groups, Now};
+use crate::entry::{Append, AppendHeader, BadPayload, Entry, EntryId, EntryKind, FRAME_HEADER_BYTES, padded};
+use crate::groups::{ApplyTime, Groups};
 use crate::history::History;
 use crate::producers::Producers;
 use crate::refusal::{BadTransaction, Refusal};
-use crate::retention::Ages;
+use crate::retention::EntryAges;
 use crate::topics::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicInfo, Topics};
 use crate::transactions::{TransactionProgress, Transactions};
 use crate::{Command, FeatureLevel};
@@ -16,14 +20,14 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A copy of a state is cheap: the maps are persistent, so a change copies only the few nodes on its path.
+/// The replicated state. It is cheap to clone, because the maps are persistent data structures that share their nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
     /// Append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
     /// Which formats the nodes may write.
     pub level: FeatureLevel,
-    /// All records that were ever appended, to any topic.
+    /// The number of records ever appended, to any topic.
     pub appended_records: u64,
     /// The index after the last entry that appended records.
     pub appended_end: u64,
@@ -39,7 +43,7 @@ pub struct State {
     pub transactions: Arc<Transactions>,
     pub groups: Arc<Groups>,
     pub access: Arc<Access>,
-    pub ages: Ages,
+    pub ages: EntryAges,
     pub history: History,
 }
 
@@ -81,15 +85,15 @@ pub enum Outcome {
 
 /// The effect of an entry on a state, computed but not applied yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Step {
+pub struct EntryDecision {
     pub placement: Placement,
     /// Append time of the entry.
     pub time_ms: u64,
-    effect: Effect,
+    effect: EntryEffect,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Effect {
+enum EntryEffect {
     /// Only the time changes.
     Unchanged(Outcome),
     Append {
@@ -113,40 +117,41 @@ impl State {
     /// If the payload does not decode. The state is unchanged then. Nodes check a payload before they propose it, so
     /// this means damage, or an entry from a newer version.
     pub fn apply(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
-        let step = self.decide(entry)?;
-        Ok(self.apply_step(entry, step))
+        let decision = self.decide(entry)?;
+        Ok(self.apply_decision(entry, decision))
     }
 
     /// Computes the offsets and the append time of the entry without applying it.
     ///
     /// # Errors
     /// As [`State::apply`].
-    pub fn decide(&self, entry: &Entry) -> Result<Step, BadPayload> {
+    pub fn decide(&self, entry: &Entry) -> Result<EntryDecision, BadPayload> {
         let mut placement = Placement::NONE;
         let effect = match entry.kind {
-            Kind::Blank | Kind::Membership => Effect::Unchanged(Outcome::Nothing),
-            Kind::Command => Effect::Command(Command::decode(&entry.payload)?.into()),
-            Kind::Records => {
+            EntryKind::Blank | EntryKind::Membership => EntryEffect::Unchanged(Outcome::Nothing),
+            EntryKind::Command => EntryEffect::Command(Command::decode(&entry.payload)?.into()),
+            EntryKind::Records => {
                 let append = Append::inspect(&entry.payload)?;
                 match self.decide_records(append).unwrap_or_else(Outcome::Refused) {
                     Outcome::Appended { first_offset, count: count @ 1.. } => {
                         placement = Placement { partition: append.partition, first_offset, count };
                         let AppendHeader { producer, is_transactional, has_gap, timestamp_ms_max, .. } = append;
-                        Effect::Append { producer, is_transactional, has_gap, timestamp_ms_max }
+                        EntryEffect::Append { producer, is_transactional, has_gap, timestamp_ms_max }
                     }
-                    outcome => Effect::Unchanged(outcome),
+                    outcome => EntryEffect::Unchanged(outcome),
                 }
             }
         };
-        Ok(Step { placement, time_ms: self.time_ms.max(entry.time_ms), effect })
+        Ok(EntryDecision { placement, time_ms: self.time_ms.max(entry.time_ms), effect })
     }
 
-    /// Checks for a repeated batch first: a batch that was appended stays appended, whatever has changed since.
+    /// Decides whether a batch is appended. Duplicates are detected before the conditions and settings are checked, so
+    /// that the retry of an appended batch succeeds even if those have changed since.
     fn decide_records(&self, append: AppendHeader) -> Result<Outcome, Refusal> {
         let AppendHeader { partition, conditions, producer, count, .. } = append;
         let (partition, settings) = self.topics.with_settings(partition).ok_or(Refusal::UnknownTopic)?;
 
-        let transactional = self.transactions.writer_of(producer, append.is_transactional, partition.id)?;
+        let transactional = self.transactions.check_batch_producer(producer, append.is_transactional, partition.id)?;
         let producers = if transactional.is_some() { self.transactions.sequences() } else { &self.producers };
 
         let may_start_anywhere = |id| conditions.any_start && producers.is_untracked(id, partition.id);
@@ -176,23 +181,23 @@ impl State {
         }
     }
 
-    /// Applies a step that [`State::decide`] computed from this state and `entry`.
-    pub(crate) fn apply_step(&mut self, entry: &Entry, step: Step) -> Outcome {
-        let Step { placement, time_ms, effect } = step;
+    /// Applies the decision that [`State::decide`] computed from this state and `entry`.
+    pub(crate) fn apply_decision(&mut self, entry: &Entry, decision: EntryDecision) -> Outcome {
+        let EntryDecision { placement, time_ms, effect } = decision;
         assert!(time_ms >= self.time_ms, "entry {} moves the time from {} back to {time_ms}", entry.id, self.time_ms);
 
         self.time_ms = time_ms;
         match effect {
-            Effect::Unchanged(outcome) => outcome,
-            Effect::Command(command) => {
+            EntryEffect::Unchanged(outcome) => outcome,
+            EntryEffect::Command(command) => {
                 let changes_history = command.changes_history();
-                let outcome = self.run(*command, entry.id);
+                let outcome = self.apply_command(*command, entry.id);
                 if changes_history && outcome.is_ok() {
                     self.history.note_change(entry.id);
                 }
                 outcome.unwrap_or_else(Outcome::Refused)
             }
-            Effect::Append { producer, is_transactional, has_gap, timestamp_ms_max } => {
+            EntryEffect::Append { producer, is_transactional, has_gap, timestamp_ms_max } => {
                 let bytes = FRAME_HEADER_BYTES + padded(entry.payload.len());
                 self.topics_mut().append(placement, bytes as u64, time_ms, timestamp_ms_max);
                 if has_gap {
@@ -201,7 +206,7 @@ impl State {
                 match producer {
                     Some(producer) if is_transactional => self.note_transactional_batch(producer, placement),
                     Some(producer) => {
-                        Arc::make_mut(&mut self.producers).note(producer, placement, self.ages.counted_ms());
+                        Arc::make_mut(&mut self.producers).note_batch(producer, placement, self.ages.counted_ms());
                     }
                     None => {}
                 }
@@ -214,15 +219,15 @@ impl State {
         }
     }
 
-    /// Applies `command` without an entry, to a copy of a state: shows what the log would do with it.
+    /// Applies `command` without an entry, to predict its outcome. This modifies `self`, so call it on a clone.
     ///
     /// # Errors
     /// If the state machine would refuse the command.
     pub fn dry_run(&mut self, command: Command) -> Result<Outcome, Refusal> {
-        self.run(command, EntryId::default())
+        self.apply_command(command, EntryId::default())
     }
 
-    fn run(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
+    fn apply_command(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
         Ok(match command {
             Command::CreateTopic { name, settings } => {
                 let created = self.topics_mut().create(&name, settings)?;
@@ -250,10 +255,10 @@ impl State {
                 Outcome::Trimmed(first_offsets)
             }
             Command::ApplyRetention(points) => {
-                let limits = |id| self.topics.with_settings(id).map(|(_, settings)| settings.limits());
+                let limits = |id| self.topics.with_settings(id).map(|(_, settings)| settings.effective_retention());
                 let current = points.into_iter().filter(|(id, _, retention)| limits(*id) == Some(*retention));
                 let trims = current.map(|(id, offset, _)| (id, offset)).collect();
-                self.run(Command::Trim(trims), entry)?
+                self.apply_command(Command::Trim(trims), entry)?
             }
             Command::ContinueAt {
                 partition,
@@ -335,27 +340,28 @@ impl State {
         })
     }
 
-    /// The table that has the last batches of this producer, if any has them.
+    /// Returns the table that tracks this producer's sequences: the transactional or the idempotent one.
     pub fn sequences_of(&self, producer_id: u64) -> &Producers {
         let transactional = self.transactions.sequences();
         if transactional.contains(producer_id) { transactional } else { &self.producers }
     }
 
-    /// The partitions that can get readable records if `step` is applied to this state.
-    pub fn extended_by(&self, step: &Step) -> impl Iterator<Item = PartitionId> {
-        let ending = match &step.effect {
-            Effect::Command(command) => match &**command {
+    /// Returns the partitions that may gain readable records when `decision` is applied, through an append or the end
+    /// of a transaction.
+    pub fn partitions_extended_by(&self, decision: &EntryDecision) -> impl Iterator<Item = PartitionId> {
+        let ending = match &decision.effect {
+            EntryEffect::Command(command) => match &**command {
                 Command::Transaction { name, change } if change.may_end() => self.transactions.get(name),
                 _ => None,
             },
-            Effect::Unchanged(_) | Effect::Append { .. } => None,
+            EntryEffect::Unchanged(_) | EntryEffect::Append { .. } => None,
         };
         let released = ending.and_then(|it| it.open()).into_iter().flat_map(|open| &open.partitions);
-        released.copied().chain([step.placement.partition])
+        released.copied().chain([decision.placement.partition])
     }
 
-    pub(crate) fn now(&self) -> Now {
-        Now { time_ms: self.time_ms, counted_ms: self.ages.counted_ms() }
+    pub(crate) fn now(&self) -> ApplyTime {
+        ApplyTime { time_ms: self.time_ms, counted_ms: self.ages.counted_ms() }
     }
 
     /// The index after the last entry whose age can matter: an append, or the end of a compaction pass.
@@ -363,11 +369,12 @@ impl State {
         self.appended_end.max(self.relocated_end)
     }
 
-    /// The typical size of a `.state` file with this state, in bytes. The counted sizes are upper bounds.
+    /// Estimates the size of a `.state` file with this state. The byte counters are upper bounds, so they are scaled
+    /// down to typical values.
     pub fn estimated_bytes(&self) -> u64 {
-        let topics =
-            64 * (self.topics.created_topics() + self.topics.created_partitions()) + 24 * self.topics.extents();
-        let transactions = self.transactions.bytes() / 3 + 20 * self.topics.ranges();
+        let topics = 64 * (self.topics.created_topic_count() + self.topics.created_partition_count())
+            + 24 * self.topics.extent_count();
+        let transactions = self.transactions.bytes() / 3 + 20 * self.topics.range_count();
         let access = self.access.estimated_bytes();
         (topics + transactions + access + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
     }

@@ -20,8 +20,8 @@ fn entry(index: u64, word: &str) -> Entry {
     let (word, id) = suffix(word, '/');
     let id = id.unwrap_or(0) as u32;
     let (kind, payload) = match command(word, id) {
-        Some(command) => (Kind::Command, command.encode()),
-        None => (Kind::Records, append(word, id).encode()),
+        Some(command) => (EntryKind::Command, command.encode()),
+        None => (EntryKind::Records, append(word, id).encode()),
     };
     Entry { id: EntryId { term: 1, index }, kind, time_ms: 0, payload: payload.into() }
 }

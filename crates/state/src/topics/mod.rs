@@ -1,19 +1,23 @@
-//! The topics and partitions of the log.
+//! The replicated state of all topics and partitions, and the rules for creating, changing, trimming and deleting them.
+//!
+//! [`Topics`] also holds each partition's extents (where its relocated records are) and ranges (which of its offsets
+//! belong to open or aborted transactions).
 
 pub(crate) mod partition;
 
 pub use partition::{
-    BytePosition, DEFAULT_PARTITION, Isolation, NUMBER_MAX, PartitionId, PartitionState, Placement, TopicId, length,
+    BytePosition, DEFAULT_PARTITION, Isolation, NUMBER_MAX, PartitionId, PartitionState, Placement, TopicId,
+    bytes_between,
 };
 pub use seedlog_records::DEFAULT_TOPIC;
 
 use crate::cleaner::extents::{Extent, Extents};
-use crate::cleaner::{Location, Relocation};
+use crate::cleaner::{PartitionLocation, Relocation};
 use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
 use crate::refusal::{BadTopic, Refusal};
 use crate::settings::{MirrorConditions, Settings, TopicChange};
-use crate::transactions::{Ending, Ranges, Start};
+use crate::transactions::{TransactionEnding, TransactionRanges, TransactionStart};
 use imbl::OrdMap;
 use seedlog_records::check_topic_name;
 use serde::{Deserialize, Serialize};
@@ -40,7 +44,7 @@ pub struct Topics {
     extents: OrdMap<PartitionId, Arc<Extents>>,
     /// For the partitions that have open or aborted transactions.
     #[serde(with = "codec::map")]
-    ranges: OrdMap<PartitionId, Arc<Ranges>>,
+    ranges: OrdMap<PartitionId, Arc<TransactionRanges>>,
     // The following fields are derived from the others.
     #[serde(skip)]
     by_name: OrdMap<Arc<str>, TopicId>,
@@ -56,7 +60,7 @@ pub struct Topics {
 pub struct Topic {
     pub name: Arc<str>,
     pub settings: Settings,
-    /// By number.
+    /// Indexed by partition number.
     pub partitions: Arc<[PartitionId]>,
 }
 
@@ -66,7 +70,7 @@ pub struct TopicInfo {
     pub name: String,
     pub id: TopicId,
     pub settings: Settings,
-    /// By number.
+    /// Indexed by partition number.
     pub partitions: Vec<PartitionState>,
 }
 
@@ -128,62 +132,62 @@ impl Topics {
     }
 
     /// The number of topics besides `default`.
-    pub fn created_topics(&self) -> usize {
+    pub fn created_topic_count(&self) -> usize {
         self.by_id.len() - 1
     }
 
     /// The number of partitions besides that of `default`.
-    pub fn created_partitions(&self) -> usize {
+    pub fn created_partition_count(&self) -> usize {
         self.partitions.len() - 1
     }
 
-    /// The records of all partitions from their trim points on.
+    /// The sum of [`PartitionState::kept_records`] over all partitions.
     pub fn kept_records(&self) -> u64 {
         self.kept_records
     }
 
-    /// All partitions with a lower id exist or were deleted.
+    /// The id that the next new partition will get.
     pub fn next_id(&self) -> PartitionId {
         self.next_id
     }
 
-    pub fn location(&self, partition: PartitionId) -> Location {
+    pub fn location(&self, partition: PartitionId) -> PartitionLocation {
         let extents = self.extents.get(&partition).cloned();
-        Location { partition, extents, ranges: self.ranges.get(&partition).cloned() }
+        PartitionLocation { partition, extents, ranges: self.ranges.get(&partition).cloned() }
     }
 
     /// `None` if the partition has neither an open nor an aborted transaction.
-    pub fn ranges_of(&self, id: PartitionId) -> Option<&Ranges> {
+    pub fn ranges_of(&self, id: PartitionId) -> Option<&TransactionRanges> {
         self.ranges.get(&id).map(|ranges| &**ranges)
     }
 
     /// The partitions that have open or aborted transactions, sorted by id.
-    pub fn with_ranges(&self) -> impl Iterator<Item = (&PartitionState, &Ranges)> {
+    pub fn with_ranges(&self) -> impl Iterator<Item = (&PartitionState, &TransactionRanges)> {
         self.ranges.iter().filter_map(|(id, ranges)| Some((self.partition(*id)?, &**ranges)))
     }
 
-    /// The sum of [`Ranges::len`].
-    pub fn ranges(&self) -> usize {
+    /// The sum of [`TransactionRanges::len`].
+    pub fn range_count(&self) -> usize {
         self.range_count
     }
 
     /// Notes the first batch of a transaction in a partition.
-    pub(crate) fn begin_transaction(&mut self, id: PartitionId, start: Start) {
+    pub(crate) fn begin_transaction(&mut self, id: PartitionId, start: TransactionStart) {
         self.change_ranges(id, |ranges| ranges.begin(start));
     }
 
-    pub(crate) fn end_transaction(&mut self, id: PartitionId, producer_id: u64, ending: Ending) {
+    pub(crate) fn end_transaction(&mut self, id: PartitionId, producer_id: u64, ending: TransactionEnding) {
         let Some(next_offset) = self.partition(id).map(|partition| partition.next_offset) else { return };
         self.change_ranges(id, |ranges| match ending {
-            Ending::Commit => ranges.commit(producer_id),
-            Ending::Abort => ranges.abort(producer_id, next_offset),
+            TransactionEnding::Commit => ranges.commit(producer_id),
+            TransactionEnding::Abort => ranges.abort(producer_id, next_offset),
         });
-        if ending == Ending::Abort {
+        if ending == TransactionEnding::Abort {
             self.note_gap(id);
         }
     }
 
-    /// A new cluster is about to abort all open transactions.
+    /// Records where each partition's open transactions begin, just before a restore or recovery aborts them.
     pub(crate) fn note_reset(&mut self) {
         for id in self.ranges.keys() {
             let partition = &mut self.partitions[id];
@@ -191,15 +195,15 @@ impl Topics {
         }
     }
 
-    /// Some of the partition's last offsets have no record for a reader.
+    /// Records that readers may find offsets without a record before the partition's current end.
     pub(crate) fn note_gap(&mut self, id: PartitionId) {
         if let Some(partition) = self.partitions.get_mut(&id) {
             partition.gaps_end = partition.next_offset;
         }
     }
 
-    /// Keeps the count of all ranges and the partition's stable end up to date.
-    fn change_ranges(&mut self, id: PartitionId, change: impl FnOnce(&mut Ranges)) {
+    /// Applies `change` to a partition's ranges, and updates the total range count and the partition's stable end.
+    fn change_ranges(&mut self, id: PartitionId, change: impl FnOnce(&mut TransactionRanges)) {
         let ranges = Arc::make_mut(self.ranges.entry(id).or_default());
         self.range_count -= ranges.len();
         change(ranges);
@@ -220,7 +224,7 @@ impl Topics {
     }
 
     /// The number of extents of all partitions.
-    pub fn extents(&self) -> usize {
+    pub fn extent_count(&self) -> usize {
         self.extent_count
     }
 
@@ -229,12 +233,12 @@ impl Topics {
     }
 
     /// The index of the oldest entry with relocated records that are still live.
-    pub fn oldest_extent(&self) -> Option<u64> {
+    pub fn oldest_extent_index(&self) -> Option<u64> {
         self.extents.values().flat_map(|extents| &extents.list).map(Extent::index).min()
     }
 
     /// The first live record of the partition that is still in the entry that appended it.
-    pub fn first_in_place(&self, partition: &PartitionState) -> u64 {
+    pub fn first_unrelocated_offset(&self, partition: &PartitionState) -> u64 {
         self.extents_of(partition.id).map_or(partition.first_offset, |extents| extents.end_offset)
     }
 
@@ -246,14 +250,14 @@ impl Topics {
         if relocation.revision != partition.compaction.revision {
             return Err(Refusal::StaleRelocation);
         }
-        let new = old.with(partition, relocation, index).ok_or(Refusal::StaleRelocation)?;
+        let new = old.with_relocation(partition, relocation, index).ok_or(Refusal::StaleRelocation)?;
 
         partition.relocated_bytes = partition.relocated_bytes.saturating_add(relocation.bytes);
         if let Some(compacted) = relocation.compacted {
             let start = new.list[0].bytes_before;
             let end = new.find(relocation.to).map_or(new.end_bytes, |(next, _)| next.bytes_before);
             partition.kept_bytes = partition.bytes_after(start);
-            partition.compaction.apply(compacted, index, relocation.to, length(start..end));
+            partition.compaction.apply(compacted, index, relocation.to, bytes_between(start..end));
         }
 
         let revision = partition.compaction.revision;
@@ -280,7 +284,7 @@ impl Topics {
         self.store(self.next_id, Topic { name: name.into(), ..Topic::default() }, change)
     }
 
-    /// `index` is that of the entry with the change.
+    /// Changes a topic's settings or partition count. `index` is the index of the entry with the change.
     pub(crate) fn set(&mut self, id: TopicId, change: TopicChange, index: u64) -> Result<TopicInfo, Refusal> {
         if id == DEFAULT_PARTITION && change.partitions.is_some_and(|wanted| wanted != 1) {
             return Err(BadTopic::Default.into());
@@ -345,7 +349,7 @@ impl Topics {
         Ok(())
     }
 
-    /// Returns the topic as it was.
+    /// Deletes a topic, and returns its last state.
     pub(crate) fn delete(&mut self, id: TopicId) -> Result<TopicInfo, Refusal> {
         if id == DEFAULT_PARTITION {
             return Err(BadTopic::Default.into());
@@ -363,7 +367,7 @@ impl Topics {
         Ok(deleted)
     }
 
-    /// `bytes` is the length of the batch's frame.
+    /// Advances a partition past an appended batch. `bytes` is the length of the batch's frame.
     pub(crate) fn append(&mut self, placement: Placement, bytes: u64, time_ms: u64, timestamp_ms_max: u64) {
         let partition = self.partitions.get_mut(&placement.partition).expect("`decide` has just found the partition");
         let PartitionState { id, first_offset, next_offset, .. } = *partition;
@@ -378,7 +382,7 @@ impl Topics {
         self.kept_records += u64::from(placement.count);
     }
 
-    /// Returns the new trim point. `None` if the partition was deleted.
+    /// Deletes the records before `first_offset`. Returns the new trim point, or `None` if the partition was deleted.
     pub fn trim(&mut self, id: PartitionId, first_offset: u64) -> Option<u64> {
         let partition = self.partitions.get_mut(&id)?;
         self.kept_records -= partition.trim(first_offset);
@@ -392,6 +396,8 @@ impl Topics {
         Some(first_offset)
     }
 
+    /// Applies [`Command::ContinueAt`](crate::Command::ContinueAt), which moves the end of a mirrored partition
+    /// forward.
     pub(crate) fn continue_at(
         &mut self,
         id: PartitionId,
@@ -420,13 +426,14 @@ impl Topics {
 
         if offset > next {
             // A transaction may have been open when the mirror claimed the topic.
-            self.change_ranges(id, |ranges| *ranges = Ranges::default());
+            self.change_ranges(id, |ranges| *ranges = TransactionRanges::default());
             self.trim(id, next);
             let partition = &mut self.partitions[&id];
             partition.first_offset = offset;
             partition.next_offset = offset;
         }
-        // Records that are already here were copied with the earlier value.
+        // Update `source_clean_end` only in an empty partition, because existing records were copied under the old
+        // value.
         let partition = &mut self.partitions[&id];
         if let Some(clean_end) = source_clean_end
             && partition.kept_records() == 0
@@ -451,12 +458,12 @@ impl Topics {
         self
     }
 
-    /// Whether the state machine can have computed these decoded topics.
+    /// Validates topics that were decoded from a checkpoint.
     pub(crate) fn is_consistent(&self) -> bool {
         let is_possible = |it: &PartitionState| {
             let is_small =
                 it.next_offset.max(it.appended_bytes).max(it.kept_bytes / 2) <= NUMBER_MAX && it.id < self.next_id;
-            let oldest_open = self.ranges_of(it.id).and_then(Ranges::oldest_open);
+            let oldest_open = self.ranges_of(it.id).and_then(TransactionRanges::oldest_open);
             is_small
                 && it.first_offset <= it.next_offset
                 && it.compaction.clean_end <= it.next_offset

@@ -4,10 +4,11 @@ use crate::cleaner::CompactionState;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// No index, offset or batch number of a real log comes near this. A larger number is damage, and could overflow later.
+/// A sanity limit for indexes, offsets and batch numbers. No real log comes near it, so a larger value indicates
+/// damage, and is rejected before it can overflow.
 pub const NUMBER_MAX: u64 = 1 << 62;
 
-/// Names a partition among those of all topics. The log never uses an id again.
+/// Identifies a partition across all topics. Ids are never reused.
 pub type PartitionId = u32;
 /// The id of the topic's first partition.
 pub type TopicId = u32;
@@ -15,12 +16,15 @@ pub type TopicId = u32;
 /// The only partition of the topic `default`, and the id of this topic.
 pub const DEFAULT_PARTITION: PartitionId = 0;
 
-/// A place in a partition, counted in bytes: [`PartitionState::appended_bytes`] minus the length of the frames from
-/// there on. It changes only when a later frame is compacted, and can become negative if that frame grows.
+/// A position in a partition, in bytes. It is measured back from the end: [`PartitionState::appended_bytes`] minus the
+/// size of all frames after the position.
+///
+/// Appends and trims therefore do not move a position. Only the compaction of a later frame does, and if that frame
+/// grows, the position can become negative.
 pub type BytePosition = i64;
 
 /// The length of the frames between two positions.
-pub fn length(positions: Range<BytePosition>) -> u64 {
+pub fn bytes_between(positions: Range<BytePosition>) -> u64 {
     positions.end.saturating_sub(positions.start).clamp(0, NUMBER_MAX.cast_signed()).cast_unsigned()
 }
 
@@ -28,19 +32,20 @@ pub fn length(positions: Range<BytePosition>) -> u64 {
 pub struct PartitionState {
     pub id: PartitionId,
     pub topic: TopicId,
-    /// The trim point: the partition has given up all records before it.
+    /// The trim point: all records before this offset have been deleted.
     pub first_offset: u64,
     /// Offset of the next record.
     pub next_offset: u64,
     /// Length of the frames of all batches that were ever appended.
     pub appended_bytes: u64,
-    /// Length of the frames from the trim point on. A trim assumes that all records have the same size.
+    /// The size of the frames from the trim point on. After a trim, this is an estimate that assumes records of equal
+    /// size.
     pub kept_bytes: u64,
     /// Length of the frames that were stored again, so that their segments could be purged.
     pub relocated_bytes: u64,
     /// Append time of the last record, in milliseconds since 1970.
     pub last_time_ms: u64,
-    /// The largest timestamp that a producer gave to a record, also to a trimmed one. At least 0.
+    /// The largest producer timestamp of any record, including trimmed ones. Negative timestamps count as 0.
     pub timestamp_ms_max: u64,
     pub compaction: CompactionState,
     /// The first offset of the oldest open transaction.
@@ -85,17 +90,17 @@ impl PartitionState {
         self.compaction.clean_end.max(self.first_offset)..self.next_offset
     }
 
-    /// About the length of the frames with the dirty offsets.
+    /// The estimated size of the frames with the dirty offsets.
     pub fn dirty_bytes(&self) -> u64 {
         if self.dirty_offsets().is_empty() { 0 } else { self.kept_bytes.saturating_sub(self.compaction.clean_bytes) }
     }
 
     /// The length of the frames from `position` on.
     pub fn bytes_after(&self, position: BytePosition) -> u64 {
-        length(position..self.appended_bytes.cast_signed())
+        bytes_between(position..self.appended_bytes.cast_signed())
     }
 
-    /// The trim point never decreases, and never exceeds the stable end. Returns the number of deleted offsets.
+    /// Advances the trim point to `first_offset`, but not beyond the stable end. Returns the number of deleted offsets.
     pub(crate) fn trim(&mut self, first_offset: u64) -> u64 {
         let first_offset = first_offset.clamp(self.first_offset, self.stable_end());
         let remaining = |bytes: u64, offsets: Range<u64>| {
@@ -104,7 +109,7 @@ impl PartitionState {
             (u128::from(bytes) * u128::from(after) / u128::from(before.max(1))) as u64
         };
 
-        // Clean offsets have far fewer records than dirty ones.
+        // Scale the clean and dirty parts separately, because the clean part has far fewer records per offset.
         let dirty = self.dirty_offsets();
         let clean_bytes = remaining(self.kept_bytes - self.dirty_bytes(), self.first_offset..dirty.start);
         self.kept_bytes = clean_bytes + remaining(self.dirty_bytes(), dirty);
@@ -116,7 +121,7 @@ impl PartitionState {
     }
 }
 
-/// The offsets that a frame covers: those of its batch, and a gap before the batch. So frames leave no offset out.
+/// The offsets that a frame covers: those of its batch, and any gap before it. Every offset thus belongs to a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Placement {
     pub partition: PartitionId,

@@ -1,19 +1,22 @@
-//! The rules of transactions. All checks of a rule come before its first effect.
+//! Applies transaction commands and transactional batches to the state.
+//!
+//! Each command has a function that validates it and returns the new state of its transactional id. All checks come
+//! before the first change, so a refused command has no effect. [`Turns`] explains how delayed requests are detected.
 
 use super::{
-    Ending, OpenTransaction, ProducerEpoch, TransactionChange, TransactionProgress, TransactionStatus, Transactional,
-    Transactions, Turns,
+    OpenTransaction, ProducerEpoch, TransactionChange, TransactionEnding, TransactionProgress, TransactionStatus,
+    TransactionalProducer, Transactions, Turns,
 };
 use crate::State;
 use crate::groups::TransactionOffsets;
 use crate::refusal::{BadTransaction, Refusal};
 use crate::topics::{DEFAULT_PARTITION, PartitionId, Placement};
-use crate::transactions::Start;
+use crate::transactions::TransactionStart;
 use seedlog_records::ProducerSequence;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The last epoch in which a producer writes. A timeout must still be able to raise it.
+/// The highest epoch in which a producer may write. One more is kept free, so that a timeout can still fence it.
 const EPOCH_MAX: u16 = ProducerSequence::EPOCH_MAX - 1;
 
 impl State {
@@ -26,14 +29,14 @@ impl State {
     ) -> Result<TransactionProgress, Refusal> {
         let mut changed = match change {
             TransactionChange::Init { named, new_id, timeout_ms, seen_index } => {
-                self.init(name, Init { named, new_id, timeout_ms, seen_index, index })?
+                self.init_producer(name, InitParams { named, new_id, timeout_ms, seen_index, index })?
             }
-            TransactionChange::Begin { producer } => self.begin(name, producer, index)?,
+            TransactionChange::Begin { producer } => self.begin_transaction(name, producer, index)?,
             TransactionChange::Offsets { producer, turn, offsets } => {
                 self.add_offsets(name, producer, turn, offsets, index)?
             }
-            TransactionChange::End { producer, turn, ending } => self.end(name, producer, turn, ending)?,
-            TransactionChange::Expire { index } => self.expire(name, index)?,
+            TransactionChange::End { producer, turn, ending } => self.end_transaction(name, producer, turn, ending)?,
+            TransactionChange::Expire { index } => self.expire_transaction(name, index)?,
         };
 
         changed.changed_index = index;
@@ -43,12 +46,12 @@ impl State {
         Ok(progress)
     }
 
-    fn init(&mut self, name: &str, init: Init) -> Result<Transactional, Refusal> {
-        let Init { named, new_id, timeout_ms, seen_index, index } = init;
+    fn init_producer(&mut self, name: &str, init: InitParams) -> Result<TransactionalProducer, Refusal> {
+        let InitParams { named, new_id, timeout_ms, seen_index, index } = init;
         if self.producers.contains(new_id) || self.transactions.name_of(new_id).is_some() {
             return Err(Refusal::ProducerExists);
         }
-        let fresh = Transactional {
+        let fresh = TransactionalProducer {
             producer: ProducerEpoch { id: new_id, epoch: 0 },
             previous: named,
             timeout_ms,
@@ -65,6 +68,8 @@ impl State {
         if old.init_index > seen_index {
             return Err(BadTransaction::LateInit { index }.into());
         }
+        // A caller with the previous epoch is retrying, or recovering from a timeout. It gets the current epoch
+        // (KIP-360).
         let is_previous = named.is_some() && named == old.previous;
         if is_previous && old.producer.epoch <= EPOCH_MAX {
             return Ok(old);
@@ -73,20 +78,25 @@ impl State {
             return Err(BadTransaction::Fenced { epoch: named.epoch, current: old.producer.epoch }.into());
         }
 
-        self.close(&old, Ending::Abort);
+        self.close_open_transaction(&old, TransactionEnding::Abort);
         let producer = if old.producer.epoch < EPOCH_MAX { next_epoch(old.producer) } else { fresh.producer };
-        Ok(Transactional { producer, transactions: old.transactions, ..fresh })
+        Ok(TransactionalProducer { producer, transactions: old.transactions, ..fresh })
     }
 
-    fn begin(&self, name: &str, producer: ProducerEpoch, index: u64) -> Result<Transactional, Refusal> {
-        let mut own = self.transactions.current(name, producer)?.clone();
-        if own.open().is_none() {
+    fn begin_transaction(
+        &self,
+        name: &str,
+        producer: ProducerEpoch,
+        index: u64,
+    ) -> Result<TransactionalProducer, Refusal> {
+        let mut id_state = self.transactions.current(name, producer)?.clone();
+        if id_state.open().is_none() {
             let open =
                 OpenTransaction { index, began_ms: self.time_ms, partitions: BTreeSet::new(), groups: BTreeSet::new() };
-            own.status = TransactionStatus::Open(open);
-            own.transactions = own.transactions.saturating_add(1);
+            id_state.status = TransactionStatus::Open(open);
+            id_state.transactions = id_state.transactions.saturating_add(1);
         }
-        Ok(own)
+        Ok(id_state)
     }
 
     fn add_offsets(
@@ -96,10 +106,10 @@ impl State {
         turn: u64,
         offsets: TransactionOffsets,
         index: u64,
-    ) -> Result<Transactional, Refusal> {
-        let mut own = self.transactions.current(name, producer)?.clone();
-        let turns = own.turns;
-        let open = own.open_mut().ok_or(BadTransaction::NotOpen)?;
+    ) -> Result<TransactionalProducer, Refusal> {
+        let mut id_state = self.transactions.current(name, producer)?.clone();
+        let turns = id_state.turns;
+        let open = id_state.open_mut().ok_or(BadTransaction::NotOpen)?;
         if turn != turns.offsets {
             return Err(BadTransaction::OutOfTurn { turns }.into());
         }
@@ -107,55 +117,56 @@ impl State {
         open.groups.insert(offsets.group.clone());
         let now = self.now();
         Arc::make_mut(&mut self.groups).add_pending(producer.id, offsets, index, &self.topics, now)?;
-        own.turns.offsets = turn.wrapping_add(1);
-        Ok(own)
+        id_state.turns.offsets = turn.wrapping_add(1);
+        Ok(id_state)
     }
 
-    fn end(
+    fn end_transaction(
         &mut self,
         name: &str,
         producer: ProducerEpoch,
         turn: u64,
-        ending: Ending,
-    ) -> Result<Transactional, Refusal> {
-        let mut own = self.transactions.current(name, producer)?.clone();
-        match own.status {
-            TransactionStatus::Open(_) if turn != own.turns.end => {
-                return Err(BadTransaction::OutOfTurn { turns: own.turns }.into());
+        ending: TransactionEnding,
+    ) -> Result<TransactionalProducer, Refusal> {
+        let mut id_state = self.transactions.current(name, producer)?.clone();
+        match id_state.status {
+            TransactionStatus::Open(_) if turn != id_state.turns.end => {
+                return Err(BadTransaction::OutOfTurn { turns: id_state.turns }.into());
             }
             TransactionStatus::Open(ref open) => {
-                self.close(&own, ending);
-                if ending == Ending::Abort {
+                self.close_open_transaction(&id_state, ending);
+                if ending == TransactionEnding::Abort {
                     self.forget_aborted_batches(producer.id, open);
                 }
-                own.status = TransactionStatus::Ended(ending);
+                id_state.status = TransactionStatus::Ended(ending);
             }
             // The retry of a request whose response was lost, or the abort of a transaction that never began.
             TransactionStatus::Ended(earlier) if earlier == ending => {}
-            TransactionStatus::Empty if ending == Ending::Abort => {}
+            TransactionStatus::Empty if ending == TransactionEnding::Abort => {}
             TransactionStatus::Ended(_) | TransactionStatus::Empty => return Err(BadTransaction::NotOpen.into()),
         }
 
-        // Also if nothing was open: the client continues after this response, so all other copies must be too old.
-        own.turns.end = own.turns.end.wrapping_add(1);
-        if ending == Ending::Abort {
-            // A client may abort while its offsets are still on their way.
-            own.turns.offsets = own.turns.offsets.wrapping_add(1);
+        // Advance the turn even if no transaction was open. The client moves on after this response, so any other copy
+        // of the request must become invalid.
+        id_state.turns.end = id_state.turns.end.wrapping_add(1);
+        if ending == TransactionEnding::Abort {
+            // Also invalidate any offsets of the aborted transaction that are still in flight.
+            id_state.turns.offsets = id_state.turns.offsets.wrapping_add(1);
         }
-        Ok(own)
+        Ok(id_state)
     }
 
-    fn expire(&mut self, name: &str, index: u64) -> Result<Transactional, Refusal> {
+    fn expire_transaction(&mut self, name: &str, index: u64) -> Result<TransactionalProducer, Refusal> {
         let old = self.transactions.get(name).cloned();
         let old = old.filter(|old| old.open().is_some_and(|open| open.index == index));
         let old = old.ok_or(BadTransaction::NotOpen)?;
 
-        self.close(&old, Ending::Abort);
-        Ok(Transactional {
-            // Otherwise the producer could begin again, and commit the second half of its transaction.
+        self.close_open_transaction(&old, TransactionEnding::Abort);
+        Ok(TransactionalProducer {
+            // Fence the producer. Otherwise it could begin again, and commit only the second half of its transaction.
             producer: next_epoch(old.producer),
             previous: Some(old.producer),
-            status: TransactionStatus::Ended(Ending::Abort),
+            status: TransactionStatus::Ended(TransactionEnding::Abort),
             turns: Turns::default(),
             ..old
         })
@@ -166,12 +177,12 @@ impl State {
         Arc::make_mut(&mut self.topics).note_reset();
         let old = std::mem::take(&mut self.transactions);
         for (_, transactional, _) in old.open() {
-            self.close(transactional, Ending::Abort);
+            self.close_open_transaction(transactional, TransactionEnding::Abort);
         }
     }
 
     /// Ends the open transaction, if there is one, in all its partitions and groups. This needs no further space.
-    fn close(&mut self, transactional: &Transactional, ending: Ending) {
+    fn close_open_transaction(&mut self, transactional: &TransactionalProducer, ending: TransactionEnding) {
         let Some(open) = transactional.open() else { return };
         let producer_id = transactional.producer.id;
         for partition in &open.partitions {
@@ -183,8 +194,9 @@ impl State {
         }
     }
 
-    /// After an abort, librdkafka gives the sequences of unacknowledged records to new records. If those counted as a
-    /// repeat, the next transaction would commit without them.
+    /// Stops treating the aborted batches as candidates for duplicates. After an abort, librdkafka reuses the sequences
+    /// of unacknowledged records; if the new records were taken for duplicates, the next transaction would commit
+    /// without them.
     fn forget_aborted_batches(&mut self, producer_id: u64, aborted: &OpenTransaction) {
         for partition in &aborted.partitions {
             Arc::make_mut(&mut self.transactions).sequences.forget_batches(producer_id, *partition);
@@ -194,20 +206,20 @@ impl State {
     /// Notes an appended batch of an open transaction.
     pub(crate) fn note_transactional_batch(&mut self, sent: ProducerSequence, placement: Placement) {
         let transactions = Arc::make_mut(&mut self.transactions);
-        transactions.sequences.note(sent, placement, 0);
+        transactions.sequences.note_batch(sent, placement, 0);
 
         let name = &transactions.names[&sent.id];
         let open = Arc::make_mut(&mut transactions.by_name[name]).open_mut();
         let open = open.expect("`decide` has just found the open transaction");
         if open.partitions.insert(placement.partition) {
-            let start = Start { producer_id: sent.id, first_offset: placement.first_offset };
+            let start = TransactionStart { producer_id: sent.id, first_offset: placement.first_offset };
             Arc::make_mut(&mut self.topics).begin_transaction(placement.partition, start);
         }
     }
 }
 
-/// [`TransactionChange::Init`] in the entry `index`.
-struct Init {
+/// The fields of [`TransactionChange::Init`], and the index of its entry.
+struct InitParams {
     named: Option<ProducerEpoch>,
     new_id: u64,
     timeout_ms: u32,
@@ -224,34 +236,34 @@ impl Transactions {
     ///
     /// # Errors
     /// If the id is unknown or has another producer id, or if the epoch is not the current one.
-    pub fn current(&self, name: &str, producer: ProducerEpoch) -> Result<&Transactional, BadTransaction> {
-        let own = self.get(name).filter(|own| own.producer.id == producer.id);
-        let own = own.ok_or(BadTransaction::UnknownProducer)?;
-        if producer.epoch != own.producer.epoch || producer.epoch > EPOCH_MAX {
-            return Err(BadTransaction::Fenced { epoch: producer.epoch, current: own.producer.epoch });
+    pub fn current(&self, name: &str, producer: ProducerEpoch) -> Result<&TransactionalProducer, BadTransaction> {
+        let id_state = self.get(name).filter(|id_state| id_state.producer.id == producer.id);
+        let id_state = id_state.ok_or(BadTransaction::UnknownProducer)?;
+        if producer.epoch != id_state.producer.epoch || producer.epoch > EPOCH_MAX {
+            return Err(BadTransaction::Fenced { epoch: producer.epoch, current: id_state.producer.epoch });
         }
-        Ok(own)
+        Ok(id_state)
     }
 
     /// Checks the producer of a batch. `None` if the batch has nothing to do with transactions.
-    pub(crate) fn writer_of(
+    pub(crate) fn check_batch_producer(
         &self,
         producer: Option<ProducerSequence>,
         is_transactional: bool,
         partition: PartitionId,
-    ) -> Result<Option<&Transactional>, BadTransaction> {
+    ) -> Result<Option<&TransactionalProducer>, BadTransaction> {
         let name = producer.and_then(|producer| self.name_of(producer.id));
         let Some((name, producer)) = name.zip(producer) else {
             return if is_transactional { Err(BadTransaction::UnknownProducer) } else { Ok(None) };
         };
 
-        let own = self.current(name, ProducerEpoch { id: producer.id, epoch: producer.epoch })?;
+        let id_state = self.current(name, ProducerEpoch { id: producer.id, epoch: producer.epoch })?;
         if !is_transactional {
             return Err(BadTransaction::PlainBatch);
         }
         if partition == DEFAULT_PARTITION {
             return Err(BadTransaction::DefaultTopic);
         }
-        Ok(Some(own))
+        Ok(Some(id_state))
     }
 }

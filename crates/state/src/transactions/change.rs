@@ -1,6 +1,6 @@
 //! The commands that change a transactional id, and their outcome.
 
-use super::terms::{Ending, ProducerEpoch, Turns};
+use super::terms::{ProducerEpoch, TransactionEnding, Turns};
 use crate::groups::TransactionOffsets;
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 pub enum TransactionChange {
     /// Aborts an open transaction, and begins a new epoch.
     Init {
-        /// The caller's epoch so far, if it has one. Without it, the caller fences any earlier producer.
+        /// The producer id and epoch given in the request, if any (KIP-360). A caller without them fences any earlier
+        /// producer.
         named: Option<ProducerEpoch>,
         /// A random producer id, for a new transactional id or one that has used all its epochs.
         new_id: u64,
@@ -17,27 +18,16 @@ pub enum TransactionChange {
         seen_index: u64,
     },
     /// Opens a transaction unless one is open.
-    Begin {
-        producer: ProducerEpoch,
-    },
+    Begin { producer: ProducerEpoch },
     /// Stores offsets that become committed with the transaction.
-    Offsets {
-        producer: ProducerEpoch,
-        turn: u64,
-        offsets: TransactionOffsets,
-    },
-    End {
-        producer: ProducerEpoch,
-        turn: u64,
-        ending: Ending,
-    },
+    Offsets { producer: ProducerEpoch, turn: u64, offsets: TransactionOffsets },
+    /// Commits or aborts the open transaction. See [`Turns`] for the meaning of `turn`.
+    End { producer: ProducerEpoch, turn: u64, ending: TransactionEnding },
     /// Aborts the transaction that the entry `index` began, if it is still open, and begins a new epoch.
-    Expire {
-        index: u64,
-    },
+    Expire { index: u64 },
 }
 
-/// A transactional id after a [`TransactionChange`].
+/// The outcome of a [`TransactionChange`]: the values that the producer's next request must carry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionProgress {
     pub producer: ProducerEpoch,

@@ -1,19 +1,20 @@
-//! Which transactional ids the leader forgets.
+//! Chooses the transactional ids that the leader forgets, because they are idle or because space is short.
 //!
-//! Flink takes a new id for each subtask and checkpoint, such as `job-3-1742`. If the longest idle ids went first,
-//! these would push out the id of an idle Kafka Connect task, which then fails until someone restarts it. So ids whose
-//! names differ only in a last number form a family, and the largest family shrinks first. An id that has had several
-//! transactions is a family of its own, because its producer keeps it.
+//! Evicting the least recently used ids would not work well. Flink uses a new id for each subtask and checkpoint, such
+//! as `job-3-1742`. These would push out the id of an idle Kafka Connect task, which then fails until it is restarted.
+//!
+//! Instead, ids that differ only in a trailing number form a *family*, and the largest family loses its oldest id
+//! first. An id that has had several transactions is evidently being reused, and counts as a family of its own.
 
-use super::{Transactional, Transactions};
+use super::{TransactionalProducer, Transactions};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// An id without an open transaction.
-struct Candidate<'a> {
+struct EvictionCandidate<'a> {
     name: &'a str,
-    state: &'a Transactional,
-    /// The size of its family once all longer idle members are gone.
+    state: &'a TransactionalProducer,
+    /// The size that the id's family will have when this id is its oldest remaining member.
     family_size: usize,
 }
 
@@ -27,8 +28,8 @@ impl Transactions {
     /// The producer ids of the transactional ids to forget, in order, so that at most `bytes_max` remain.
     pub(crate) fn evictions(&self, bytes_max: usize) -> Vec<u64> {
         let closed = self.iter().filter(|(_, state)| state.open().is_none());
-        let mut candidates: Vec<Candidate<'_>> =
-            closed.map(|(name, state)| Candidate { name, state, family_size: 1 }).collect();
+        let mut candidates: Vec<EvictionCandidate<'_>> =
+            closed.map(|(name, state)| EvictionCandidate { name, state, family_size: 1 }).collect();
 
         candidates.sort_by_key(|it| Reverse(it.state.changed_index));
         let mut sizes = BTreeMap::new();

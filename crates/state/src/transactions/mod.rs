@@ -9,10 +9,10 @@ mod eviction;
 pub(crate) mod ranges;
 mod terms;
 
-pub use ranges::{Ranges, Start};
+pub use ranges::{TransactionRanges, TransactionStart};
 
 pub use change::{TransactionChange, TransactionProgress};
-pub use terms::{Ending, ProducerEpoch, Turns};
+pub use terms::{ProducerEpoch, TransactionEnding, Turns};
 
 use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
@@ -23,7 +23,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// More than the numbers and lengths of a transactional id, and of one of its groups, take in a checkpoint.
+/// Upper bounds for the fixed overhead in a checkpoint of a transactional id, and of each group in its open
+/// transaction.
 const ID_BYTES: usize = 128;
 const GROUP_BYTES: usize = 8;
 
@@ -31,7 +32,7 @@ const GROUP_BYTES: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Transactions {
     #[serde(with = "codec::map")]
-    by_name: OrdMap<Arc<str>, Arc<Transactional>>,
+    by_name: OrdMap<Arc<str>, Arc<TransactionalProducer>>,
     /// The last batches of each id in its current epoch.
     sequences: Producers,
     // The following fields are derived from the others.
@@ -39,17 +40,19 @@ pub struct Transactions {
     names: OrdMap<u64, Arc<str>>,
     #[serde(skip)]
     open: OrdSet<Arc<str>>,
-    /// The sum of [`Transactional::bytes`].
+    /// The sum of [`TransactionalProducer::bytes`].
     #[serde(skip)]
     id_bytes: usize,
 }
 
 /// The state of one transactional id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Transactional {
+#[serde(rename = "Transactional")]
+pub struct TransactionalProducer {
     /// Only this producer may write.
     pub producer: ProducerEpoch,
-    /// The producer that may ask for the current epoch: it has raised its own epoch, or has timed out (KIP-360).
+    /// The previous epoch, if it ended by the producer's own request or by a timeout. Its holder may still obtain the
+    /// current epoch with `Init` (KIP-360).
     previous: Option<ProducerEpoch>,
     /// The leader aborts a transaction that stays open for longer.
     pub timeout_ms: u32,
@@ -70,7 +73,7 @@ pub enum TransactionStatus {
     Empty,
     Open(OpenTransaction),
     /// How the last transaction ended.
-    Ended(Ending),
+    Ended(TransactionEnding),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,7 +88,7 @@ pub struct OpenTransaction {
     pub groups: BTreeSet<String>,
 }
 
-impl Transactional {
+impl TransactionalProducer {
     pub fn open(&self) -> Option<&OpenTransaction> {
         match &self.status {
             TransactionStatus::Open(open) => Some(open),
@@ -100,7 +103,8 @@ impl Transactional {
         }
     }
 
-    /// The partitions of an open transaction count with their rows in [`Transactions::sequences`].
+    /// The bytes charged for this id. The partitions of its open transaction are charged in
+    /// [`Transactions::sequences`].
     fn bytes(&self, name: &str) -> usize {
         let groups = self.open().into_iter().flat_map(|open| &open.groups);
         let group_bytes: usize = groups.map(|group| GROUP_BYTES + group.len()).sum();
@@ -109,7 +113,7 @@ impl Transactional {
 }
 
 impl Transactions {
-    pub fn get(&self, name: &str) -> Option<&Transactional> {
+    pub fn get(&self, name: &str) -> Option<&TransactionalProducer> {
         self.by_name.get(name).map(|it| &**it)
     }
 
@@ -119,12 +123,12 @@ impl Transactions {
     }
 
     /// Sorted by name.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Transactional)> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &TransactionalProducer)> {
         self.by_name.iter().map(|(name, it)| (&**name, &**it))
     }
 
     /// The ids with an open transaction, sorted by name.
-    pub fn open(&self) -> impl Iterator<Item = (&str, &Transactional, &OpenTransaction)> {
+    pub fn open(&self) -> impl Iterator<Item = (&str, &TransactionalProducer, &OpenTransaction)> {
         self.open.iter().filter_map(|name| {
             let transactional = self.get(name)?;
             Some((&**name, transactional, transactional.open()?))
@@ -145,7 +149,7 @@ impl Transactions {
         &self.sequences
     }
 
-    /// What all ids count, with their last batches. This is an upper bound for a checkpoint.
+    /// The bytes charged for all ids and their sequences, which is an upper bound for their size in a checkpoint.
     pub fn bytes(&self) -> usize {
         self.id_bytes + self.sequences.bytes()
     }
@@ -164,8 +168,8 @@ impl Transactions {
         }
     }
 
-    /// Stores the state of an id, and keeps the derived fields up to date. A new epoch has no batches.
-    fn store(&mut self, name: &str, new: Transactional) {
+    /// Stores the state of an id, and updates the derived fields. A new epoch resets the producer's sequences.
+    fn store(&mut self, name: &str, new: TransactionalProducer) {
         let (name, old_producer) = match self.by_name.get_key_value(name) {
             Some((name, old)) => {
                 self.id_bytes -= old.bytes(name);
@@ -191,7 +195,8 @@ impl Transactions {
         self.by_name.insert(name, new.into());
     }
 
-    /// Forgets those of the producers' ids that have no open transaction, and no change after the entry `seen_index`.
+    /// Forgets the transactional ids of these producers, except those that have an open transaction or have changed
+    /// after the entry `seen_index`.
     pub(crate) fn forget(&mut self, producer_ids: &[u64], seen_index: u64) {
         for producer_id in producer_ids {
             let Some(name) = self.names.get(producer_id).cloned() else { continue };
@@ -227,8 +232,7 @@ impl Transactions {
         require(*self == recomputed, "the indexes and the byte counter of the transactional ids are up to date")
     }
 
-    /// Computes the fields that a checkpoint does not store. `None` if the state machine cannot have computed these
-    /// ids.
+    /// Computes the fields that a checkpoint does not store. Returns `None` if the decoded ids are inconsistent.
     pub(crate) fn with_derived(mut self) -> Option<Transactions> {
         self.sequences = self.sequences.with_derived();
         for (name, it) in &self.by_name {

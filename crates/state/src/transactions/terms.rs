@@ -1,4 +1,4 @@
-//! The values that the rules of transactions share with topics, groups and refusals.
+//! Small value types of transactions that the modules for topics, groups and refusals also use.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,17 +9,21 @@ pub struct ProducerEpoch {
     pub epoch: u16,
 }
 
-/// Counters that number the requests of an epoch, because Kafka's protocol does not say to which transaction a request
-/// belongs. A request must name the current turn, and raises it. So a delayed copy cannot act on a later transaction.
+/// Sequence numbers that protect a transaction from delayed requests.
+///
+/// Kafka's protocol does not say to which transaction a request belongs, so a delayed copy could act on a later one. To
+/// prevent this, each command carries the current *turn*, and increments it on success. Turns restart in each epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Turns {
+    /// The turn of the next EndTxn request.
     pub end: u64,
-    /// A separate counter, because a client may send its offsets on another connection.
+    /// The turn of the next TxnOffsetCommit request, which is counted separately because it may use another connection.
     pub offsets: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ending {
+#[serde(rename = "Ending")]
+pub enum TransactionEnding {
     Commit,
     Abort,
 }

@@ -1,8 +1,8 @@
 use super::*;
 use crate::checkpoint::Checkpoint;
-use crate::entry::{Append, Decoded, Entry, EntryId, Kind};
-use crate::groups::{Committed, Committer, Generation, GroupChange, GroupMember, TransactionOffsets};
-use crate::limits::{Growth, StateLimits};
+use crate::entry::{Append, DecodedPayload, Entry, EntryId, EntryKind};
+use crate::groups::{Committer, Generation, GroupChange, GroupMember, GroupOffset, TransactionOffsets};
+use crate::limits::{StateGrowth, StateLimits};
 use crate::refusal::{BadGroup, BadTransaction, Refusal};
 use crate::settings::TopicChange;
 use crate::{Command, Outcome};
@@ -50,9 +50,9 @@ impl Log {
     }
 
     /// Also checks that a refusal changes nothing, and that a checkpoint has the whole state.
-    fn propose(&mut self, kind: Kind, payload: Bytes) -> Result<Outcome, Refusal> {
+    fn propose(&mut self, kind: EntryKind, payload: Bytes) -> Result<Outcome, Refusal> {
         let before = self.checkpoint.state.clone();
-        self.limits.admit(&before, &Decoded::of(kind, &payload).unwrap(), Growth::default())?;
+        self.limits.admit(&before, &DecodedPayload::of(kind, &payload).unwrap(), StateGrowth::default())?;
         let id = EntryId { term: 1, index: self.checkpoint.next_index() };
         let outcome = self.checkpoint.apply(&Entry { id, kind, time_ms: 0, payload: payload.into() }).unwrap();
 
@@ -64,7 +64,7 @@ impl Log {
     }
 
     fn run(&mut self, command: Command) -> Result<Outcome, Refusal> {
-        self.propose(Kind::Command, command.encode())
+        self.propose(EntryKind::Command, command.encode())
     }
 
     fn change(&mut self, name: &str, change: TransactionChange) -> Result<Client, Refusal> {
@@ -104,18 +104,18 @@ impl Log {
     fn append(&mut self, partition: PartitionId, batch: Batch) -> Result<Outcome, Refusal> {
         let mut append = Append { partition, conditions: Default::default(), gap: 0, batch };
         append.conditions.any_start = true;
-        self.propose(Kind::Records, append.encode())
+        self.propose(EntryKind::Records, append.encode())
     }
 
     /// Sends an offset for the partition 1 of the group `g`.
     fn send_offset(&mut self, client: &Client, by: Option<Committer>, offset: i64) -> Result<Client, Refusal> {
-        let offsets = [(1, Committed { offset, ..Committed::default() })].into();
+        let offsets = [(1, GroupOffset { offset, ..GroupOffset::default() })].into();
         let offsets = TransactionOffsets { group: "g".into(), by, offsets };
         let Client { name, producer, turns } = client.clone();
         self.change(&name, TransactionChange::Offsets { producer, turn: turns.offsets, offsets })
     }
 
-    fn end(&mut self, client: &Client, ending: Ending) -> Result<Client, Refusal> {
+    fn end(&mut self, client: &Client, ending: TransactionEnding) -> Result<Client, Refusal> {
         self.change(&client.name, TransactionChange::End { producer: client.producer, turn: client.turns.end, ending })
     }
 
@@ -158,9 +158,9 @@ fn one_entry_commits_the_records_of_all_partitions_and_the_offsets() {
     log.append(1, Batch::from_iter(["plain"])).unwrap();
     assert_eq!((log.stable_ends(), log.committed_offset(), log.is_pending()), (vec![0, 0, 0], None, true));
 
-    log.end(&client, Ending::Commit).unwrap();
+    log.end(&client, TransactionEnding::Commit).unwrap();
     assert_eq!((log.stable_ends(), log.committed_offset(), log.is_pending()), (vec![2, 0, 1], Some(7), false));
-    assert_eq!(log.checkpoint.state.topics.ranges(), 0);
+    assert_eq!(log.checkpoint.state.topics.range_count(), 0);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn an_abort_hides_only_the_batches_of_its_transaction() {
     log.write(&aborting, 1, 1).unwrap();
     let aborting = log.send_offset(&aborting, None, 7).unwrap();
 
-    let aborting = log.end(&aborting, Ending::Abort).unwrap();
+    let aborting = log.end(&aborting, TransactionEnding::Abort).unwrap();
     assert_eq!((log.stable_ends()[0], log.committed_offset(), log.is_pending()), (1, None, false));
     log.begin(&aborting).unwrap();
     log.write(&aborting, 1, 2).unwrap();
@@ -183,7 +183,7 @@ fn an_abort_hides_only_the_batches_of_its_transaction() {
 fn no_batch_counts_as_a_repeat_of_an_aborted_one() {
     let mut log = Log::new();
     let client = log.open("a", &[1, 3]);
-    let client = log.end(&client, Ending::Abort).unwrap();
+    let client = log.end(&client, TransactionEnding::Abort).unwrap();
     log.begin(&client).unwrap();
 
     for partition in [1, 3] {
@@ -196,7 +196,7 @@ fn no_batch_counts_as_a_repeat_of_an_aborted_one() {
 
 #[test]
 fn a_delayed_end_or_offset_does_not_act_on_the_next_transaction() {
-    for ending in [Ending::Commit, Ending::Abort] {
+    for ending in [TransactionEnding::Commit, TransactionEnding::Abort] {
         let mut log = Log::new();
         let before_offsets = log.open("a", &[1]);
         let before_end = log.send_offset(&before_offsets, None, 7).unwrap();
@@ -212,9 +212,9 @@ fn a_delayed_end_or_offset_does_not_act_on_the_next_transaction() {
 fn an_abort_outdates_all_earlier_requests_even_if_nothing_was_open() {
     let mut log = Log::new();
     let delayed = log.init("a");
-    let client = log.end(&delayed, Ending::Abort).unwrap();
+    let client = log.end(&delayed, TransactionEnding::Abort).unwrap();
     log.begin(&client).unwrap();
-    assert!(log.end(&delayed, Ending::Abort).is_err());
+    assert!(log.end(&delayed, TransactionEnding::Abort).is_err());
     assert!(log.send_offset(&delayed, None, 7).is_err());
 }
 
@@ -222,9 +222,9 @@ fn an_abort_outdates_all_earlier_requests_even_if_nothing_was_open() {
 fn the_retry_of_an_end_or_of_a_batch_succeeds_and_the_other_ending_is_refused() {
     let mut log = Log::new();
     let client = log.open("a", &[1]);
-    log.end(&client, Ending::Commit).unwrap();
-    log.end(&client, Ending::Commit).unwrap();
-    assert_eq!(log.end(&client, Ending::Abort).err(), Some(BadTransaction::NotOpen.into()));
+    log.end(&client, TransactionEnding::Commit).unwrap();
+    log.end(&client, TransactionEnding::Commit).unwrap();
+    assert_eq!(log.end(&client, TransactionEnding::Abort).err(), Some(BadTransaction::NotOpen.into()));
     assert_eq!(log.write(&client, 1, 0), Ok(Outcome::Repeated { first_offset: 0, count: 1 }));
 }
 
@@ -240,7 +240,7 @@ fn a_new_producer_aborts_the_transaction_and_fences_the_old_one_but_a_delayed_in
     assert!(log.is_aborted(&zombie, 1, 0));
     let fenced = BadTransaction::Fenced { epoch: 0, current: 1 };
     assert_eq!(log.write(&zombie, 1, 1), refused(fenced));
-    assert_eq!(log.end(&zombie, Ending::Commit).err(), Some(fenced.into()));
+    assert_eq!(log.end(&zombie, TransactionEnding::Commit).err(), Some(fenced.into()));
     assert_eq!(log.init_as("a", Some(zombie.producer)).err(), Some(fenced.into()));
 }
 
@@ -259,7 +259,7 @@ fn a_producer_that_has_timed_out_can_only_continue_with_the_next_epoch() {
     // Neither a retry of this request nor a late timeout aborts the new transaction.
     log.init_as("a", Some(slow.producer)).unwrap();
     assert!(log.change("a", TransactionChange::Expire { index: 2 }).is_err());
-    log.end(&next, Ending::Commit).unwrap();
+    log.end(&next, TransactionEnding::Commit).unwrap();
 }
 
 #[test]
@@ -318,13 +318,13 @@ fn the_offset_that_was_sent_last_wins_and_a_pending_one_keeps_its_group() {
     assert_eq!(log.change_group(GroupChange::Delete), Err(BadGroup::PendingOffsets.into()));
     log.run(Command::ExpireGroups { idle_ms: 0, without_offsets_ms: 0 }).unwrap();
 
-    log.end(&second, Ending::Commit).unwrap();
-    log.end(&first, Ending::Commit).unwrap();
+    log.end(&second, TransactionEnding::Commit).unwrap();
+    log.end(&first, TransactionEnding::Commit).unwrap();
     assert_eq!((log.committed_offset(), log.is_pending()), (Some(2), true));
 
-    let offsets = [(1, Some(Committed { offset: 4, ..Committed::default() }))].into();
+    let offsets = [(1, Some(GroupOffset { offset: 4, ..GroupOffset::default() }))].into();
     log.change_group(GroupChange::CommitOffsets { by: Committer::NonMember, offsets }).unwrap();
-    log.end(&third, Ending::Commit).unwrap();
+    log.end(&third, TransactionEnding::Commit).unwrap();
     assert_eq!(log.committed_offset(), Some(4));
 }
 
@@ -332,11 +332,11 @@ fn the_offset_that_was_sent_last_wins_and_a_pending_one_keeps_its_group() {
 fn a_trim_stops_at_an_open_transaction_and_drops_the_aborted_ones_before_it() {
     let mut log = Log::new();
     let aborted = log.open("a", &[1]);
-    log.end(&aborted, Ending::Abort).unwrap();
+    log.end(&aborted, TransactionEnding::Abort).unwrap();
     log.open("b", &[1]);
 
     assert_eq!(log.run(Command::Trim(vec![(1, 2)])), Ok(Outcome::Trimmed(vec![Some(1)])));
-    assert_eq!(log.checkpoint.state.topics.ranges(), 1);
+    assert_eq!(log.checkpoint.state.topics.range_count(), 1);
 }
 
 #[test]
@@ -345,9 +345,9 @@ fn a_deleted_topic_drops_out_of_its_transactions() {
     let client = log.open("a", &[1, 2]);
     let client = log.send_offset(&client, None, 7).unwrap();
     log.run(Command::DeleteTopic { topic: 1 }).unwrap();
-    assert_eq!((log.checkpoint.state.topics.ranges(), log.is_pending()), (0, false));
+    assert_eq!((log.checkpoint.state.topics.range_count(), log.is_pending()), (0, false));
 
-    log.end(&client, Ending::Commit).unwrap();
+    log.end(&client, TransactionEnding::Commit).unwrap();
     assert_eq!(log.committed_offset(), None);
 }
 
@@ -356,12 +356,12 @@ fn a_reset_aborts_all_transactions_so_that_no_client_commits_half_of_one() {
     let mut log = Log::new();
     let client = log.open("a", &[1]);
     let client = log.send_offset(&client, None, 7).unwrap();
-    let reset = log.checkpoint.reset_of_transactions().unwrap();
+    let reset = log.checkpoint.reset_transactions_entry().unwrap();
     log.checkpoint.apply(&reset).unwrap();
 
     assert!(log.is_aborted(&client, 1, 0) && !log.is_pending());
-    assert_eq!(log.end(&client, Ending::Commit).err(), Some(BadTransaction::UnknownProducer.into()));
-    assert_eq!(log.checkpoint.reset_of_transactions(), None);
+    assert_eq!(log.end(&client, TransactionEnding::Commit).err(), Some(BadTransaction::UnknownProducer.into()));
+    assert_eq!(log.checkpoint.reset_transactions_entry(), None);
 }
 
 #[test]
@@ -375,7 +375,7 @@ fn at_the_limits_a_transaction_can_still_end() {
     log.limits = StateLimits { transaction_bytes: 0, group_bytes: 0, ranges: 0, ..log.limits };
     assert!(matches!(log.init_as("b", None), Err(Refusal::Transaction(BadTransaction::IdLimit { .. }))));
     log.write(&client, 1, 1).unwrap();
-    log.end(&client, Ending::Commit).unwrap();
+    log.end(&client, TransactionEnding::Commit).unwrap();
 }
 
 #[test]
@@ -387,7 +387,7 @@ fn the_largest_family_of_ids_is_forgotten_first_and_an_id_in_use_never() {
         let mut client = log.init(name);
         for _ in 0..2 {
             log.begin(&client).unwrap();
-            client = log.end(&client, Ending::Commit).unwrap();
+            client = log.end(&client, TransactionEnding::Commit).unwrap();
         }
     }
     let [.., revived, _] = ["job-1", "job-2", "job-3", "job-4"].map(|name| log.init(name));
@@ -395,7 +395,7 @@ fn the_largest_family_of_ids_is_forgotten_first_and_an_id_in_use_never() {
     let transactions = &log.checkpoint.state.transactions;
     let producer_ids = transactions.evictions(transactions.bytes() - 3 * transactions.bytes_of("job-1"));
     let seen_index = log.checkpoint.next_index() - 1;
-    log.end(&revived, Ending::Abort).unwrap();
+    log.end(&revived, TransactionEnding::Abort).unwrap();
     log.run(Command::ForgetTransactionalIds { producer_ids, seen_index }).unwrap();
     assert_eq!(log.names(), ["idle-task", "job-0", "job-3", "job-4", "worker-1", "worker-2", "worker-3"]);
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use seedlog_client::mirror::{Mirror, MirrorEvent};
-use seedlog_log::{ReadError, Reader, Value};
+use seedlog_log::{ReadError, Reader, StoredValue};
 use seedlog_state::topics::{PartitionState, Topics};
 use tokio::sync::Notify;
 
@@ -28,7 +28,7 @@ pub fn check_restored(world: &World, reader: &Reader, topics: &Topics) {
 }
 
 /// The committed records of a partition of a restored log.
-pub fn read_all(reader: &Reader, topics: &Topics, partition: &PartitionState) -> Result<Vec<Value>, ReadError> {
+pub fn read_all(reader: &Reader, topics: &Topics, partition: &PartitionState) -> Result<Vec<StoredValue>, ReadError> {
     let mut values = Vec::new();
     let mut unread = partition.first_offset..partition.next_offset;
     while !unread.is_empty() {

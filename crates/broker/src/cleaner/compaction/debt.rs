@@ -1,37 +1,39 @@
-//! Bounds the cost of passes that rewrite much to remove little, such as those for expired tombstones.
+//! Limits the write amplification of compaction. Some passes, such as those that only remove expired tombstones,
+//! rewrite a whole partition to free a few bytes.
 //!
-//! A partition owes the bytes that its last pass has written. Until it has paid them off, it gets only passes that clean
-//! at least an eighth as much as they keep. So compaction writes at most nine times as much as the clients, plus
-//! [`PAID_BYTES_PER_S`], plus each partition once a day and once for each new leader.
+//! The bytes that a pass writes become the partition's *debt*, which is paid off as time passes. While a partition is
+//! in debt, a new pass is allowed only if there is at least one dirty byte for every eight clean ones. These passes
+//! therefore write at most nine times as much as the clients, plus [`PAID_BYTES_PER_S`], plus one rewrite of each
+//! partition per day and per leader change.
 
 use seedlog_runtime::clock::Instant;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A pass with up to this many clean bytes for each dirty one does not wait.
+/// A pass may run despite a debt if the partition has at most this many clean bytes per dirty byte.
 const CLEAN_PER_DIRTY_MAX: u64 = 8;
-/// All partitions in debt share this rate equally.
+/// The total rate at which debts are paid off. It is divided equally among the partitions in debt.
 const PAID_BYTES_PER_S: f64 = 64.0 * 1024.0;
 const FORGIVEN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Default)]
-pub(super) struct Debts {
-    by_partition: BTreeMap<PartitionId, Debt>,
+pub(super) struct WriteDebts {
+    by_partition: BTreeMap<PartitionId, WriteDebt>,
     paid_until: Option<Instant>,
 }
 
-struct Debt {
+struct WriteDebt {
     bytes: f64,
     since: Instant,
 }
 
-impl Debts {
+impl WriteDebts {
     pub fn note_pass(&mut self, partition: PartitionId, written_bytes: u64, now: Instant) {
-        self.by_partition.insert(partition, Debt { bytes: written_bytes as f64, since: now });
+        self.by_partition.insert(partition, WriteDebt { bytes: written_bytes as f64, since: now });
     }
 
-    /// Pays for the time since the last call.
+    /// Reduces all debts according to the time since the last call, and drops those that are paid off or forgiven.
     pub fn pay(&mut self, now: Instant) {
         let paid_until = self.paid_until.replace(now).unwrap_or(now);
         let share_per_s = PAID_BYTES_PER_S / self.by_partition.len() as f64;
@@ -53,7 +55,7 @@ mod tests {
     #[test]
     fn a_large_table_waits_longer_than_a_small_one_but_at_most_a_day() {
         let start = Instant::default();
-        let mut debts = Debts::default();
+        let mut debts = WriteDebts::default();
         debts.pay(start);
         debts.note_pass(1, 64 << 10, start);
         debts.note_pass(2, 1 << 40, start);

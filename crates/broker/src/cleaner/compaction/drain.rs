@@ -1,58 +1,67 @@
 //! Compaction on a full disk.
 //!
-//! Space returns only when the oldest segment is purged, and ordinary passes may have to rewrite many whole partitions
-//! before that. A drain compacts only the records of the oldest segment, so the disk's reserve is enough for it.
+//! Disk space is freed only when the oldest segment is purged, and ordinary passes may have to rewrite many whole
+//! partitions before that is possible. A *drain* compacts only the records in the oldest segment, so its output fits
+//! into the disk's reserve. `relocation.rs` decides when to drain.
 
-use super::{Compactor, Failure, Mode, Progress};
-use seedlog_log::{Cleanable, Need, Pass};
+use super::{Compactor, PassFailure, PassMode, PassProgress};
+use seedlog_log::{CleanableRecords, CompactionPass, LiveRange};
 use seedlog_runtime::blocking;
 use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::BTreeMap;
 
 /// The dirty records that are old enough for compaction.
 #[derive(Default)]
-pub(crate) struct Backlog(BTreeMap<PartitionId, (PartitionState, Cleanable)>);
+pub(crate) struct DirtyBacklog(BTreeMap<PartitionId, (PartitionState, CleanableRecords)>);
 
-impl Backlog {
+impl DirtyBacklog {
     pub fn bytes(&self) -> u64 {
         self.0.values().map(|(_, cleanable)| cleanable.bytes).sum()
     }
 
-    /// The offset after these records, for each partition.
+    /// Returns the offset at which the backlog of each partition ends.
     pub fn ends(&self) -> impl Iterator<Item = (PartitionId, u64)> {
         self.0.iter().map(|(id, (_, cleanable))| (*id, cleanable.end))
     }
 }
 
 impl Compactor {
-    pub async fn backlog(&mut self) -> Backlog {
-        let Some(survey) = self.survey().await else { return Backlog::default() };
+    /// Finds all records that could be compacted now, even if no pass is due for them.
+    pub async fn backlog(&mut self) -> DirtyBacklog {
+        let Some(input) = self.schedule_input().await else { return DirtyBacklog::default() };
         let mut schedule = std::mem::take(&mut self.schedule);
-        let (found, schedule) = blocking(move || (schedule.cleanable(&survey), schedule)).await;
+        let (found, schedule) = blocking(move || (schedule.cleanable(&input), schedule)).await;
         self.schedule = schedule;
-        Backlog(found.into_iter().map(|(partition, cleanable)| (partition.id, (partition, cleanable))).collect())
+        DirtyBacklog(found.into_iter().map(|(partition, cleanable)| (partition.id, (partition, cleanable))).collect())
     }
 
-    /// Compacts the first of `needs` in each partition of `backlog`. Returns whether a need is gone.
-    pub async fn drain(&mut self, mut backlog: Backlog, needs: &[Need], mut begins_segment: bool) -> bool {
+    /// Runs at most one partial pass for each partition in `backlog`, and returns whether any of them completed.
+    ///
+    /// `needs` lists the offset ranges that keep the oldest segment alive; a pass covers the first range of its
+    /// partition. If `begins_segment` is set, the first entry written starts a new segment.
+    pub async fn drain(&mut self, mut backlog: DirtyBacklog, needs: &[LiveRange], mut begins_segment: bool) -> bool {
         let mut has_drained = false;
         for need in needs {
             let Some((partition, cleanable)) = backlog.0.remove(&need.partition) else { continue };
-            // The memory suffices for one key map.
+            // Abandon the ordinary pass, if one is running: there is memory for only one key map.
             self.running = None;
 
-            let pass = Pass::partial(&partition, self.plan(cleanable.end, 0), need.offsets.clone());
+            let pass = CompactionPass::partial(&partition, self.pass_plan(cleanable.end, 0), need.offsets.clone());
             match self.run_partial(pass.into(), &mut begins_segment).await {
                 Ok(()) => has_drained = true,
-                Err(Failure::Read(_) | Failure::Produce(_)) => break,
+                Err(PassFailure::Read(_) | PassFailure::Propose(_)) => break,
                 Err(failure) => tracing::debug!(%failure, "cannot compact records of the oldest segment"),
             }
         }
         has_drained
     }
 
-    async fn run_partial(&mut self, mut pass: Box<Pass>, begins_segment: &mut bool) -> Result<(), Failure> {
-        while let Progress::Continues(rest) = self.step(pass, Mode::Drain { begins_segment }).await? {
+    async fn run_partial(
+        &mut self,
+        mut pass: Box<CompactionPass>,
+        begins_segment: &mut bool,
+    ) -> Result<(), PassFailure> {
+        while let PassProgress::Continues(rest) = self.step(pass, PassMode::Drain { begins_segment }).await? {
             pass = rest;
         }
         Ok(())

@@ -1,7 +1,11 @@
-//! Runs the leader's compaction passes, one at a time. [`seedlog_log::Pass`] builds their entries.
+//! Runs the leader's compaction passes, one at a time. [`seedlog_log::CompactionPass`] builds their entries.
 //!
-//! Each entry is applied before the next one is built. Any failure ends the pass, and a later pass or leader begins
-//! again. That loses nothing, because every prefix of a pass leaves the last value of each key.
+//! The compactor works in *rounds*: it asks the schedule (`schedule.rs`) for all passes that are due, and runs them in
+//! order. A pass advances in *steps*. Each step reads part of the partition and commits at most one entry, which is
+//! applied before the next step begins.
+//!
+//! Any failure ends the pass, and a later round or leader starts over. This is safe because the latest value of each
+//! key is still present after every step. See docs/internals/compaction.md for the design.
 
 mod debt;
 mod drain;
@@ -9,69 +13,73 @@ mod schedule;
 mod spared;
 mod status;
 
-pub(crate) use drain::Backlog;
+pub(crate) use drain::DirtyBacklog;
 pub(crate) use schedule::shortest_awaited_age_ms;
 pub use status::{CompactionProblem, CompactionStatus};
 
 use crate::cleaner::entry_size::entry_bytes;
-use crate::cleaner::held_back::{HeldBack, Obstacle};
+use crate::cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 use crate::status::BrokerStatus;
 use rand::RngExt as _;
-use schedule::{Due, Schedule, Survey, compacted_partitions};
-use seedlog_log::{self as log, CompactionEntry, Pass, PassError, PassPlan};
-use seedlog_raft::{Disks, Draft, Node, ProduceError, ReadError, bytes_beside_relocation};
+use schedule::{CompactionSchedule, ScheduleInput, ScheduledPass, compacted_partitions};
+use seedlog_log::{self as log, CompactionEntry, CompactionPass, PassError, PassPlan};
+use seedlog_raft::{EntryDraft, Node, ProposeError, QuorumDiskRoom, ReadError, bytes_beside_relocation};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
-use seedlog_state::entry::Kind;
+use seedlog_state::entry::EntryKind;
 use seedlog_state::{Command, Outcome, State};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A partition with few dirty bytes waits for this many retention checks: 30 s.
-const PATIENCE_CHECKS: u32 = 30;
-/// Passes that are not urgent, and passes that keep failing, take one part of the time in this many.
-const TIME_PARTS: u32 = 10;
+/// How long a partition with few dirty bytes waits for its pass, in `retention_check` intervals (30 s by default).
+const SMALL_PASS_DELAY_CHECKS: u32 = 30;
+/// Throttles non-urgent and repeatedly failing passes to about 10% of the time: each second of their work is charged as
+/// this many seconds.
+const THROTTLE_FACTOR: u32 = 10;
 
+/// Schedules and runs compaction passes. The cleaner task calls [`Compactor::work_for`] repeatedly.
 pub(crate) struct Compactor {
     node: Node,
     status: Arc<BrokerStatus>,
-    schedule: Schedule,
-    round: VecDeque<Due>,
+    schedule: CompactionSchedule,
+    /// The passes of the current round that have not started yet.
+    round: VecDeque<ScheduledPass>,
     next_round_at: Instant,
     /// The live bytes of the log when the round began.
     live_bytes: u64,
-    running: Option<Running>,
-    /// What the running pass has appended.
+    running: Option<RunningPass>,
+    /// The bytes that the running pass has written so far.
     written_bytes: u64,
-    /// When the passes that were not urgent will have taken no more than their part of the time.
-    rested_at: Instant,
+    /// The end of the time charged to non-urgent passes (see [`THROTTLE_FACTOR`]). While it is too far in the future,
+    /// no such pass starts.
+    throttled_until: Instant,
     /// Only in the simulation: a committed entry that will arrive again, as if it had been delayed.
-    stale: Option<CompactionEntry>,
+    stale_entry: Option<CompactionEntry>,
 }
 
-struct Running {
-    due: Due,
-    pass: Box<Pass>,
-    worked: Duration,
+struct RunningPass {
+    scheduled: ScheduledPass,
+    pass: Box<CompactionPass>,
+    work_time: Duration,
 }
 
-enum Mode<'a> {
+enum PassMode<'a> {
     Ordinary,
-    /// See `drain.rs`. The first entry takes `begins_segment`.
+    /// A partial pass on a nearly full disk (see `drain.rs`). The first entry consumes the `begins_segment` flag.
     Drain {
         begins_segment: &'a mut bool,
     },
 }
 
-enum Progress {
-    Continues(Box<Pass>),
+enum PassProgress {
+    Continues(Box<CompactionPass>),
     Completed { clean_end: u64 },
 }
 
 /// Why a pass ends early.
 #[derive(Debug, thiserror::Error)]
-enum Failure {
+enum PassFailure {
     #[error(transparent)]
     Problem(#[from] CompactionProblem),
     #[error(transparent)]
@@ -79,18 +87,18 @@ enum Failure {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
-    Produce(#[from] ProduceError),
+    Propose(#[from] ProposeError),
 }
 
-impl Failure {
-    /// `None` if the next pass will probably succeed.
+impl PassFailure {
+    /// Returns the problem to report to operators, or `None` if the failure is transient.
     fn problem(&self) -> Option<CompactionProblem> {
         match self {
-            Failure::Problem(problem) => Some(*problem),
-            Failure::Produce(ProduceError::DiskFull { .. }) => Some(CompactionProblem::NoRoom),
-            Failure::Pass(PassError::Read(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => None,
-            Failure::Pass(PassError::Read(_) | PassError::Batch { .. }) => Some(CompactionProblem::Damage),
-            Failure::Pass(PassError::Outdated) | Failure::Read(_) | Failure::Produce(_) => None,
+            PassFailure::Problem(problem) => Some(*problem),
+            PassFailure::Propose(ProposeError::DiskFull { .. }) => Some(CompactionProblem::NoRoom),
+            PassFailure::Pass(PassError::Read(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })) => None,
+            PassFailure::Pass(PassError::Read(_) | PassError::Batch { .. }) => Some(CompactionProblem::Damage),
+            PassFailure::Pass(PassError::Outdated) | PassFailure::Read(_) | PassFailure::Propose(_) => None,
         }
     }
 }
@@ -101,28 +109,31 @@ impl Compactor {
         Compactor {
             node,
             status,
-            schedule: Schedule::default(),
+            schedule: CompactionSchedule::default(),
             round: VecDeque::new(),
             next_round_at: now,
             live_bytes: 0,
             running: None,
             written_bytes: 0,
-            rested_at: now,
-            stale: None,
+            throttled_until: now,
+            stale_entry: None,
         }
     }
 
-    /// Gives up the pass and the schedule, because this node does not lead or has no records.
+    /// Discards the running pass and the schedule. Called when this node is not the leader or has no records.
     pub fn reset(&mut self) {
-        *self = Compactor { stale: self.stale.take(), ..Compactor::new(self.node.clone(), self.status.clone()) };
-        self.publish();
+        *self = Compactor {
+            stale_entry: self.stale_entry.take(),
+            ..Compactor::new(self.node.clone(), self.status.clone())
+        };
+        self.publish_status();
     }
 
-    /// Makes one step, and further ones until `turn` has passed. Returns whether there was work.
-    pub async fn work_for(&mut self, turn: Duration) -> bool {
+    /// Runs steps until `time_slice` has elapsed or the round is finished. Returns whether any step ran.
+    pub async fn work_for(&mut self, time_slice: Duration) -> bool {
         if self.running.is_none() && self.round.is_empty() && self.next_round_at <= clock::now() {
             self.plan_round().await;
-            self.publish();
+            self.publish_status();
         }
 
         if self.held_back().is_some() {
@@ -131,7 +142,7 @@ impl Compactor {
             return false;
         }
 
-        let deadline = clock::now() + turn;
+        let deadline = clock::now() + time_slice;
         let mut has_worked = false;
         while let Some(running) = self.running.take().or_else(|| self.begin_pass()) {
             self.advance(running).await;
@@ -142,79 +153,84 @@ impl Compactor {
         }
 
         if has_worked {
-            self.publish();
+            self.publish_status();
         }
         has_worked
     }
 
-    /// `Some` while passes are due, but wait for a member. They do not wait if transactions need their ranges.
-    pub fn held_back(&self) -> Option<HeldBack> {
+    /// Returns a report if compaction is paused to let a cluster member catch up. Compaction is never paused while
+    /// there are too many transaction ranges, because reaching their limit would block new transactions.
+    pub fn held_back(&self) -> Option<HeldBackSpace> {
         let member = self.node.awaited_member()?;
         let has_work = self.running.is_some() || self.schedule.due_since().is_some();
         let needs_ranges =
-            self.node.applied().state.topics.ranges() > self.node.config().limits.ranges_without_cleaning();
-        let obstacle = Obstacle::Member { node_id: member.node_id };
-        (has_work && !needs_ranges).then_some(HeldBack { obstacle, dead_bytes: 0, topics: Vec::new() })
+            self.node.applied().state.topics.range_count() > self.node.config().limits.range_cleaning_threshold();
+        let obstacle = CleanerObstacle::Member { node_id: member.node_id };
+        (has_work && !needs_ranges).then_some(HeldBackSpace { obstacle, dead_bytes: 0, topics: Vec::new() })
     }
 
-    /// `None` if there is nothing to compact.
-    async fn survey(&mut self) -> Option<Survey> {
-        let ranges_max = self.node.config().limits.ranges_without_cleaning();
+    /// Collects the input for the schedule. Returns `None` if there is nothing to compact.
+    async fn schedule_input(&mut self) -> Option<ScheduleInput> {
+        let ranges_max = self.node.config().limits.range_cleaning_threshold();
         let applied = self.node.monitor().state();
-        if compacted_partitions(&applied).next().is_none() && applied.topics.ranges() <= ranges_max {
-            self.schedule = Schedule::default();
+        if compacted_partitions(&applied).next().is_none() && applied.topics.range_count() <= ranges_max {
+            self.schedule = CompactionSchedule::default();
             return None;
         }
 
         let state = self.durable_state().await.ok()?;
         let reader = self.node.log_reader().clone();
-        let patience = PATIENCE_CHECKS * self.node.config().retention_check;
+        let small_pass_delay = SMALL_PASS_DELAY_CHECKS * self.node.config().retention_check;
         let spared_bytes_max = self.spared_bytes_max();
-        Some(Survey { reader, state, now: clock::now(), patience, ranges_max, spared_bytes_max })
+        Some(ScheduleInput { reader, state, now: clock::now(), small_pass_delay, ranges_max, spared_bytes_max })
     }
 
-    /// Half of the free space. A follower reports its space only when none is left, and must then get a part of its log
-    /// back. Small partitions keep their records in any case, because compacting them would free next to nothing.
+    /// Returns how many bytes of the newest records, summed over all partitions, may be left uncompacted.
+    ///
+    /// This is normally half of the free disk space. A follower reports its space only once its disk is full, and then
+    /// lowers the limit to a quarter of its log. The limit never falls below a quarter of the reserve, because
+    /// compacting small partitions would free almost nothing.
     fn spared_bytes_max(&self) -> u64 {
         let mut full = self.node.monitor().full_followers();
         full.retain(|node_id, _| self.node.monitor().is_reachable(*node_id));
         let by_followers = full.values().map(|follower| follower.log_bytes / 4);
-        let bytes_max = by_followers.fold(Disks::of(&self.node).room_bytes / 2, u64::min);
+        let bytes_max = by_followers.fold(QuorumDiskRoom::of(&self.node).room_bytes / 2, u64::min);
         bytes_max.max(self.node.config().reserve_bytes / 4)
     }
 
     async fn plan_round(&mut self) {
         self.next_round_at = clock::now() + self.node.config().retention_check;
-        let Some(survey) = self.survey().await else { return };
+        let Some(input) = self.schedule_input().await else { return };
 
         let mut schedule = std::mem::take(&mut self.schedule);
-        (self.round, self.schedule) = blocking(move || (schedule.round(&survey), schedule)).await;
+        (self.round, self.schedule) = blocking(move || (schedule.plan_round(&input), schedule)).await;
         self.live_bytes = self.node.monitor().live_bytes();
     }
 
-    fn begin_pass(&mut self) -> Option<Running> {
+    /// Starts the next pass of the round. Returns `None` if the round is finished or throttled.
+    fn begin_pass(&mut self) -> Option<RunningPass> {
         let config = self.node.config();
-        let due = self.round.pop_front()?;
-        // The allowance lets many small passes run in one round.
-        let must_rest =
-            !buggify!("eager_compaction") && self.rested_at > clock::now() + TIME_PARTS * config.retention_check;
-        if must_rest && !due.is_urgent {
+        let scheduled = self.round.pop_front()?;
+        // Allow a burst of one check interval of work, so that many small passes can run in one round.
+        let is_throttled = !buggify!("eager_compaction")
+            && self.throttled_until > clock::now() + THROTTLE_FACTOR * config.retention_check;
+        if is_throttled && !scheduled.is_urgent {
             self.round.clear();
             return None;
         }
 
-        let plan = self.plan(due.cleanable_end, due.expired_end);
-        let pass = match due.aborted.clone() {
-            Some(offsets) => Pass::without_keys(&due.partition, plan, offsets),
-            None => Pass::new(&due.partition, plan),
+        let plan = self.pass_plan(scheduled.cleanable_end, scheduled.expired_end);
+        let pass = match scheduled.aborted.clone() {
+            Some(offsets) => CompactionPass::without_keys(&scheduled.partition, plan, offsets),
+            None => CompactionPass::new(&scheduled.partition, plan),
         };
         self.written_bytes = 0;
-        Some(Running { pass: pass.into(), due, worked: Duration::ZERO })
+        Some(RunningPass { pass: pass.into(), scheduled, work_time: Duration::ZERO })
     }
 
-    fn plan(&self, cleanable_end: u64, expired_end: u64) -> PassPlan {
+    fn pass_plan(&self, cleanable_end: u64, expired_end: u64) -> PassPlan {
         let config = self.node.config();
-        let extents = self.node.applied().state.topics.extents();
+        let extents = self.node.applied().state.topics.extent_count();
         let bytes_max = if buggify!("small_compaction") { 1 } else { entry_bytes(config, extents, self.live_bytes) };
         PassPlan {
             cleanable_end,
@@ -225,48 +241,50 @@ impl Compactor {
         }
     }
 
-    async fn advance(&mut self, Running { due, pass, worked }: Running) {
-        let check = self.node.config().retention_check;
+    /// Runs one step of an ordinary pass, records the result in the schedule, and then pauses.
+    async fn advance(&mut self, RunningPass { scheduled, pass, work_time }: RunningPass) {
+        let check_interval = self.node.config().retention_check;
         let began = clock::now();
-        let progress = self.step(pass, Mode::Ordinary).await;
-        // A longer step has waited for a disk or a follower, which is no work.
-        let took = began.elapsed().min(check / TIME_PARTS);
-        let worked = worked + took;
-        if !due.is_urgent {
-            self.rested_at = self.rested_at.max(began) + TIME_PARTS * took;
+        let progress = self.step(pass, PassMode::Ordinary).await;
+        // Cap the measured time: a longer step was waiting for a disk or a follower, which should not count as work.
+        let step_time = began.elapsed().min(check_interval / THROTTLE_FACTOR);
+        let work_time = work_time + step_time;
+        if !scheduled.is_urgent {
+            self.throttled_until = self.throttled_until.max(began) + THROTTLE_FACTOR * step_time;
         }
 
-        let partition_id = due.partition.id;
-        if self.written_bytes > 0 && !matches!(progress, Ok(Progress::Continues(_))) {
+        let partition_id = scheduled.partition.id;
+        if self.written_bytes > 0 && !matches!(progress, Ok(PassProgress::Continues(_))) {
             self.schedule.debts.note_pass(partition_id, self.written_bytes, clock::now());
         }
         match progress {
-            Ok(Progress::Continues(pass)) => self.running = Some(Running { due, pass, worked }),
-            Ok(Progress::Completed { clean_end }) => {
+            Ok(PassProgress::Continues(pass)) => self.running = Some(RunningPass { scheduled, pass, work_time }),
+            Ok(PassProgress::Completed { clean_end }) => {
                 tracing::debug!(partition_id, clean_end, "compacted a partition");
-                self.schedule.note_completed(&due, clean_end);
+                self.schedule.note_completed(&scheduled, clean_end);
                 self.status.compaction.send_modify(|status| status.passes += 1);
-                let has_advanced = clean_end > due.partition.compaction.clean_end;
-                if has_advanced && clean_end < due.cleanable_end {
+                // A pass stops early when its key map is full. Plan the next pass without delay in that case.
+                let has_advanced = clean_end > scheduled.partition.compaction.clean_end;
+                if has_advanced && clean_end < scheduled.cleanable_end {
                     self.next_round_at = clock::now();
                 }
             }
-            Err(failure) => self.note_failure(&due, &failure, worked),
+            Err(failure) => self.note_failure(&scheduled, &failure, work_time),
         }
 
         // Producers and consumers get the disk and the processor for as long as the step took.
-        clock::sleep(took).await;
+        clock::sleep(step_time).await;
     }
 
-    fn note_failure(&mut self, due: &Due, failure: &Failure, worked: Duration) {
-        let check = self.node.config().retention_check;
+    fn note_failure(&mut self, scheduled: &ScheduledPass, failure: &PassFailure, work_time: Duration) {
+        let check_interval = self.node.config().retention_check;
         let problem = failure.problem();
-        let pause = if problem.is_some() { check + TIME_PARTS * worked } else { check };
-        let is_new = self.schedule.note_failed(due.partition.id, problem, clock::now() + pause);
+        let pause = if problem.is_some() { check_interval + THROTTLE_FACTOR * work_time } else { check_interval };
+        let is_new = self.schedule.note_failed(scheduled.partition.id, problem, clock::now() + pause);
 
         let topics = self.node.monitor().state().topics;
-        let topic = topics.get(due.partition.topic);
-        let partition = topic.and_then(|topic| topic.partitions.iter().position(|id| *id == due.partition.id));
+        let topic = topics.get(scheduled.partition.topic);
+        let partition = topic.and_then(|topic| topic.partitions.iter().position(|id| *id == scheduled.partition.id));
         let topic = topic.map(|topic| &*topic.name);
         if is_new && problem.is_some() {
             tracing::warn!(topic, partition, %failure, "cannot compact a partition; trying again later");
@@ -275,77 +293,83 @@ impl Compactor {
         }
     }
 
-    async fn step(&mut self, mut pass: Box<Pass>, mode: Mode<'_>) -> Result<Progress, Failure> {
+    /// Advances the pass by one step, and commits the resulting entry, if there is one.
+    async fn step(&mut self, mut pass: Box<CompactionPass>, mode: PassMode<'_>) -> Result<PassProgress, PassFailure> {
         let topics = self.durable_state().await?.topics;
         let reader = self.node.log_reader().clone();
         let (built, mut pass) = blocking(move || (pass.step(&reader, &topics), pass)).await;
         if let Err(PassError::Read(error)) = &built {
             self.node.wait_for_repair(error).await;
         }
-        let Some(mut entry) = built? else { return Ok(Progress::Continues(pass)) };
+        let Some(mut entry) = built? else { return Ok(PassProgress::Continues(pass)) };
 
         let compacted = entry.relocation.compacted.unwrap_or_default();
         self.check_limits(&entry, &mode)?;
-        if let Mode::Drain { begins_segment } = mode {
+        if let PassMode::Drain { begins_segment } = mode {
             entry.relocation.begins_segment = std::mem::take(begins_segment);
         }
         if buggify!("late_compaction") {
             clock::sleep(Duration::from_millis(400)).await;
         }
         let revision = self.commit(entry.clone()).await?;
-        pass.applied(revision);
+        pass.confirm_applied(revision);
         self.written_bytes += entry.relocation.bytes;
 
         if buggify!("stale_compaction")
-            && let Some(stale) = self.stale.replace(entry)
+            && let Some(stale_entry) = self.stale_entry.replace(entry)
         {
-            _ = self.commit(stale).await;
+            _ = self.commit(stale_entry).await;
         }
 
         let removed_bytes = u64::try_from(compacted.removed_bytes).unwrap_or(0);
         self.status.compaction.send_modify(|status| status.removed_bytes += removed_bytes);
-        Ok(if pass.is_complete() { Progress::Completed { clean_end: pass.end() } } else { Progress::Continues(pass) })
+        Ok(if pass.is_complete() {
+            PassProgress::Completed { clean_end: pass.end() }
+        } else {
+            PassProgress::Continues(pass)
+        })
     }
 
-    /// An ordinary pass leaves most of the reserve and a quarter of the extents to the entries that free the disk.
-    fn check_limits(&self, entry: &CompactionEntry, mode: &Mode<'_>) -> Result<(), CompactionProblem> {
-        let is_drain = matches!(mode, Mode::Drain { .. });
+    /// Checks that there is enough disk space for the entry, and that it does not create too many extents. An ordinary
+    /// pass must leave most of the reserve and a quarter of the extent limit for the entries that free disk space.
+    fn check_limits(&self, entry: &CompactionEntry, mode: &PassMode<'_>) -> Result<(), CompactionProblem> {
+        let is_drain = matches!(mode, PassMode::Drain { .. });
         let reserve_bytes = self.node.monitor().reserve_bytes();
         let kept_bytes = if is_drain { 0 } else { reserve_bytes - bytes_beside_relocation(reserve_bytes) };
-        let room_bytes = Disks::of(&self.node).freeing_room_bytes.saturating_sub(kept_bytes);
+        let room_bytes = QuorumDiskRoom::of(&self.node).freeing_room_bytes.saturating_sub(kept_bytes);
         if entry.relocation.bytes > room_bytes {
             return Err(CompactionProblem::NoRoom);
         }
 
         let mut state = self.node.monitor().state();
         let quarters = if is_drain { 4 } else { 3 };
-        let extents_max = (self.node.config().limits.extents * quarters / 4).max(state.topics.extents());
+        let extents_max = (self.node.config().limits.extents * quarters / 4).max(state.topics.extent_count());
         let is_accepted = state.dry_run(Command::Relocate(entry.relocation.clone())).is_ok();
-        if is_accepted && state.topics.extents() > extents_max {
+        if is_accepted && state.topics.extent_count() > extents_max {
             return Err(CompactionProblem::Extents);
         }
         Ok(())
     }
 
-    /// Returns the partition's new revision.
-    async fn commit(&self, entry: CompactionEntry) -> Result<u64, ProduceError> {
-        let draft = Draft::decode(Kind::Command, entry.relocation.payload(&entry.body).into())?;
+    /// Proposes the entry, waits until it is applied, and returns the partition's new revision.
+    async fn commit(&self, entry: CompactionEntry) -> Result<u64, ProposeError> {
+        let draft = EntryDraft::decode(EntryKind::Command, entry.relocation.payload(&entry.body).into())?;
         let pending = self.node.propose_here(None, &draft).await?;
         match pending.applied().await?.outcome {
             Outcome::Relocated { revision, .. } => Ok(revision),
             Outcome::Refused(refusal) => Err(refusal.into()),
-            other => Err(ProduceError::unexpected(&other)),
+            other => Err(ProposeError::unexpected(&other)),
         }
     }
 
-    /// The applied state, once this node's disk has its entries.
+    /// Returns the applied state, after waiting until its entries can be read from this node's disk.
     async fn durable_state(&self) -> Result<State, ReadError> {
         let applied = self.node.applied().clone();
-        self.node.durable(applied.last).await?;
+        self.node.wait_until_durable(applied.last).await?;
         Ok(applied.state)
     }
 
-    fn publish(&self) {
+    fn publish_status(&self) {
         let problems = self.schedule.problems(&self.node.monitor().state());
         let due_since = self.schedule.due_since();
         self.status.compaction.send_modify(|status| {

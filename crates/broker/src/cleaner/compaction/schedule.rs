@@ -1,10 +1,14 @@
-//! Which partitions need a pass, and in which order. Each partition has its own trigger, whatever the rest of the log
-//! holds. So a small changelog beside a huge topic stays small.
+//! Decides which partitions need a compaction pass, and in which order.
+//!
+//! Each partition is evaluated on its own, so a small changelog stays small even next to a huge topic. A pass is due
+//! when the partition has reached its dirty ratio, when a dirty record has exceeded `max.compaction.lag.ms`, or when
+//! tombstones have expired. The newest records are *spared* from compaction (`spared.rs`), and passes that would
+//! rewrite much to remove little are postponed (`debt.rs`).
 
-use super::debt::Debts;
-use super::spared::share_bytes;
+use super::debt::WriteDebts;
+use super::spared::fair_share_bytes;
 use super::status::CompactionProblem;
-use seedlog_log::{AbortedStretch, Cleanable, ReadError, Reader};
+use seedlog_log::{AbortedStretch, CleanableRecords, ReadError, Reader};
 use seedlog_runtime::clock::Instant;
 use seedlog_state::State;
 use seedlog_state::settings::{CompactionSettings, SparedRecords};
@@ -13,162 +17,171 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-/// Fewer dirty bytes are not worth a pass at once.
+/// The cleanable bytes that make a pass urgent. Smaller passes wait for [`ScheduleInput::small_pass_delay`].
 const URGENT_BYTES_MIN: u64 = 1 << 20;
 
-/// A partition that needs a pass.
-pub(super) struct Due {
+/// A compaction pass that is due, but has not started yet.
+pub(super) struct ScheduledPass {
     pub partition: PartitionState,
+    /// The pass compacts the records before this offset.
     pub cleanable_end: u64,
+    /// The tombstones before this offset have expired, and may be removed.
     pub expired_end: u64,
     /// Set for a pass that removes only the aborted transactions among these offsets.
     pub aborted: Option<Range<u64>>,
-    /// The partition has many dirty bytes. Other passes are due only because time has passed.
+    /// Urgent passes run first and are not throttled.
     pub is_urgent: bool,
     dirty_ratio: f64,
+    /// When the pass first became due.
     since: Instant,
 }
 
 /// What the leader remembers about the compacted partitions.
 #[derive(Default)]
-pub(super) struct Schedule {
-    watched: BTreeMap<PartitionId, Watched>,
-    pub debts: Debts,
+pub(super) struct CompactionSchedule {
+    by_partition: BTreeMap<PartitionId, PartitionSchedule>,
+    pub debts: WriteDebts,
 }
 
+/// The scheduling state of one partition.
 #[derive(Default)]
-struct Watched {
-    /// Since when the dirty ratio has been reached.
+struct PartitionSchedule {
+    /// When the partition reached its dirty ratio. `None` while it is below the ratio.
     dirty_since: Option<Instant>,
     due_since: Option<Instant>,
     retry_at: Option<Instant>,
     problem: Option<CompactionProblem>,
-    cache: Cache,
+    cache: AgeCache,
 }
 
-/// The results of reads. They hold as long as the partition has this revision and first offset.
+/// Caches the log reads that determine the age of a partition's dirty records. The cache is valid as long as the
+/// partition's revision and first offset are unchanged.
 #[derive(Default)]
-struct Cache {
+struct AgeCache {
     revision: u64,
     first_offset: u64,
     /// The entry that appended the first dirty record.
     first_dirty_index: Option<u64>,
-    /// By age in milliseconds.
-    aged: BTreeMap<u64, Aged>,
+    /// The dirty records that have reached an age, keyed by that age in milliseconds.
+    aged: BTreeMap<u64, AgedRecords>,
 }
 
 /// The dirty records in the entries before `index`.
 #[derive(Clone, Copy)]
-struct Aged {
+struct AgedRecords {
     index: u64,
-    records: Cleanable,
+    records: CleanableRecords,
 }
 
 /// A partition of a compacted topic.
-pub(super) struct Compacted<'a> {
+pub(super) struct CompactedPartition<'a> {
     partition: &'a PartitionState,
     settings: CompactionSettings,
     spared: SparedRecords,
 }
 
-/// The input of [`Schedule::round`].
-pub(super) struct Survey {
+/// The input of [`CompactionSchedule::plan_round`].
+pub(super) struct ScheduleInput {
     pub reader: Reader,
-    /// Its entries must be on the disk.
+    /// The applied state. All its entries must be readable from the disk.
     pub state: State,
     pub now: Instant,
     /// How long a partition with few dirty bytes waits.
-    pub patience: Duration,
-    /// See [`StateLimits::ranges_without_cleaning`](seedlog_state::limits::StateLimits::ranges_without_cleaning).
+    pub small_pass_delay: Duration,
+    /// See [`StateLimits::range_cleaning_threshold`](seedlog_state::limits::StateLimits::range_cleaning_threshold).
     pub ranges_max: usize,
     /// The limit for the spared records of all partitions together.
     pub spared_bytes_max: u64,
 }
 
-impl Schedule {
-    /// The passes that are due: the urgent ones by their dirty ratio, then the others by their wait. Blocking.
-    pub fn round(&mut self, survey: &Survey) -> VecDeque<Due> {
-        let mut earlier = std::mem::take(&mut self.watched);
+impl CompactionSchedule {
+    /// Returns the passes that are due: first the urgent ones, dirtiest first, and then the others, longest waiting
+    /// first. Blocks on disk reads.
+    pub fn plan_round(&mut self, input: &ScheduleInput) -> VecDeque<ScheduledPass> {
+        let mut earlier = std::mem::take(&mut self.by_partition);
         let mut round = Vec::new();
-        self.debts.pay(survey.now);
+        self.debts.pay(input.now);
 
-        let wanted = compacted_partitions(&survey.state).map(|it| it.partition.dirty_bytes().min(it.spared.bytes_max));
-        let spared_bytes_max = share_bytes(wanted.collect(), survey.spared_bytes_max);
-        for mut compacted in compacted_partitions(&survey.state) {
+        let wanted = compacted_partitions(&input.state).map(|it| it.partition.dirty_bytes().min(it.spared.bytes_max));
+        let spared_bytes_max = fair_share_bytes(wanted.collect(), input.spared_bytes_max);
+        for mut compacted in compacted_partitions(&input.state) {
             compacted.spared.bytes_max = compacted.spared.bytes_max.min(spared_bytes_max);
             let partition = compacted.partition;
-            let watched = self.watched.entry(partition.id).or_insert(earlier.remove(&partition.id).unwrap_or_default());
-            if watched.retry_at.is_some_and(|at| survey.now < at) {
+            let schedule =
+                self.by_partition.entry(partition.id).or_insert(earlier.remove(&partition.id).unwrap_or_default());
+            if schedule.retry_at.is_some_and(|at| input.now < at) {
                 continue;
             }
 
-            match watched.check(survey, compacted, &self.debts) {
-                Ok(Some(due)) => round.push(due),
+            match schedule.due_pass(input, compacted, &self.debts) {
+                Ok(Some(scheduled)) => round.push(scheduled),
                 Ok(None) => {
-                    watched.due_since = None;
-                    watched.problem = None;
+                    schedule.due_since = None;
+                    schedule.problem = None;
                 }
                 // The records have moved, and the next round finds them.
                 Err(ReadError::Trimmed { .. } | ReadError::Purged { .. }) => {}
-                Err(_) => watched.problem = Some(CompactionProblem::Damage),
+                Err(_) => schedule.problem = Some(CompactionProblem::Damage),
             }
         }
 
-        self.add_passes_without_keys(survey, &mut earlier, &mut round);
+        self.add_passes_without_keys(input, &mut earlier, &mut round);
 
-        let priority = |due: &Due| if due.is_urgent { due.dirty_ratio } else { -1.0 };
+        let priority = |scheduled: &ScheduledPass| if scheduled.is_urgent { scheduled.dirty_ratio } else { -1.0 };
         round.sort_by(|a, b| priority(b).total_cmp(&priority(a)).then(a.since.cmp(&b.since)));
         round.into()
     }
 
-    /// If there are too many ranges, adds passes until a quarter of them would be gone.
+    /// If the state has too many transaction ranges, adds passes that only remove aborted batches, until the number of
+    /// ranges would fall to three quarters of the threshold.
     fn add_passes_without_keys(
         &mut self,
-        survey: &Survey,
-        earlier: &mut BTreeMap<PartitionId, Watched>,
-        round: &mut Vec<Due>,
+        input: &ScheduleInput,
+        earlier: &mut BTreeMap<PartitionId, PartitionSchedule>,
+        round: &mut Vec<ScheduledPass>,
     ) {
-        let mut ranges = survey.state.topics.ranges();
-        if ranges <= survey.ranges_max {
+        let mut ranges = input.state.topics.range_count();
+        if ranges <= input.ranges_max {
             return;
         }
 
         let planned: BTreeMap<PartitionId, u64> =
-            round.iter().map(|due| (due.partition.id, due.cleanable_end)).collect();
-        for stretch in AbortedStretch::all(&survey.state.topics) {
+            round.iter().map(|scheduled| (scheduled.partition.id, scheduled.cleanable_end)).collect();
+        for stretch in AbortedStretch::all(&input.state.topics) {
             let id = stretch.partition.id;
-            let watched = self.watched.entry(id).or_insert(earlier.remove(&id).unwrap_or_default());
-            if watched.retry_at.is_some_and(|at| survey.now < at) {
+            let schedule = self.by_partition.entry(id).or_insert(earlier.remove(&id).unwrap_or_default());
+            if schedule.retry_at.is_some_and(|at| input.now < at) {
                 continue;
             }
 
             // An ordinary pass does not reach the aborted transactions among the spared records.
             if planned.get(&id).is_none_or(|end| *end < stretch.offsets.end) {
-                round.retain(|due| due.partition.id != id);
-                round.push(Due {
+                round.retain(|scheduled| scheduled.partition.id != id);
+                round.push(ScheduledPass {
                     partition: stretch.partition,
                     cleanable_end: stretch.offsets.end,
                     expired_end: 0,
                     aborted: Some(stretch.offsets),
                     is_urgent: true,
                     dirty_ratio: 1.0,
-                    since: survey.now,
+                    since: input.now,
                 });
             }
             ranges -= stretch.ranges;
-            if ranges <= survey.ranges_max / 4 * 3 {
+            if ranges <= input.ranges_max / 4 * 3 {
                 return;
             }
         }
     }
 
-    /// The partitions with dirty records that are old enough, whether a pass is due or not. Spares none. Blocking.
-    pub fn cleanable(&mut self, survey: &Survey) -> Vec<(PartitionState, Cleanable)> {
+    /// Returns the dirty records of each partition that have reached `min.compaction.lag.ms`, including those that are
+    /// normally spared, whether or not a pass is due. Blocks on disk reads.
+    pub fn cleanable(&mut self, input: &ScheduleInput) -> Vec<(PartitionState, CleanableRecords)> {
         let mut found = Vec::new();
-        for Compacted { partition, settings, .. } in compacted_partitions(&survey.state) {
-            let watched = self.watched.entry(partition.id).or_default();
-            if watched.problem != Some(CompactionProblem::Damage)
-                && let Ok(cleanable) = watched.cache.cleanable(survey, partition, settings.lag_ms_min)
+        for CompactedPartition { partition, settings, .. } in compacted_partitions(&input.state) {
+            let schedule = self.by_partition.entry(partition.id).or_default();
+            if schedule.problem != Some(CompactionProblem::Damage)
+                && let Ok(cleanable) = schedule.cache.cleanable(input, partition, settings.lag_ms_min)
                 && cleanable.bytes > 0
             {
                 found.push((*partition, cleanable));
@@ -177,35 +190,36 @@ impl Schedule {
         found
     }
 
-    /// The pass has compacted the partition up to `clean_end`.
-    pub fn note_completed(&mut self, due: &Due, clean_end: u64) {
-        let watched = self.watched.entry(due.partition.id).or_default();
-        if clean_end >= due.cleanable_end {
-            *watched = Watched::default();
+    /// Records that a pass has compacted its partition up to `clean_end`. If it stopped far short of its target, the
+    /// partition is reported as having too many keys.
+    pub fn note_completed(&mut self, scheduled: &ScheduledPass, clean_end: u64) {
+        let schedule = self.by_partition.entry(scheduled.partition.id).or_default();
+        if clean_end >= scheduled.cleanable_end {
+            *schedule = PartitionSchedule::default();
             return;
         }
 
-        let covered = clean_end.saturating_sub(due.partition.dirty_offsets().start);
-        let further_passes = (due.cleanable_end - clean_end) / covered.max(1);
-        watched.problem = (further_passes >= 3).then_some(CompactionProblem::TooManyKeys);
+        let covered = clean_end.saturating_sub(scheduled.partition.dirty_offsets().start);
+        let further_passes = (scheduled.cleanable_end - clean_end) / covered.max(1);
+        schedule.problem = (further_passes >= 3).then_some(CompactionProblem::TooManyKeys);
     }
 
-    /// Returns whether the problem is new.
+    /// Records a failed pass, and returns whether the problem differs from the previous one.
     pub fn note_failed(&mut self, id: PartitionId, problem: Option<CompactionProblem>, retry_at: Instant) -> bool {
-        let watched = self.watched.entry(id).or_default();
-        watched.retry_at = Some(retry_at);
-        std::mem::replace(&mut watched.problem, problem) != problem
+        let schedule = self.by_partition.entry(id).or_default();
+        schedule.retry_at = Some(retry_at);
+        std::mem::replace(&mut schedule.problem, problem) != problem
     }
 
     pub fn due_since(&self) -> Option<Instant> {
-        self.watched.values().filter_map(|watched| watched.due_since).min()
+        self.by_partition.values().filter_map(|schedule| schedule.due_since).min()
     }
 
     /// The most serious problem of each topic.
     pub fn problems(&self, state: &State) -> BTreeMap<String, CompactionProblem> {
         let mut problems = BTreeMap::new();
-        for (id, watched) in &self.watched {
-            if let Some(problem) = watched.problem
+        for (id, schedule) in &self.by_partition {
+            if let Some(problem) = schedule.problem
                 && let Some(partition) = state.topics.partition(*id)
                 && let Some(topic) = state.topics.get(partition.topic)
             {
@@ -217,29 +231,33 @@ impl Schedule {
     }
 }
 
-impl Watched {
-    fn check(
+impl PartitionSchedule {
+    /// Returns the pass that the partition needs now, if any.
+    fn due_pass(
         &mut self,
-        survey: &Survey,
-        Compacted { partition, settings, spared }: Compacted<'_>,
-        debts: &Debts,
-    ) -> Result<Option<Due>, ReadError> {
+        input: &ScheduleInput,
+        CompactedPartition { partition, settings, spared }: CompactedPartition<'_>,
+        debts: &WriteDebts,
+    ) -> Result<Option<ScheduledPass>, ReadError> {
         let PartitionState { first_offset, compaction, .. } = *partition;
-        let allowed = self.cache.cleanable(survey, partition, settings.lag_ms_min)?;
-        let aged = self.cache.cleanable(survey, partition, spared.age_ms_max.max(settings.lag_ms_min))?;
+        // `allowed` are the records past the minimum lag. They are still spared unless they are too old for that
+        // (`aged`), or beyond the size limit for spared records (`excess_bytes`).
+        let allowed = self.cache.cleanable(input, partition, settings.lag_ms_min)?;
+        let aged = self.cache.cleanable(input, partition, spared.age_ms_max.max(settings.lag_ms_min))?;
         let excess_bytes = partition.dirty_bytes().saturating_sub(spared.bytes_max).min(allowed.bytes);
         let cleanable_bytes = aged.bytes.max(excess_bytes);
 
         let has_dirty = aged.end > partition.dirty_offsets().start || excess_bytes > 0;
         let dirty_ratio = cleanable_bytes as f64 / cleanable_bytes.saturating_add(compaction.clean_bytes).max(1) as f64;
         let is_dirty = has_dirty && dirty_ratio >= settings.dirty_ratio_min;
-        self.dirty_since = is_dirty.then(|| self.dirty_since.unwrap_or(survey.now));
+        self.dirty_since = is_dirty.then(|| self.dirty_since.unwrap_or(input.now));
 
         let is_urgent = is_dirty && cleanable_bytes >= URGENT_BYTES_MIN;
-        let has_waited = self.dirty_since.is_some_and(|since| since + survey.patience <= survey.now);
-        let is_overdue = has_dirty && self.cache.is_older(survey, partition, settings.lag_ms_max)?;
-        // Also if a trim has deleted the expired tombstones: later ones begin to wait only after this pass.
-        let expired_end = compaction.expired_end(&survey.state.ages, settings.tombstone_retention_ms);
+        let has_waited = self.dirty_since.is_some_and(|since| since + input.small_pass_delay <= input.now);
+        let is_overdue = has_dirty && self.cache.is_first_dirty_older_than(input, partition, settings.lag_ms_max)?;
+        // This pass is needed even if a trim has already deleted the expired tombstones, because the retention period
+        // of later tombstones begins only after it.
+        let expired_end = compaction.expired_end(&input.state.ages, settings.tombstone_retention_ms);
         let has_expired = expired_end > 0 && compaction.clean_end > first_offset;
         let is_wanted = is_urgent || has_waited || has_expired;
         let is_affordable = debts.allows_pass(partition.id, cleanable_bytes, compaction.clean_bytes);
@@ -249,17 +267,17 @@ impl Watched {
 
         let mut cleanable_end = aged.end;
         if excess_bytes > aged.bytes {
-            let location = survey.state.topics.location(partition.id);
+            let location = input.state.topics.location(partition.id);
             cleanable_end =
-                survey.reader.start_of_last_bytes(partition, &location, aged.end..allowed.end, spared.bytes_max)?;
+                input.reader.start_of_last_bytes(partition, &location, aged.end..allowed.end, spared.bytes_max)?;
         }
-        // The sizes are estimates, so the excess may turn out to have no record.
+        // The sizes are estimates, so the excess bytes may turn out to contain no record.
         if cleanable_end <= partition.dirty_offsets().start && !has_expired {
             return Ok(None);
         }
 
-        let since = *self.due_since.get_or_insert(survey.now);
-        Ok(Some(Due {
+        let since = *self.due_since.get_or_insert(input.now);
+        Ok(Some(ScheduledPass {
             partition: *partition,
             cleanable_end,
             expired_end,
@@ -271,57 +289,63 @@ impl Watched {
     }
 }
 
-impl Cache {
+impl AgeCache {
     /// The dirty records that have reached the age `lag_ms_min`.
     fn cleanable(
         &mut self,
-        survey: &Survey,
+        input: &ScheduleInput,
         partition: &PartitionState,
         lag_ms_min: u64,
-    ) -> Result<Cleanable, ReadError> {
+    ) -> Result<CleanableRecords, ReadError> {
         let PartitionState { first_offset, compaction, .. } = *partition;
         if self.revision != compaction.revision || self.first_offset != first_offset {
-            *self = Cache { revision: compaction.revision, first_offset, ..Cache::default() };
+            *self = AgeCache { revision: compaction.revision, first_offset, ..AgeCache::default() };
         }
         if lag_ms_min == 0 || partition.dirty_offsets().is_empty() {
-            return Ok(Cleanable::all(partition));
+            return Ok(CleanableRecords::all(partition));
         }
 
-        let aged_index = survey.state.ages.older_than(lag_ms_min);
+        let aged_index = input.state.ages.aged_index(lag_ms_min);
         if aged_index == 0 {
-            return Ok(Cleanable { end: partition.dirty_offsets().start, bytes: 0 });
+            return Ok(CleanableRecords { end: partition.dirty_offsets().start, bytes: 0 });
         }
-        if let Some(&Aged { index, records }) = self.aged.get(&lag_ms_min)
+        if let Some(&AgedRecords { index, records }) = self.aged.get(&lag_ms_min)
             && (index == aged_index || records.end == partition.next_offset)
         {
             return Ok(records);
         }
-        let cleanable = survey.reader.cleanable(partition, &survey.state.topics.location(partition.id), aged_index)?;
+        let cleanable = input.reader.cleanable(partition, &input.state.topics.location(partition.id), aged_index)?;
+        // Do not cache a result that ends at an open transaction, because it changes when the transaction ends.
         let is_held_back = partition.first_open_offset == Some(cleanable.end);
         if !is_held_back {
-            self.aged.insert(lag_ms_min, Aged { index: aged_index, records: cleanable });
+            self.aged.insert(lag_ms_min, AgedRecords { index: aged_index, records: cleanable });
         }
         Ok(cleanable)
     }
 
     /// Whether the first dirty record has reached this age.
-    fn is_older(&mut self, survey: &Survey, partition: &PartitionState, age_ms: u64) -> Result<bool, ReadError> {
-        let aged_index = survey.state.ages.older_than(age_ms);
+    fn is_first_dirty_older_than(
+        &mut self,
+        input: &ScheduleInput,
+        partition: &PartitionState,
+        age_ms: u64,
+    ) -> Result<bool, ReadError> {
+        let aged_index = input.state.ages.aged_index(age_ms);
         if aged_index > 0 && self.first_dirty_index.is_none() {
-            let location = survey.state.topics.location(partition.id);
-            self.first_dirty_index = Some(survey.reader.index_of(&location, partition.dirty_offsets().start)?);
+            let location = input.state.topics.location(partition.id);
+            self.first_dirty_index = Some(input.reader.index_of(&location, partition.dirty_offsets().start)?);
         }
         Ok(self.first_dirty_index.is_some_and(|index| index < aged_index))
     }
 }
 
 /// The partitions of compacted topics that have records.
-pub(super) fn compacted_partitions(state: &State) -> impl Iterator<Item = Compacted<'_>> {
+pub(super) fn compacted_partitions(state: &State) -> impl Iterator<Item = CompactedPartition<'_>> {
     let topics = state.topics.iter().filter_map(|topic| Some((topic, topic.settings.compaction()?)));
     topics.flat_map(|(topic, settings)| {
         let spared = topic.settings.spared_records();
         let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
-        partitions.filter(|partition| partition.kept_records() > 0).map(move |partition| Compacted {
+        partitions.filter(|partition| partition.kept_records() > 0).map(move |partition| CompactedPartition {
             partition,
             settings,
             spared,
@@ -329,10 +353,11 @@ pub(super) fn compacted_partitions(state: &State) -> impl Iterator<Item = Compac
     })
 }
 
-/// The shortest age that compaction waits for, in milliseconds. The leader must count the time finely enough for it.
+/// Returns the shortest age that some record or tombstone has yet to reach for compaction, in milliseconds. The leader
+/// derives the frequency of its time counts from it.
 pub(crate) fn shortest_awaited_age_ms(state: &State) -> Option<u64> {
     let mut ages = Vec::new();
-    for Compacted { partition, settings, spared } in compacted_partitions(state) {
+    for CompactedPartition { partition, settings, spared } in compacted_partitions(state) {
         if !partition.dirty_offsets().is_empty() {
             let lags = [settings.lag_ms_min, settings.lag_ms_max, spared.age_ms_max];
             ages.extend(lags.into_iter().filter(|lag_ms| (1..i64::MAX.cast_unsigned()).contains(lag_ms)));
@@ -341,5 +366,5 @@ pub(crate) fn shortest_awaited_age_ms(state: &State) -> Option<u64> {
             ages.push(settings.tombstone_retention_ms);
         }
     }
-    ages.into_iter().filter(|age_ms| state.ages.older_than(*age_ms) < state.aging_end()).min()
+    ages.into_iter().filter(|age_ms| state.ages.aged_index(*age_ms) < state.aging_end()).min()
 }

@@ -1,9 +1,9 @@
-//! Shares the disk among the newest records of all partitions, which compaction spares as Kafka spares its active
-//! segment.
+//! Divides the disk budget for spared records among the partitions. Compaction *spares* the newest records of each
+//! partition, just as Kafka never compacts the active segment, but only as far as the disk has room for them.
 
-/// The largest limit for each partition with which the `wanted` bytes of all of them fit into `total_bytes`. So the
-/// partitions that want the most give way first.
-pub(super) fn share_bytes(mut wanted: Vec<u64>, total_bytes: u64) -> u64 {
+/// Returns the max-min fair share: the largest per-partition cap under which the `wanted` bytes of all partitions fit
+/// into `total_bytes`. Returns `u64::MAX` if they fit without a cap.
+pub(super) fn fair_share_bytes(mut wanted: Vec<u64>, total_bytes: u64) -> u64 {
     wanted.sort_unstable();
     let mut left_bytes = total_bytes;
     for (served, bytes) in wanted.iter().enumerate() {
@@ -22,7 +22,7 @@ mod tests {
 
     #[test]
     fn a_greedy_partition_does_not_take_the_share_of_a_quiet_one() {
-        let share = |total_bytes| share_bytes(vec![1_000, 10, 200], total_bytes);
+        let share = |total_bytes| fair_share_bytes(vec![1_000, 10, 200], total_bytes);
         assert_eq!([1_210, 610, 110, 0].map(share), [u64::MAX, 400, 50, 0]);
     }
 }

@@ -1,4 +1,4 @@
-//! What the leader reports about compaction.
+//! The progress and problems of compaction, as reported in metrics and diagnostics.
 
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeMap;
@@ -8,14 +8,14 @@ use std::time::Duration;
 pub struct CompactionStatus {
     /// The passes that this process has completed as leader.
     pub passes: u64,
-    /// The length of the frames that it has removed.
+    /// The bytes that this process has removed by compaction, including frame headers.
     pub removed_bytes: u64,
-    /// By topic name. Empty on a follower.
+    /// The most serious problem of each topic, by topic name. Empty on a follower.
     pub problems: BTreeMap<String, CompactionProblem>,
     pub(super) due_since: Option<Instant>,
 }
 
-/// Why the last pass over a partition has not compacted all of it.
+/// Why the last pass did not compact all of a partition. The most serious problem comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum CompactionProblem {
     #[error("a batch is damaged or cannot be read")]

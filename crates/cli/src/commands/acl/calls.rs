@@ -1,28 +1,29 @@
-//! The client's calls for ACLs, with typed ACLs in place of the protobuf messages.
+//! [`AclClient`] makes the calls of `seedlog acl`. It converts between the protobuf message [`Acl`] and the validated
+//! [`Binding`], which the rest of the command uses for an ACL.
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::Failure;
 use seedlog_client::{Acl, CheckAccessRequest, Client};
 use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
 
-/// The node that a command asks.
-pub struct Node {
+/// A client for the ACL calls of one node.
+pub struct AclClient {
     addr: String,
     client: Client,
 }
 
-/// What allows one operation.
-pub struct Decision {
+/// Whether a node allows one operation, and which ACLs or policy rule allow it.
+pub struct AccessDecision {
     pub is_allowed: bool,
     pub acls: Vec<Binding>,
     pub policy_rule: Option<String>,
     pub is_unknown_user: bool,
 }
 
-impl Node {
-    pub async fn connect(connection: &Connection) -> Result<Node, Failure> {
-        let Found { addr, client, .. } = connect::started_node(connection, None).await?;
-        Ok(Node { addr, client })
+impl AclClient {
+    pub async fn connect(connection: &Connection) -> Result<AclClient, Failure> {
+        let RespondingNode { addr, client, .. } = connect::started_node(connection, None).await?;
+        Ok(AclClient { addr, client })
     }
 
     pub async fn has_user(&self, name: &str) -> Result<bool, Failure> {
@@ -44,14 +45,14 @@ impl Node {
         self.client.create_acls(encode(acls)).await.map_err(|error| Failure::change(&self.addr, error))
     }
 
-    /// Returns the ACLs that existed.
+    /// Deletes the ACLs, and returns those of them that existed.
     pub async fn delete(&self, acls: &[Binding]) -> Result<Vec<Binding>, Failure> {
         let deleted = self.client.delete_acls(encode(acls)).await;
         self.decode(deleted.map_err(|error| Failure::change(&self.addr, error))?)
     }
 
-    /// Asks about the one resource that has the name of `wanted`.
-    pub async fn check(&self, wanted: &Binding) -> Result<Decision, Failure> {
+    /// Asks the node whether it allows the access that `wanted` describes. The name is never treated as a prefix.
+    pub async fn check(&self, wanted: &Binding) -> Result<AccessDecision, Failure> {
         let request = CheckAccessRequest {
             principal: wanted.principal.to_string(),
             resource_type: wanted.resource_type as i32,
@@ -59,7 +60,7 @@ impl Node {
             operation: wanted.operation as i32,
         };
         let response = self.client.check_access(request).await.map_err(|error| Failure::call(&self.addr, error))?;
-        Ok(Decision {
+        Ok(AccessDecision {
             is_allowed: response.allowed,
             acls: self.decode(response.acls)?,
             policy_rule: Some(response.policy_rule).filter(|rule| !rule.is_empty()),

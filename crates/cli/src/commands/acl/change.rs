@@ -1,8 +1,11 @@
-//! `seedlog acl allow` and `seedlog acl remove`.
+//! `seedlog acl allow` and `seedlog acl remove`: create and delete ACLs.
+//!
+//! Removing an ACL does not always revoke the access, because another ACL or the policy file may allow it too. `remove`
+//! therefore also reports what still allows the access.
 
-use super::calls::Node;
+use super::calls::AclClient;
 use super::notation::{self, as_json_list, as_table, has_same_resource};
-use super::selection::{Selection, expand_all};
+use super::selection::{AclSelection, expand_operation_all};
 use crate::connect::Connection;
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
@@ -23,9 +26,9 @@ Examples:
   seedlog acl allow shop --produce --topic shop.orders --transactional-id 'shop-*'
   seedlog acl allow CN=web --operation describe --topic '*'    for the certificate web
   seedlog acl allow operator --admin --cluster --topic '*' --group '*'")]
-pub struct Allow {
+pub struct AllowArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: AclSelection,
 
     #[command(flatten)]
     connection: Connection,
@@ -44,9 +47,9 @@ Examples:
   seedlog acl remove billing --consume --topic 'shop.*' --group billing
   seedlog acl remove billing --topic 'shop.*'    all operations
   seedlog acl remove CN=web --all")]
-pub struct Remove {
+pub struct RemoveArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: AclSelection,
 
     /// Remove all ACLs of the principal
     #[arg(long, conflicts_with_all = ["consume", "produce", "admin", "operation"],
@@ -57,11 +60,11 @@ pub struct Remove {
     connection: Connection,
 }
 
-pub async fn allow(Allow { selection, connection }: Allow, format: Output) -> Exit {
+pub async fn allow(AllowArgs { selection, connection }: AllowArgs, format: Output) -> Exit {
     let acls = selection.acls()?;
     selection.check_operations()?;
     selection.check_no_lists()?;
-    let node = Node::connect(&connection).await?;
+    let node = AclClient::connect(&connection).await?;
     node.create(&acls).await?;
 
     if let Principal::User(name) = &selection.principal
@@ -75,54 +78,61 @@ pub async fn allow(Allow { selection, connection }: Allow, format: Output) -> Ex
     output::change(format, &json!({ "acls": as_json_list(&acls) }), &format!("allowed:\n{}", as_table(&acls)))
 }
 
-pub async fn remove(args: Remove, format: Output) -> Exit {
+pub async fn remove(args: RemoveArgs, format: Output) -> Exit {
     let principal = &args.selection.principal;
-    let node = Node::connect(&args.connection).await?;
+    let node = AclClient::connect(&args.connection).await?;
     let mut kept = node.list(Some(principal)).await?;
     let own = kept.iter().filter(|acl| acl.principal == *principal).cloned().collect();
-    let Removal { acls, access } = removal(&args, own)?;
+    let RemovalPlan { acls, access } = plan_removal(&args, own)?;
     kept.retain(|acl| !acls.contains(acl));
 
-    // After the removal, the caller may no longer be allowed to ask.
-    let remaining = remaining_reasons(&node, &expand_all(&access), &kept).await?;
+    // Check this first, because the removal may revoke the caller's own permission to check.
+    let remaining = remaining_reasons(&node, &expand_operation_all(&access), &kept).await?;
     let note: String = remaining.iter().map(|reason| format!("\naccess is still allowed by {reason}")).collect();
 
     let removed = if acls.is_empty() { Vec::new() } else { node.delete(&acls).await? };
     if removed.is_empty() {
-        let who = notation::principal(principal);
+        let who = notation::principal_text(principal);
         return Err(Failure::new(format!("nothing was removed: {who} has no such ACL; see `seedlog acl list`{note}")));
     }
     let json = json!({ "removed": as_json_list(&removed), "still_allowed_by": remaining });
     output::change(format, &json, &format!("removed:\n{}{note}\n", as_table(&removed).trim_end()))
 }
 
-struct Removal {
+struct RemovalPlan {
     /// The existing ACLs that match the flags.
     acls: Vec<Binding>,
     /// What the principal should no longer be able to do.
     access: Vec<Binding>,
 }
 
-/// Selects among the `acls` of the principal.
-fn removal(Remove { selection, all, .. }: &Remove, mut acls: Vec<Binding>) -> Result<Removal, Failure> {
+/// Determines which of the principal's `acls` the flags remove, and which access this is meant to revoke.
+fn plan_removal(
+    RemoveArgs { selection, all, .. }: &RemoveArgs,
+    mut acls: Vec<Binding>,
+) -> Result<RemovalPlan, Failure> {
     if *all {
-        return Ok(Removal { access: acls.clone(), acls });
+        return Ok(RemovalPlan { access: acls.clone(), acls });
     }
     if selection.has_operations() {
         let selected = selection.acls()?;
         acls.retain(|acl| selected.contains(acl));
-        return Ok(Removal { acls, access: selection.required()? });
+        return Ok(RemovalPlan { acls, access: selection.required_acls()? });
     }
     let resources = selection.resources()?;
     acls.retain(|acl| resources.iter().any(|resource| has_same_resource(resource, acl)));
-    Ok(Removal { acls, access: resources })
+    Ok(RemovalPlan { acls, access: resources })
 }
 
 /// Names the `kept` ACLs and the rules of the policy file that allow some of `access`.
-async fn remaining_reasons(node: &Node, access: &[Binding], kept: &[Binding]) -> Result<BTreeSet<String>, Failure> {
+async fn remaining_reasons(
+    node: &AclClient,
+    access: &[Binding],
+    kept: &[Binding],
+) -> Result<BTreeSet<String>, Failure> {
     let mut reasons = BTreeSet::new();
     for wanted in access {
-        reasons.extend(kept.iter().filter(|acl| allows_part_of(acl, wanted)).map(notation::reason));
+        reasons.extend(kept.iter().filter(|acl| allows_part_of(acl, wanted)).map(notation::reason_text));
         if let Some(request) = sample_request(wanted)
             && let Some(rule) = node.check(&request).await?.policy_rule
         {
@@ -132,7 +142,8 @@ async fn remaining_reasons(node: &Node, access: &[Binding], kept: &[Binding]) ->
     Ok(reasons)
 }
 
-/// One request that `acl` allows, because a node can check its policy file only for one principal and one name.
+/// Returns an example of a request that `acl` allows, if one can be built. A node can check its policy file only for a
+/// concrete principal and name, not for a wildcard.
 fn sample_request(acl: &Binding) -> Option<Binding> {
     let name = if acl.name == "*" { DEFAULT_TOPIC } else { &acl.name };
     let is_possible = acl.resource_type != ResourceType::Topic || check_topic_name(name).is_ok();

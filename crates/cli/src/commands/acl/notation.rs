@@ -1,4 +1,5 @@
-//! How the commands read and print the parts of an ACL.
+//! Parses and formats principals, operations and resources as they appear in the arguments and the output of `seedlog
+//! acl`.
 
 use crate::table::table;
 use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
@@ -10,18 +11,18 @@ pub fn parse_principal(given: &str) -> Result<Principal, String> {
     format!("User:{name}").parse()
 }
 
-pub fn principal(principal: &Principal) -> String {
+pub fn principal_text(principal: &Principal) -> String {
     principal.to_string().replacen("User:", "", 1)
 }
 
-/// Also reads Kafka's spellings, such as `AlterConfigs` and `ALTER_CONFIGS`.
+/// Parses an operation such as `alter-configs`. Kafka's spellings `AlterConfigs` and `ALTER_CONFIGS` also work.
 pub fn parse_operation(given: &str) -> Result<Operation, String> {
     let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();
-    let found = Operation::ALL.into_iter().find(|known| plain(operation(*known)) == plain(given));
-    found.ok_or_else(|| format!("expected one of {}", operations(Operation::ALL)))
+    let found = Operation::ALL.into_iter().find(|known| plain(operation_name(*known)) == plain(given));
+    found.ok_or_else(|| format!("expected one of {}", operation_list(Operation::ALL)))
 }
 
-pub fn operation(operation: Operation) -> &'static str {
+pub fn operation_name(operation: Operation) -> &'static str {
     match operation {
         Operation::All => "all",
         Operation::Read => "read",
@@ -37,12 +38,12 @@ pub fn operation(operation: Operation) -> &'static str {
     }
 }
 
-pub fn operations(all: impl IntoIterator<Item = Operation>) -> String {
-    all.into_iter().map(operation).collect::<Vec<_>>().join(", ")
+pub fn operation_list(all: impl IntoIterator<Item = Operation>) -> String {
+    all.into_iter().map(operation_name).collect::<Vec<_>>().join(", ")
 }
 
 /// The name of the flag for this type.
-pub fn resource_type(resource_type: ResourceType) -> &'static str {
+pub fn resource_flag_name(resource_type: ResourceType) -> &'static str {
     match resource_type {
         ResourceType::Topic => "topic",
         ResourceType::Group => "group",
@@ -52,28 +53,28 @@ pub fn resource_type(resource_type: ResourceType) -> &'static str {
 }
 
 /// The name of the resource, followed by `*` if it is a prefix.
-pub fn pattern(acl: &Binding) -> String {
+pub fn name_pattern(acl: &Binding) -> String {
     if acl.is_prefix { format!("{}*", acl.name) } else { acl.name.clone() }
 }
 
-fn resource(acl: &Binding) -> String {
-    let kind = resource_type(acl.resource_type);
+fn resource_text(acl: &Binding) -> String {
+    let kind = resource_flag_name(acl.resource_type);
     if acl.resource_type == ResourceType::Cluster {
         return kind.to_owned();
     }
-    // Only Kafka's tools can create such an ACL.
+    // A literal name that ends in `*` would be mistaken for a prefix. Only Kafka's tools can create such an ACL.
     let looks_like_prefix = !acl.is_prefix && acl.name != "*" && acl.name.ends_with('*');
-    format!("{kind} {}{}", pattern(acl), if looks_like_prefix { " (literal name)" } else { "" })
+    format!("{kind} {}{}", name_pattern(acl), if looks_like_prefix { " (literal name)" } else { "" })
 }
 
-/// Such as `read on topic shop.*`.
-pub fn access(acl: &Binding) -> String {
-    format!("{} on {}", operation(acl.operation), resource(acl))
+/// Describes what an ACL allows, such as `read on topic shop.*`.
+pub fn access_text(acl: &Binding) -> String {
+    format!("{} on {}", operation_name(acl.operation), resource_text(acl))
 }
 
 /// Names an ACL as the reason for an access.
-pub fn reason(acl: &Binding) -> String {
-    format!("the ACL of {}: {}", principal(&acl.principal), access(acl))
+pub fn reason_text(acl: &Binding) -> String {
+    format!("the ACL of {}: {}", principal_text(&acl.principal), access_text(acl))
 }
 
 pub fn has_same_resource(one: &Binding, other: &Binding) -> bool {
@@ -86,18 +87,22 @@ pub fn as_table(acls: &[Binding]) -> String {
     sorted.sort();
     let rows = sorted.chunk_by(|one, other| one.principal == other.principal && has_same_resource(one, other));
     let row = |acls: &[Binding]| {
-        [principal(&acls[0].principal), resource(&acls[0]), operations(acls.iter().map(|acl| acl.operation))]
+        [
+            principal_text(&acls[0].principal),
+            resource_text(&acls[0]),
+            operation_list(acls.iter().map(|acl| acl.operation)),
+        ]
     };
     table(["PRINCIPAL", "RESOURCE", "OPERATIONS"], rows.map(row))
 }
 
 pub fn as_json(acl: &Binding) -> Value {
     json!({
-        "principal": principal(&acl.principal),
-        "resource_type": resource_type(acl.resource_type),
+        "principal": principal_text(&acl.principal),
+        "resource_type": resource_flag_name(acl.resource_type),
         "resource_name": acl.name,
         "is_prefix": acl.is_prefix,
-        "operation": operation(acl.operation),
+        "operation": operation_name(acl.operation),
     })
 }
 

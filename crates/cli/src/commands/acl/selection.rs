@@ -1,4 +1,5 @@
-//! The flags that name operations and resources, and the ACLs that they stand for.
+//! The flags with which `seedlog acl allow`, `remove` and `check` select a principal, operations and resources. They
+//! expand to one ACL for each combination of an operation and a resource.
 
 use super::notation;
 use crate::failure::Failure;
@@ -11,7 +12,7 @@ use seedlog_state::access::{Binding, CLUSTER_NAME, Principal};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
-pub struct Selection {
+pub struct AclSelection {
     /// A user, CN=NAME for a certificate, or * for all authenticated clients
     #[arg(value_parser = notation::parse_principal)]
     pub principal: Principal,
@@ -35,15 +36,15 @@ pub struct Selection {
     operation: Vec<Operation>,
 
     /// A topic, a prefix such as 'shop.*', or '*' for all topics; can be repeated
-    #[arg(long, short, value_name = "NAME", value_parser = topic_pattern, help_heading = "Resources")]
+    #[arg(long, short, value_name = "NAME", value_parser = parse_topic_pattern, help_heading = "Resources")]
     topic: Vec<String>,
 
     /// A consumer group, a prefix, or '*'; can be repeated
-    #[arg(long, short, value_name = "NAME", value_parser = pattern, help_heading = "Resources")]
+    #[arg(long, short, value_name = "NAME", value_parser = parse_pattern, help_heading = "Resources")]
     group: Vec<String>,
 
     /// A transactional id, a prefix, or '*'; can be repeated
-    #[arg(long, value_name = "ID", value_parser = pattern, help_heading = "Resources")]
+    #[arg(long, value_name = "ID", value_parser = parse_pattern, help_heading = "Resources")]
     transactional_id: Vec<String>,
 
     /// The cluster itself
@@ -51,15 +52,15 @@ pub struct Selection {
     cluster: bool,
 }
 
-fn pattern(given: &str) -> Result<String, String> {
+fn parse_pattern(given: &str) -> Result<String, String> {
     if given.strip_suffix('*').unwrap_or(given).contains('*') {
         return Err("`*` is allowed only at the end, as in 'shop.*'".to_owned());
     }
     Ok(given.to_owned())
 }
 
-fn topic_pattern(given: &str) -> Result<String, String> {
-    let pattern = pattern(given)?;
+fn parse_topic_pattern(given: &str) -> Result<String, String> {
+    let pattern = parse_pattern(given)?;
     if given != "*" {
         check_topic_name(given.trim_end_matches('*')).map_err(|why| why.to_string())?;
     }
@@ -68,33 +69,34 @@ fn topic_pattern(given: &str) -> Result<String, String> {
 
 /// A flag that stands for several operations.
 #[derive(Debug, Clone, Copy)]
-enum Role {
+enum ClientRole {
     Consume,
     Produce,
     Admin,
 }
 
-impl Role {
+impl ClientRole {
     /// The operations without which a client cannot act in this role.
-    fn required(self, on: ResourceType) -> &'static [Operation] {
+    fn required_operations(self, on: ResourceType) -> &'static [Operation] {
         match (self, on) {
-            (Role::Consume, Topic | Group) => &[Read],
-            (Role::Produce, Topic | TransactionalId) => &[Write],
-            (Role::Admin, Topic) => &[Create, Delete, Alter, AlterConfigs],
-            (Role::Admin, Group) => &[Delete],
-            (Role::Admin, TransactionalId) => &[Alter],
-            (Role::Admin, Cluster) => &[Create, Alter, AlterConfigs],
+            (ClientRole::Consume, Topic | Group) => &[Read],
+            (ClientRole::Produce, Topic | TransactionalId) => &[Write],
+            (ClientRole::Admin, Topic) => &[Create, Delete, Alter, AlterConfigs],
+            (ClientRole::Admin, Group) => &[Delete],
+            (ClientRole::Admin, TransactionalId) => &[Alter],
+            (ClientRole::Admin, Cluster) => &[Create, Alter, AlterConfigs],
             _ => &[],
         }
     }
 
-    /// The operations of `kafka-acls --consumer` and `--producer`, so that each tool can remove the ACLs of the other.
-    fn granted(self, on: ResourceType) -> &'static [Operation] {
+    /// The operations that `acl allow` grants for this role. They match `kafka-acls --consumer` and `--producer`, so
+    /// that each tool can remove the ACLs of the other.
+    fn granted_operations(self, on: ResourceType) -> &'static [Operation] {
         match (self, on) {
-            (Role::Consume, Topic) => &[Read, Describe],
-            (Role::Produce, Topic) => &[Write, Describe, Create],
-            (Role::Produce, TransactionalId) => &[Write, Describe],
-            _ => self.required(on),
+            (ClientRole::Consume, Topic) => &[Read, Describe],
+            (ClientRole::Produce, Topic) => &[Write, Describe, Create],
+            (ClientRole::Produce, TransactionalId) => &[Write, Describe],
+            _ => self.required_operations(on),
         }
     }
 }
@@ -110,7 +112,7 @@ fn operations_on(resource_type: ResourceType) -> &'static [Operation] {
 }
 
 /// Replaces the operation `all` by the operations that it includes.
-pub fn expand_all(acls: &[Binding]) -> Vec<Binding> {
+pub fn expand_operation_all(acls: &[Binding]) -> Vec<Binding> {
     let mut expanded = BTreeSet::new();
     for acl in acls {
         let operations = if acl.operation == All { operations_on(acl.resource_type) } else { &[acl.operation] };
@@ -119,15 +121,15 @@ pub fn expand_all(acls: &[Binding]) -> Vec<Binding> {
     Vec::from_iter(expanded)
 }
 
-impl Selection {
+impl AclSelection {
     /// The ACLs that the flags stand for.
     pub fn acls(&self) -> Result<Vec<Binding>, Failure> {
-        self.combine(Role::granted)
+        self.combine(ClientRole::granted_operations)
     }
 
-    /// Like [`Selection::acls`], but only the operations that a client cannot do without.
-    pub fn required(&self) -> Result<Vec<Binding>, Failure> {
-        self.combine(Role::required)
+    /// Like [`AclSelection::acls`], but only the operations that a client cannot do without.
+    pub fn required_acls(&self) -> Result<Vec<Binding>, Failure> {
+        self.combine(ClientRole::required_operations)
     }
 
     pub fn has_operations(&self) -> bool {
@@ -141,17 +143,17 @@ impl Selection {
             if let Some(invalid) = self.operation.iter().find(|it| **it != All && !valid.contains(it)) {
                 return Err(Failure::usage(format!(
                     "--operation {} does not apply to --{}, expected {} or all",
-                    notation::operation(*invalid),
-                    notation::resource_type(resource_type),
-                    notation::operations(valid.iter().copied()),
+                    notation::operation_name(*invalid),
+                    notation::resource_flag_name(resource_type),
+                    notation::operation_list(valid.iter().copied()),
                 )));
             }
         }
         Ok(())
     }
 
-    /// Refuses a group or a transactional id that looks like a list. Such a name is valid, so it can still be checked
-    /// and removed.
+    /// Rejects a group or transactional id that contains a comma, since the user probably meant a list. Such a name is
+    /// valid, however, so `acl check` and `acl remove` accept it.
     pub fn check_no_lists(&self) -> Result<(), Failure> {
         for (flag, names) in [("--group", &self.group), ("--transactional-id", &self.transactional_id)] {
             if let Some(list) = names.iter().find(|name| name.contains(',')) {
@@ -183,7 +185,7 @@ impl Selection {
     }
 
     /// Combines the operations with the resources, and refuses a flag that would have no effect.
-    fn combine(&self, of_role: fn(Role, ResourceType) -> &'static [Operation]) -> Result<Vec<Binding>, Failure> {
+    fn combine(&self, of_role: fn(ClientRole, ResourceType) -> &'static [Operation]) -> Result<Vec<Binding>, Failure> {
         let roles = self.roles()?;
         let mut acls = BTreeSet::new();
         for resource in self.resources()? {
@@ -196,7 +198,7 @@ impl Selection {
                     TransactionalId => "--produce, --admin",
                     Cluster => "--admin",
                 };
-                let kind = notation::resource_type(resource.resource_type);
+                let kind = notation::resource_flag_name(resource.resource_type);
                 return Err(Failure::usage(format!("--{kind} needs {flags} or --operation")));
             }
             acls.extend(operations.into_iter().map(|operation| Binding { operation, ..resource.clone() }));
@@ -204,7 +206,7 @@ impl Selection {
         Ok(Vec::from_iter(acls))
     }
 
-    fn roles(&self) -> Result<Vec<Role>, Failure> {
+    fn roles(&self) -> Result<Vec<ClientRole>, Failure> {
         if self.consume && self.topic.is_empty() && self.group.is_empty() {
             return Err(Failure::usage("--consume needs --topic or --group"));
         }
@@ -213,9 +215,9 @@ impl Selection {
         }
 
         let mut roles = Vec::new();
-        roles.extend(self.consume.then_some(Role::Consume));
-        roles.extend(self.produce.then_some(Role::Produce));
-        roles.extend(self.admin.then_some(Role::Admin));
+        roles.extend(self.consume.then_some(ClientRole::Consume));
+        roles.extend(self.produce.then_some(ClientRole::Produce));
+        roles.extend(self.admin.then_some(ClientRole::Admin));
         Ok(roles)
     }
 }

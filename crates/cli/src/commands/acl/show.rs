@@ -1,8 +1,9 @@
-//! `seedlog acl list` and `seedlog acl check`.
+//! `seedlog acl list` prints the ACLs stored in the cluster. `seedlog acl check` asks a node whether a principal may
+//! perform some operations, and prints the ACLs and policy rules that allow them.
 
-use super::calls::{Decision, Node};
+use super::calls::{AccessDecision, AclClient};
 use super::notation::{self, as_json, as_json_list, as_table};
-use super::selection::{Selection, expand_all};
+use super::selection::{AclSelection, expand_operation_all};
 use crate::connect::Connection;
 use crate::failure::{Exit, FAILED, Failure};
 use crate::output::{self, Output};
@@ -19,7 +20,7 @@ considers both.
 Examples:
   seedlog acl list
   seedlog acl list billing")]
-pub struct List {
+pub struct ListArgs {
     /// Only the ACLs that apply to this user or certificate (CN=NAME), including those for *
     #[arg(value_parser = notation::parse_principal)]
     principal: Option<Principal>,
@@ -37,18 +38,18 @@ not prefixes.
 Examples:
   seedlog acl check billing --consume --topic shop.orders --group billing
   seedlog acl check CN=root --admin --cluster")]
-pub struct Check {
+pub struct CheckArgs {
     #[command(flatten)]
-    selection: Selection,
+    selection: AclSelection,
 
     #[command(flatten)]
     connection: Connection,
 }
 
-pub async fn list(args: List, format: Output) -> Exit {
-    let acls = Node::connect(&args.connection).await?.list(args.principal.as_ref()).await?;
+pub async fn list(args: ListArgs, format: Output) -> Exit {
+    let acls = AclClient::connect(&args.connection).await?.list(args.principal.as_ref()).await?;
     let text = if acls.is_empty() {
-        let scope = args.principal.map(|it| format!(" for {}", notation::principal(&it))).unwrap_or_default();
+        let scope = args.principal.map(|it| format!(" for {}", notation::principal_text(&it))).unwrap_or_default();
         format!("There are no ACLs{scope}, so only the policy files of the nodes apply.\n")
     } else {
         as_table(&acls)
@@ -56,18 +57,18 @@ pub async fn list(args: List, format: Output) -> Exit {
     output::result(format, &json!({ "acls": as_json_list(&acls) }), &text)
 }
 
-pub async fn check(Check { selection, connection }: Check, format: Output) -> Exit {
+pub async fn check(CheckArgs { selection, connection }: CheckArgs, format: Output) -> Exit {
     if selection.principal == Principal::Everyone {
         return Err(Failure::usage("a check needs one user, or CN=NAME for a certificate, and not *"));
     }
-    let required = expand_all(&selection.required()?);
+    let required = expand_operation_all(&selection.required_acls()?);
     selection.check_operations()?;
-    if let Some(pattern) = required.iter().map(notation::pattern).find(|pattern| pattern.ends_with('*')) {
+    if let Some(pattern) = required.iter().map(notation::name_pattern).find(|pattern| pattern.ends_with('*')) {
         return Err(Failure::usage(format!(
             "a check needs a name that the client uses, and not the pattern {pattern:?}"
         )));
     }
-    let node = Node::connect(&connection).await?;
+    let node = AclClient::connect(&connection).await?;
 
     let mut text = String::new();
     let mut checks = Vec::new();
@@ -86,7 +87,7 @@ pub async fn check(Check { selection, connection }: Check, format: Output) -> Ex
         }));
     }
     if is_unknown_user {
-        let name = notation::principal(&selection.principal);
+        let name = notation::principal_text(&selection.principal);
         text += &format!("denied: login\n  there is no user {name:?}; for a certificate, write CN={name}\n");
     }
 
@@ -95,13 +96,13 @@ pub async fn check(Check { selection, connection }: Check, format: Output) -> Ex
     Ok(if is_allowed { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
 
-fn decision_text(node: &Node, wanted: &Binding, decision: &Decision) -> String {
-    let access = notation::access(wanted);
+fn decision_text(node: &AclClient, wanted: &Binding, decision: &AccessDecision) -> String {
+    let access = notation::access_text(wanted);
     if !decision.is_allowed {
         return format!("denied: {access}\n  no ACL and no rule of the policy file allows it\n");
     }
     let rule = decision.policy_rule.as_deref().map(|rule| node.policy_reason(rule));
-    let reasons = decision.acls.iter().map(notation::reason).chain(rule);
+    let reasons = decision.acls.iter().map(notation::reason_text).chain(rule);
     let lines: String = reasons.map(|reason| format!("  by {reason}\n")).collect();
     format!("allowed: {access}\n{lines}")
 }

@@ -1,9 +1,9 @@
 //! The flags of `seedlog agent`. Their values stay text here: `layers.rs` reads the values of flags, environment and
 //! file in the same way, so that an error names the place that the value comes from.
 
-use super::declare::Declared;
-use super::settings::ALL;
-use super::value::Kind;
+use super::declare::SettingDeclaration;
+use super::settings::ALL_SETTINGS;
+use super::value::ValueKind;
 use clap::{Arg, ArgAction, Args, ValueHint};
 
 const AFTER_HELP: &str = "\
@@ -29,7 +29,7 @@ node_name, node_id, cluster_id and pid.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP, args = flags())]
-pub struct Agent {
+pub struct AgentArgs {
     /// Print each setting and where its value comes from, then exit
     #[arg(long)]
     pub print_config: bool,
@@ -39,18 +39,18 @@ pub struct Agent {
 pub fn flags() -> impl Iterator<Item = Arg> {
     let file = Arg::new("config-file").long("config-file").env("SEEDLOG_CONFIG_FILE").value_name("FILE");
     let file = file.value_hint(ValueHint::FilePath).help("Configuration file: YAML (.yaml, .yml) or TOML (.toml)");
-    std::iter::once(file).chain(ALL.iter().map(flag))
+    std::iter::once(file).chain(ALL_SETTINGS.iter().map(flag))
 }
 
-fn flag(setting: &'static Declared) -> Arg {
-    let Declared { name, help, heading, value_name, kind, default, .. } = setting;
+fn flag(setting: &'static SettingDeclaration) -> Arg {
+    let SettingDeclaration { name, help, heading, value_name, kind, default, .. } = setting;
     let flag = Arg::new(&**name).long(&**name).env(&*setting.variable).help(help).help_heading(heading);
     let flag = flag.value_name(value_name).default_value(default.as_deref());
     let flag = flag.hide_default_value(setting.described_default().is_some());
     match kind {
-        Kind::Switch => flag.num_args(0..=1).require_equals(true).default_missing_value("true"),
-        Kind::List => flag.action(ArgAction::Append),
-        Kind::Path => flag.value_hint(ValueHint::AnyPath),
-        Kind::Text | Kind::Number | Kind::Size => flag,
+        ValueKind::Switch => flag.num_args(0..=1).require_equals(true).default_missing_value("true"),
+        ValueKind::List => flag.action(ArgAction::Append),
+        ValueKind::Path => flag.value_hint(ValueHint::AnyPath),
+        ValueKind::Text | ValueKind::Number | ValueKind::Size => flag,
     }
 }

@@ -1,9 +1,10 @@
-//! Makes the node's configuration from the settings.
+//! Converts the [`Settings`] of `seedlog agent` into the [`Config`] that starts a node. This resolves host names,
+//! derives the advertised addresses, and performs the checks that involve more than one setting.
 
-use super::error::BadSetting;
-use super::layers::Set;
+use super::error::SettingError;
+use super::layers::Setting;
 use super::settings::{Settings, machine_name, names};
-use super::source::Source;
+use super::source::SettingSource;
 use crate::host_port::HostPort;
 use crate::size::Size;
 use seedlog_agent::{ClientAddrs, Config};
@@ -14,33 +15,37 @@ use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-const LOOKUP_WARN_EVERY: Duration = Duration::from_secs(10);
+const LOOKUP_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Settings {
+    /// Returns the node's memory budget.
+    ///
     /// # Errors
     /// If the memory is too small for a node, or more than its container allows.
-    pub fn budget(&self) -> Result<Budget, BadSetting> {
+    pub fn budget(&self) -> Result<Budget, SettingError> {
         if let Some(limit) = memory::container_limit().filter(|limit| *limit < self.memory.value.0) {
             let message = format!("memory is {}, and the container's limit is {}", self.memory.value, Size(limit));
-            return Err(BadSetting::OutOfRange { message, from: self.memory.from.clone() });
+            return Err(SettingError::OutOfRange { message, from: self.memory.from.clone() });
         }
         Budget::new(self.memory.value.0).ok_or_else(|| {
             let given = &self.memory.value;
             let least = Size(Budget::MIN.bytes() as u64);
             let message = format!("memory is {given}, and a node and its container need at least {least}");
-            BadSetting::OutOfRange { message, from: self.memory.from.clone() }
+            SettingError::OutOfRange { message, from: self.memory.from.clone() }
         })
     }
 
+    /// Builds and validates the node's configuration.
+    ///
     /// # Errors
     /// The first setting that a node cannot run with, with its source.
-    pub async fn config(&self) -> Result<Config, BadSetting> {
-        let data_dir = self.data_dir.as_ref().ok_or(BadSetting::NoDataDir)?;
-        let data_dir = std::path::absolute(&data_dir.value).map_err(BadSetting::Dir)?;
+    pub async fn config(&self) -> Result<Config, SettingError> {
+        let data_dir = self.data_dir.as_ref().ok_or(SettingError::NoDataDir)?;
+        let data_dir = std::path::absolute(&data_dir.value).map_err(SettingError::Dir)?;
         let rpc = HostPort { host: self.bind_addr.value.host.clone(), port: self.rpc_port.value };
-        let rpc_addr = resolved("bind-addr", &rpc, &self.bind_addr.from).await?;
+        let rpc_addr = resolve_setting("bind-addr", &rpc, &self.bind_addr.from).await?;
         let http_addr = match &self.http_addr.value.0 {
-            Some(http) => Some(resolved("http-addr", http, &self.http_addr.from).await?),
+            Some(http) => Some(resolve_setting("http-addr", http, &self.http_addr.from).await?),
             None => None,
         };
         self.check_not_exposed(rpc_addr, http_addr)?;
@@ -60,7 +65,7 @@ impl Settings {
 
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();
-        self.gossip(&mut config).await?;
+        self.configure_gossip(&mut config).await?;
         config.client_addrs = self.client_addrs(&config);
         self.security().apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
@@ -74,7 +79,7 @@ impl Settings {
         config.log.grown_segment_bytes_max = self.grown_segment_bytes_max()?;
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
-        config.reserve_grows = self.reserve_bytes.from == Source::Default;
+        config.reserve_grows = self.reserve_bytes.from == SettingSource::Default;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
         config.scrub_bytes_per_s = self.scrub_rate.value.0;
 
@@ -84,7 +89,7 @@ impl Settings {
     }
 
     /// Without TLS or `--insecure`, a node may listen only on loopback.
-    fn check_not_exposed(&self, rpc_addr: SocketAddr, http_addr: Option<SocketAddr>) -> Result<(), BadSetting> {
+    fn check_not_exposed(&self, rpc_addr: SocketAddr, http_addr: Option<SocketAddr>) -> Result<(), SettingError> {
         if self.insecure.value || self.security().has_tls() {
             return Ok(());
         }
@@ -94,31 +99,31 @@ impl Settings {
         if is_exposed(&rpc_addr) {
             let loopback = "--bind-addr 127.0.0.1:8401";
             let from = self.bind_addr.from.clone();
-            return Err(BadSetting::Exposed { what: "gRPC", addr: rpc_addr, loopback, from });
+            return Err(SettingError::Exposed { what: "gRPC", addr: rpc_addr, loopback, from });
         }
         if let Some(addr) = http_addr.filter(is_exposed) {
             let loopback = "--http-addr 127.0.0.1:8080 (or `none`)";
             let from = self.http_addr.from.clone();
-            return Err(BadSetting::Exposed { what: "HTTP", addr, loopback, from });
+            return Err(SettingError::Exposed { what: "HTTP", addr, loopback, from });
         }
         Ok(())
     }
 
     /// Rewords an error about a field of [`Config`] in terms of settings, and adds the source of the value.
-    fn out_of_range(&self, field: &str, mut message: String) -> BadSetting {
+    fn out_of_range(&self, field: &str, mut message: String) -> SettingError {
         for name in names() {
             message = message.replace(&name.replace('-', "_"), name);
         }
 
         let name = field.replace('_', "-");
-        let shown = self.shown.iter().find(|shown| shown.name == name);
-        let from = shown.map_or(Source::Default, |shown| shown.from.clone());
-        BadSetting::OutOfRange { message, from }
+        let printable = self.printable.iter().find(|printable| printable.name == name);
+        let from = printable.map_or(SettingSource::Default, |printable| printable.from.clone());
+        SettingError::OutOfRange { message, from }
     }
 
-    /// Only the default size of a segment grows with the checkpoints.
-    fn grown_segment_bytes_max(&self) -> Result<u64, BadSetting> {
-        if self.segment_bytes_max.from != Source::Default {
+    /// The size up to which segments may grow as checkpoints get larger. An explicitly set segment size never grows.
+    fn grown_segment_bytes_max(&self) -> Result<u64, SettingError> {
+        if self.segment_bytes_max.from != SettingSource::Default {
             return Ok(self.segment_bytes_max.value.0);
         }
         let budget = self.budget()?;
@@ -127,8 +132,8 @@ impl Settings {
         Ok(memory_limit.min(file_limit))
     }
 
-    /// A start and a repair hold up to two segments in memory.
-    fn check_segments_fit(&self) -> Result<(), BadSetting> {
+    /// Checks the segment size against the memory budget: startup and repair hold up to two segments in memory.
+    fn check_segments_fit(&self) -> Result<(), SettingError> {
         let segment = &self.segment_bytes_max;
         let memory = &self.memory.value;
         if segment.value.0 <= self.budget()?.segment_bytes() {
@@ -138,15 +143,15 @@ impl Settings {
             "segment-bytes-max is {}, and the limit is a sixteenth of memory ({memory}), in whole MiB",
             segment.value
         );
-        Err(BadSetting::OutOfRange { message, from: segment.from.clone() })
+        Err(SettingError::OutOfRange { message, from: segment.from.clone() })
     }
 
     /// Sets where gossip listens, and the address at which other nodes reach this node.
-    async fn gossip(&self, config: &mut Config) -> Result<(), BadSetting> {
+    async fn configure_gossip(&self, config: &mut Config) -> Result<(), SettingError> {
         let bind = &self.bind_addr.value;
         let from = &self.bind_addr.from;
-        let listens = resolved("bind-addr", bind, from).await?;
-        config.gossip_addr = Some(listens);
+        let listen_at = resolve_setting("bind-addr", bind, from).await?;
+        config.gossip_addr = Some(listen_at);
 
         let at = |host: &str, port| HostPort { host: host.to_owned(), port };
         if let Some(ip) = &self.advertise_ip {
@@ -159,7 +164,7 @@ impl Settings {
         let (host, from) = match &self.advertise_host {
             Some(host) => (host.value.clone(), &host.from),
             // The node listens on all addresses: other nodes use the machine's name. A single node needs no name.
-            None if listens.ip().is_unspecified() => {
+            None if listen_at.ip().is_unspecified() => {
                 let host = machine_name();
                 let is_alone = config.join.is_empty() && config.bootstrap_expect.is_empty();
                 let is_known = at(&host, bind.port).resolve().await.is_ok();
@@ -169,14 +174,16 @@ impl Settings {
         };
 
         // Gossip needs an IP address. For gRPC the peers look the name up at each connection.
-        let advertised = resolved("advertise-host", &at(&host, bind.port), from).await?;
+        let advertised = resolve_setting("advertise-host", &at(&host, bind.port), from).await?;
         config.gossip_advertised = Some(advertised.ip());
         config.rpc_advertised = Some(host);
         Ok(())
     }
 
-    /// A single node in a container advertises the container's name, which the machine around it does not know. Unless
-    /// the settings have an address, this machine is expected to publish the port under the same number.
+    /// The addresses to advertise to external clients.
+    ///
+    /// By default, a single node in a container advertises the container's name, which the host cannot resolve. So if
+    /// no address is configured, clients are given 127.0.0.1, assuming that the host publishes the same port number.
     fn client_addrs(&self, config: &Config) -> Option<ClientAddrs> {
         if let Some(addrs) = &self.advertise_client_addr {
             return Some(addrs.value.clone());
@@ -192,18 +199,18 @@ impl Settings {
 
     /// The names by which clients reach HTTP.
     fn http_hosts(&self, config: &Config) -> Vec<String> {
-        let listens = self.http_addr.value.0.as_ref().and_then(HostPort::name);
+        let listen_at = self.http_addr.value.0.as_ref().and_then(HostPort::name);
         let is_open = config.http_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback());
         let advertised = match &config.rpc_advertised {
             Some(host) => HostPort { host: host.clone(), port: 0 }.name(),
             None => self.bind_addr.value.name(),
         };
-        let set = self.http_hosts.as_ref().map_or(&[][..], |names| &names.value.0);
-        set.iter().cloned().chain(listens).chain(advertised.filter(|_| is_open)).collect()
+        let configured = self.http_hosts.as_ref().map_or(&[][..], |names| &names.value.0);
+        configured.iter().cloned().chain(listen_at).chain(advertised.filter(|_| is_open)).collect()
     }
 
     /// The sources of the settings that decide where `what` listens, for an error message.
-    pub fn of_listener(&self, what: &str) -> String {
+    pub fn listener_sources(&self, what: &str) -> String {
         let Settings { bind_addr, rpc_port, http_addr, .. } = self;
         match what {
             "gossip" => format!("bind-addr: {}", bind_addr.from),
@@ -213,18 +220,23 @@ impl Settings {
     }
 }
 
-async fn resolved(name: &'static str, addr: &HostPort, from: &Source) -> Result<SocketAddr, BadSetting> {
-    let no_address = |why| BadSetting::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
+/// Resolves `addr`, which is the value of the setting `name`.
+async fn resolve_setting(
+    name: &'static str,
+    addr: &HostPort,
+    from: &SettingSource,
+) -> Result<SocketAddr, SettingError> {
+    let no_address = |why| SettingError::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
     // A slow resolver may still respond, so the lookup has no time limit.
     let mut lookup = std::pin::pin!(addr.resolve());
     loop {
-        match clock::timeout(LOOKUP_WARN_EVERY, &mut lookup).await {
+        match clock::timeout(LOOKUP_WARNING_INTERVAL, &mut lookup).await {
             Ok(found) => return found.map_err(no_address),
             Err(_) => tracing::warn!("still waiting for the DNS lookup of {name} {addr}"),
         }
     }
 }
 
-fn bytes(size: &Set<Size>) -> usize {
+fn bytes(size: &Setting<Size>) -> usize {
     usize::try_from(size.value.0).unwrap_or(usize::MAX)
 }

@@ -1,28 +1,35 @@
 //! The macro [`settings`]: the flag, the environment variable, the key in a file, the help and the row in
 //! docs/reference/configuration.md all follow from one declaration of a setting.
 
-use super::value::{Kind, Value};
+use super::value::{SettingValue, ValueKind};
 
-/// What the declaration of a setting says.
-pub struct Declared {
-    /// With hyphens: the flag, and the key in a file.
+/// The metadata of a setting, from which its flag and its documentation are generated.
+pub struct SettingDeclaration {
+    /// The name of the flag and of the key in a configuration file, such as `data-dir`.
     pub name: String,
+    /// The name of the environment variable.
     pub variable: String,
     pub heading: &'static str,
     pub help: String,
     pub value_name: &'static str,
-    pub kind: Kind,
-    /// As a flag would have it.
+    pub kind: ValueKind,
+    /// The default value, in command-line syntax.
     pub default: Option<String>,
     /// All nodes of a cluster should have the same value.
-    pub is_same: bool,
+    pub is_cluster_wide: bool,
 }
 
-impl Declared {
-    pub fn new<T: Value>(field: &str, heading: &'static str, doc: &str, default: Option<T>, is_same: bool) -> Declared {
-        let same = if is_same { ". Use the same value on all nodes" } else { "" };
+impl SettingDeclaration {
+    pub fn new<T: SettingValue>(
+        field: &str,
+        heading: &'static str,
+        doc: &str,
+        default: Option<T>,
+        is_cluster_wide: bool,
+    ) -> SettingDeclaration {
+        let same = if is_cluster_wide { ". Use the same value on all nodes" } else { "" };
         let (meaning, rest) = doc.split_at(doc.find(" [default: ").unwrap_or(doc.len()));
-        Declared {
+        SettingDeclaration {
             name: field.replace('_', "-"),
             variable: variable(field),
             heading,
@@ -30,11 +37,12 @@ impl Declared {
             value_name: T::NAME,
             kind: T::KIND,
             default: default.map(|value| value.text()),
-            is_same,
+            is_cluster_wide,
         }
     }
 
-    /// The help, and its description of a default that depends on the machine or on other settings.
+    /// Splits help text that ends in `[default: ...]` into the explanation and the default. Defaults are described like
+    /// this if they depend on the machine or on other settings.
     pub fn described_default(&self) -> Option<(&str, &str)> {
         self.help.strip_suffix(']')?.split_once(" [default: ")
     }
@@ -44,19 +52,21 @@ pub fn variable(name: &str) -> String {
     format!("SEEDLOG_{}", name.replace('-', "_").to_uppercase())
 }
 
-/// Declares the struct `Settings`, its function `of_layers`, and the list `ALL`. A setting is `name: Set<T> = default`
-/// or `name: Option<Set<T>>`, perhaps followed by `, same`. Its doc comment is its help.
+/// Generates the struct `Settings`, its constructor `from_layers`, and the list `ALL_SETTINGS`.
+///
+/// A setting is written `name: Setting<T> = default` or `name: Option<Setting<T>>`. The suffix `, same` marks one that
+/// should be equal on all nodes. The doc comment becomes the help text.
 macro_rules! settings {
     ($($heading:literal {
         $($(#[doc = $doc:literal])+ $name:ident: $type:ty $(= $default:expr)? $(, $same:ident)?;)+
     })+) => {
         pub struct Settings {
             $($(pub(super) $name: $type,)+)+
-            pub shown: Vec<Shown>,
+            pub printable: Vec<PrintableSetting>,
         }
 
-        pub static ALL: LazyLock<Vec<Declared>> = LazyLock::new(|| vec![$($(
-            Declared::new::<<$type as Field>::Value>(
+        pub static ALL_SETTINGS: LazyLock<Vec<SettingDeclaration>> = LazyLock::new(|| vec![$($(
+            SettingDeclaration::new::<<$type as SettingField>::Value>(
                 stringify!($name),
                 $heading,
                 concat!($($doc),+),
@@ -66,10 +76,10 @@ macro_rules! settings {
         )+)+]);
 
         impl Settings {
-            fn of_layers(mut layers: Layers<'_>) -> Result<Settings, BadSetting> {
-                let mut names = ALL.iter().map(|declared| &*declared.name);
+            fn from_layers(mut layers: SettingLayers<'_>) -> Result<Settings, SettingError> {
+                let mut names = ALL_SETTINGS.iter().map(|declared| &*declared.name);
                 let mut name = || names.next().expect("the list has the same order");
-                Ok(Settings { $($($name: Field::of(layers.read(name())?),)+)+ shown: layers.shown })
+                Ok(Settings { $($($name: SettingField::from_option(layers.read(name())?),)+)+ printable: layers.printable })
             }
         }
     };

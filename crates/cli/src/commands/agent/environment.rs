@@ -11,6 +11,7 @@ pub fn warn_of_misspelt() {
     }
 }
 
+/// Pairs each misspelt variable name with the name that was probably meant.
 fn misspelt(given: impl Iterator<Item = String>) -> Vec<(String, String)> {
     let known: Vec<String> = names().chain(["log", "log-format", "config-file"]).map(variable).collect();
     let plain = |name: &str| name.replace('_', "").to_uppercase();

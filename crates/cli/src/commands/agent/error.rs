@@ -1,6 +1,6 @@
 //! Errors in the settings of `seedlog agent`. Each ends the command with exit code 2 before the node changes any file.
 
-use super::source::Source;
+use super::source::SettingSource;
 use seedlog_agent::BadKeyFile;
 use seedlog_auth::BadFile as BadAclFile;
 use seedlog_runtime::tls::BadTlsFile;
@@ -8,9 +8,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 #[derive(Debug, thiserror::Error)]
-pub enum BadSetting {
+pub enum SettingError {
     #[error("cannot read the configuration file {} ({source_of}): {error}", path.display(), source_of = .from)]
-    Unreadable { path: PathBuf, from: Source, error: std::io::Error },
+    Unreadable { path: PathBuf, from: SettingSource, error: std::io::Error },
     #[error("the configuration file {} must end in .yaml, .yml or .toml, which determines its format", path.display())]
     Extension { path: PathBuf },
     #[error("the configuration file {} is not valid {format}: {message}", path.display())]
@@ -20,7 +20,7 @@ pub enum BadSetting {
     #[error("unknown key {key:?} in {}: {}", path.display(), suggestion(near))]
     UnknownKey { key: String, path: PathBuf, near: Vec<&'static str> },
     #[error("{name} is {given} ({from}), expected {expected}{}", kubernetes_hint(from, given))]
-    Value { name: &'static str, given: String, from: Source, expected: &'static str },
+    Value { name: &'static str, given: String, from: SettingSource, expected: &'static str },
 
     #[error("no data directory: set --data-dir DIR, SEEDLOG_DATA_DIR, or data-dir in a file")]
     NoDataDir,
@@ -28,25 +28,25 @@ pub enum BadSetting {
         "a node with TLS ({from}) also needs {}; `seedlog certs init DIR` creates all files",
         missing.join(", ")
     )]
-    HalfSecured { from: Source, missing: Vec<&'static str> },
+    IncompleteTls { from: SettingSource, missing: Vec<&'static str> },
     #[error(transparent)]
     Tls(#[from] BadTlsFile),
     #[error(transparent)]
     Acl(#[from] BadAclFile),
     #[error("{name} {given} ({from}): {why}")]
-    NoAddress { name: &'static str, given: String, from: Source, why: String },
+    NoAddress { name: &'static str, given: String, from: SettingSource, why: String },
     #[error(
         "{what} would listen on {addr} without TLS, and anyone who can reach this address could read and write. Either \
          stay on loopback with {loopback} (now from {from}), or allow it with --insecure (SEEDLOG_INSECURE=true, or \
          insecure: true in a file)"
     )]
-    Exposed { what: &'static str, addr: SocketAddr, loopback: &'static str, from: Source },
+    Exposed { what: &'static str, addr: SocketAddr, loopback: &'static str, from: SettingSource },
     #[error("gossip-key-file ({from}): {error}")]
-    GossipKeys { error: BadKeyFile, from: Source },
+    GossipKeys { error: BadKeyFile, from: SettingSource },
     #[error("debug-dir ({from}): cannot create files in {}: {error}", dir.display())]
-    DebugDir { dir: PathBuf, from: Source, error: std::io::Error },
+    DebugDir { dir: PathBuf, from: SettingSource, error: std::io::Error },
     #[error("{message} ({from})")]
-    OutOfRange { message: String, from: Source },
+    OutOfRange { message: String, from: SettingSource },
     #[error("{0}")]
     Dir(std::io::Error),
 }
@@ -60,9 +60,9 @@ fn suggestion(near: &[&str]) -> String {
 }
 
 /// Kubernetes sets variables for each service in every pod: a service `seedlog-rpc` sets SEEDLOG_RPC_PORT.
-fn kubernetes_hint(from: &Source, given: &str) -> &'static str {
+fn kubernetes_hint(from: &SettingSource, given: &str) -> &'static str {
     match from {
-        Source::Environment(_) if given.contains("tcp://") => {
+        SettingSource::Environment(_) if given.contains("tcp://") => {
             "; this looks like Kubernetes' variable for a service: set enableServiceLinks: false in the pod"
         }
         _ => "",

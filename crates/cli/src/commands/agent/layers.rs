@@ -1,119 +1,129 @@
 //! Chooses the value of each setting: the flag, or else the environment variable, the file, or the default.
 
 use super::declare::variable;
-use super::error::BadSetting;
-use super::file::File;
-use super::source::Source;
-use super::value::Value;
+use super::error::SettingError;
+use super::file::ConfigFile;
+use super::source::SettingSource;
+use super::value::SettingValue;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use serde_json::Value as Json;
 
 /// A value and where it comes from.
 #[derive(Debug, Clone)]
-pub struct Set<T> {
+pub struct Setting<T> {
     pub value: T,
-    pub from: Source,
+    pub from: SettingSource,
 }
 
-/// The type of a setting: [`Set`] if it has a default, otherwise an option.
-pub trait Field {
-    type Value: Value;
+/// The type of a field of `Settings`: [`Setting`] if there is a default, and `Option<Setting>` otherwise.
+pub trait SettingField {
+    type Value: SettingValue;
 
-    fn of(set: Option<Set<Self::Value>>) -> Self;
+    fn from_option(setting: Option<Setting<Self::Value>>) -> Self;
 }
 
-impl<T: Value> Field for Set<T> {
+impl<T: SettingValue> SettingField for Setting<T> {
     type Value = T;
 
-    fn of(set: Option<Set<T>>) -> Self {
-        set.expect("the setting has a default")
+    fn from_option(setting: Option<Setting<T>>) -> Self {
+        setting.expect("the setting has a default")
     }
 }
 
-impl<T: Value> Field for Option<Set<T>> {
+impl<T: SettingValue> SettingField for Option<Setting<T>> {
     type Value = T;
 
-    fn of(set: Option<Set<T>>) -> Self {
-        set
+    fn from_option(setting: Option<Setting<T>>) -> Self {
+        setting
     }
 }
 
 /// A setting for `--print-config`.
 #[derive(Debug)]
-pub struct Shown {
+pub struct PrintableSetting {
     pub name: &'static str,
     /// As JSON and as TOML. `None` if the setting has no value.
     pub value: Option<(Json, String)>,
-    pub from: Source,
+    pub from: SettingSource,
 }
 
-pub struct Layers<'a> {
+/// The sources of settings: the command line, the environment and the configuration file.
+pub struct SettingLayers<'a> {
     /// The values from the command line and the environment.
     matches: &'a ArgMatches,
-    file: Option<File>,
-    pub shown: Vec<Shown>,
+    file: Option<ConfigFile>,
+    /// The settings that have been read so far.
+    pub printable: Vec<PrintableSetting>,
 }
 
-impl<'a> Layers<'a> {
+impl<'a> SettingLayers<'a> {
     /// # Errors
     /// If the file has a key that is not in `names`.
-    pub fn new(matches: &'a ArgMatches, file: Option<File>, names: &[&'static str]) -> Result<Layers<'a>, BadSetting> {
+    pub fn new(
+        matches: &'a ArgMatches,
+        file: Option<ConfigFile>,
+        names: &[&'static str],
+    ) -> Result<SettingLayers<'a>, SettingError> {
         if let Some(file) = &file
             && let Some(key) = file.values.keys().find(|key| !names.contains(&key.as_str()))
         {
-            let near = nearest(key, names);
-            return Err(BadSetting::UnknownKey { key: key.clone(), path: file.path.clone(), near });
+            let near = similar_names(key, names);
+            return Err(SettingError::UnknownKey { key: key.clone(), path: file.path.clone(), near });
         }
-        Ok(Layers { matches, file, shown: Vec::new() })
+        Ok(SettingLayers { matches, file, printable: Vec::new() })
     }
 
+    /// Returns the value of `name` from the source with the highest precedence, and records it in `printable`.
+    ///
     /// # Errors
     /// If the value has the wrong type. A wrong value in the file is an error even if a flag overrides it.
-    pub fn read<T: Value>(&mut self, name: &'static str) -> Result<Option<Set<T>>, BadSetting> {
+    pub fn read<T: SettingValue>(&mut self, name: &'static str) -> Result<Option<Setting<T>>, SettingError> {
         let given = self.matches.get_many::<String>(name).map(|all| all.cloned().collect::<Vec<_>>().join(","));
-        let mut set = None;
+        let mut setting = None;
         if let Some(file) = &self.file
             && let Some(value) = file.values.get(name)
         {
-            let from = Source::File(file.path.clone());
-            let value = T::from_file(value).ok_or_else(|| wrong::<T>(name, &value.to_string(), from.clone()))?;
-            set = Some(Set { value, from });
+            let from = SettingSource::File(file.path.clone());
+            let value =
+                T::from_file(value).ok_or_else(|| invalid_value::<T>(name, &value.to_string(), from.clone()))?;
+            setting = Some(Setting { value, from });
         }
 
         let from = source_of(self.matches, name);
         if let Some(given) = given
-            && (from != Source::Default || set.is_none())
+            && (from != SettingSource::Default || setting.is_none())
         {
-            let value = T::from_text(&given).ok_or_else(|| wrong::<T>(name, &format!("{given:?}"), from.clone()))?;
-            set = Some(Set { value, from });
+            let value =
+                T::from_text(&given).ok_or_else(|| invalid_value::<T>(name, &format!("{given:?}"), from.clone()))?;
+            setting = Some(Setting { value, from });
         }
 
-        self.shown.push(Shown {
+        self.printable.push(PrintableSetting {
             name,
-            value: set.as_ref().map(|set| (set.value.shown(), set.value.written())),
-            from: set.as_ref().map_or(Source::Default, |set| set.from.clone()),
+            value: setting.as_ref().map(|setting| (setting.value.to_json(), setting.value.to_toml())),
+            from: setting.as_ref().map_or(SettingSource::Default, |setting| setting.from.clone()),
         });
-        Ok(set)
+        Ok(setting)
     }
 }
 
-fn wrong<T: Value>(name: &'static str, given: &str, from: Source) -> BadSetting {
+fn invalid_value<T: SettingValue>(name: &'static str, given: &str, from: SettingSource) -> SettingError {
     let given = if given == "null" { "left empty".to_owned() } else { given.to_owned() };
-    BadSetting::Value { name, given, from, expected: T::EXPECTED }
+    SettingError::Value { name, given, from, expected: T::EXPECTED }
 }
 
 /// The source according to clap, which does not know the file.
-pub fn source_of(matches: &ArgMatches, name: &'static str) -> Source {
+pub fn source_of(matches: &ArgMatches, name: &'static str) -> SettingSource {
     match matches.value_source(name) {
-        Some(ValueSource::CommandLine) => Source::Flag(name),
-        Some(ValueSource::EnvVariable) => Source::Environment(variable(name)),
-        _ => Source::Default,
+        Some(ValueSource::CommandLine) => SettingSource::Flag(name),
+        Some(ValueSource::EnvVariable) => SettingSource::Environment(variable(name)),
+        _ => SettingSource::Default,
     }
 }
 
 /// The names most similar to `key`, if any name is similar.
-fn nearest(key: &str, names: &[&'static str]) -> Vec<&'static str> {
+fn similar_names(key: &str, names: &[&'static str]) -> Vec<&'static str> {
     let plain = |name: &str| name.to_lowercase().replace(['-', '_', '.', ' '], "");
     let wanted = plain(key);
     let likeness = |name: &&'static str| strsim::jaro_winkler(&wanted, &plain(name));
@@ -141,7 +151,7 @@ mod tests {
             ("zzz", &[]),
         ];
         for (key, wanted) in cases {
-            assert_eq!(nearest(key, &names), wanted, "{key}");
+            assert_eq!(similar_names(key, &names), wanted, "{key}");
         }
     }
 }

@@ -1,4 +1,7 @@
 //! `seedlog agent`: runs a node as a service.
+//!
+//! `settings.rs` declares the settings, `layers.rs` reads their values from flags, the environment and a file, and
+//! `config.rs` converts them into the node's configuration. This file starts the node and runs it until it stops.
 
 pub mod args;
 mod config;
@@ -14,38 +17,37 @@ mod source;
 pub mod telemetry;
 mod value;
 
-use crate::commands::doctor::node::{Node, Running};
+use crate::commands::doctor::node::{LocalChecks, ProcessDiagnostics};
 use crate::failure::{Exit, Failure};
-use crate::foreground_node::{self, IfNotReady};
+use crate::foreground_node::{self, NotReadyPolicy};
 use crate::logs::{Logs, print_message};
 use crate::output::{self, Output};
 use crate::runtime;
 use crate::signals::Signals;
 use clap::ArgMatches;
-use error::BadSetting;
+use error::SettingError;
 use seedlog_agent::{Agent, Config, StartError};
 use seedlog_runtime::clock;
 use serde_json::json;
-pub use settings::{ALL, Settings, machine_name};
+pub use settings::{ALL_SETTINGS, Settings, machine_name};
 use std::path::Path;
 use std::time::Duration;
 
-/// A single node becomes the leader within a second. The command logs a warning each time this time has passed without
-/// a leader.
-const WARN_EVERY: Duration = Duration::from_secs(30);
+/// The interval between warnings while the node waits for a leader or for a host name to resolve.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
-impl From<BadSetting> for Failure {
-    fn from(error: BadSetting) -> Failure {
+impl From<SettingError> for Failure {
+    fn from(error: SettingError) -> Failure {
         Failure::usage(error)
     }
 }
 
-pub fn run(args: args::Agent, given: &ArgMatches, logs: Logs, format: Output) -> Exit {
+pub fn run(args: args::AgentArgs, given: &ArgMatches, logs: Logs, format: Output) -> Exit {
     let matches = given.subcommand_matches("agent").expect("the subcommand is `agent`");
     let settings = Settings::read(matches)?;
     environment::warn_of_misspelt();
     if args.print_config {
-        return print::print(&settings.shown, format);
+        return print::print(&settings.printable, format);
     }
     runtime::run_node(settings.budget()?, serve(settings, logs, format))
 }
@@ -55,38 +57,38 @@ async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
     let leaves = settings.leave_on_terminate.value;
     let mut config = seedlog_runtime::select! {
         config = resolved_config(&settings) => config?,
-        () = signals.next() => return foreground_node::not_started(leaves),
+        () = signals.next() => return foreground_node::exit_during_startup(leaves),
     };
 
     let telemetry = settings.telemetry().start(&mut config).await?;
-    let node = Node::new(&config, Some(&settings.security()))?;
-    let running = Running::start(node, print::settings(&settings.shown), logs);
-    config.program = Some(running.clone());
+    let node = LocalChecks::new(&config, Some(&settings.security()))?;
+    let diagnostics = ProcessDiagnostics::start(node, print::settings(&settings.printable), logs);
+    config.program = Some(diagnostics.clone());
 
     let data_dir = config.data_dir.clone();
     let node_name = config.node_name.clone();
     let print_ready = |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
     let started = foreground_node::start(config, &mut signals).await.map_err(|error| match &error {
-        StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.of_listener(what))),
+        StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.listener_sources(what))),
         StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),
         _ => error.into(),
     });
-    let Some(agent) = started? else { return foreground_node::not_started(leaves) };
+    let Some(agent) = started? else { return foreground_node::exit_during_startup(leaves) };
 
-    running.watch_files();
-    let serving = foreground_node::run(&agent, signals, IfNotReady::WarnEvery(WARN_EVERY), print_ready);
-    telemetry.during(&agent, serving).await
+    diagnostics.watch_files();
+    let serving = foreground_node::run(&agent, signals, NotReadyPolicy::WarnEvery(WARNING_INTERVAL), print_ready);
+    telemetry.export_during(&agent, serving).await
 }
 
 /// The node's configuration. Waits for host names that do not resolve yet: at boot, the resolver may be late.
-async fn resolved_config(settings: &Settings) -> Result<Config, BadSetting> {
+async fn resolved_config(settings: &Settings) -> Result<Config, SettingError> {
     let mut next_warning = clock::now();
     loop {
         match settings.config().await {
-            Err(error @ BadSetting::NoAddress { .. }) => {
+            Err(error @ SettingError::NoAddress { .. }) => {
                 if clock::now() >= next_warning {
                     tracing::warn!("{error}; the node starts as soon as this name resolves");
-                    next_warning = clock::now() + WARN_EVERY;
+                    next_warning = clock::now() + WARNING_INTERVAL;
                 }
                 clock::sleep(Duration::from_secs(1)).await;
             }

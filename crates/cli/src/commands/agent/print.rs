@@ -1,31 +1,31 @@
 //! `seedlog agent --print-config`: prints each setting and where its value comes from.
 
-use super::layers::Shown;
+use super::layers::PrintableSetting;
 use crate::failure::Exit;
 use crate::output::{self, Output};
 use seedlog_client::Setting;
 use serde_json::{Value as Json, json};
 
-pub fn print(shown: &[Shown], format: Output) -> Exit {
-    output::result(format, &as_json(shown), &as_toml(shown))
+pub fn print(printable: &[PrintableSetting], format: Output) -> Exit {
+    output::result(format, &as_json(printable), &as_toml(printable))
 }
 
-/// For the diagnosis of a running node.
-pub fn settings(shown: &[Shown]) -> Vec<Setting> {
-    let one = |shown: &Shown| {
-        let (_, value) = shown.value.as_ref()?;
-        Some(Setting { name: shown.name.to_owned(), value: value.clone(), source: shown.from.to_string() })
+/// Converts the settings that have a value into the form in which a node reports them to `seedlog doctor`.
+pub fn settings(printable: &[PrintableSetting]) -> Vec<Setting> {
+    let one = |printable: &PrintableSetting| {
+        let (_, value) = printable.value.as_ref()?;
+        Some(Setting { name: printable.name.to_owned(), value: value.clone(), source: printable.from.to_string() })
     };
-    shown.iter().filter_map(one).collect()
+    printable.iter().filter_map(one).collect()
 }
 
 /// The output is itself a valid configuration file.
-fn as_toml(shown: &[Shown]) -> String {
-    let line = |shown: &Shown| match &shown.value {
-        Some((_, value)) => (format!("{} = {value}", shown.name), shown.from.to_string()),
-        None => (format!("# {}", shown.name), "not set".to_owned()),
+fn as_toml(printable: &[PrintableSetting]) -> String {
+    let line = |printable: &PrintableSetting| match &printable.value {
+        Some((_, value)) => (format!("{} = {value}", printable.name), printable.from.to_string()),
+        None => (format!("# {}", printable.name), "not set".to_owned()),
     };
-    let lines: Vec<(String, String)> = shown.iter().map(line).collect();
+    let lines: Vec<(String, String)> = printable.iter().map(line).collect();
     let width = lines.iter().map(|(setting, _)| setting.chars().count()).max().unwrap_or(0);
     // A newline in a path would end the comment.
     lines
@@ -34,13 +34,13 @@ fn as_toml(shown: &[Shown]) -> String {
         .collect()
 }
 
-fn as_json(shown: &[Shown]) -> Json {
-    let one = |shown: &Shown| {
-        let setting = match &shown.value {
-            Some((value, _)) => json!({ "value": value, "source": shown.from.shown() }),
+fn as_json(printable: &[PrintableSetting]) -> Json {
+    let one = |printable: &PrintableSetting| {
+        let setting = match &printable.value {
+            Some((value, _)) => json!({ "value": value, "source": printable.from.to_json() }),
             None => json!({ "value": null, "source": null }),
         };
-        (shown.name.to_owned(), setting)
+        (printable.name.to_owned(), setting)
     };
-    Json::Object(shown.iter().map(one).collect())
+    Json::Object(printable.iter().map(one).collect())
 }

@@ -1,13 +1,13 @@
 //! The settings of TLS, access control and encrypted gossip. A node with TLS has all of them.
 
-use super::error::BadSetting;
-use super::layers::Set;
+use super::error::SettingError;
+use super::layers::Setting;
 use super::settings::Settings;
-use super::source::Source;
+use super::source::SettingSource;
 use crate::host_port::HostPort;
 use crate::moment;
 use seedlog_agent::{Config, watch_gossip_keys};
-use seedlog_auth::{Acl, Action, Files, Identity};
+use seedlog_auth::{Acl, Action, Identity, PolicyFiles};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use seedlog_runtime::rpc::Dialer;
@@ -15,8 +15,8 @@ use seedlog_runtime::tls::{Accepts, ClientFiles, ClientTls, ServerFiles, ServerT
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What a node with TLS needs.
-const NAMES: [&str; 6] = [
+/// The settings that must all be present once any TLS setting is.
+const REQUIRED_TLS_SETTINGS: [&str; 6] = [
     "server-tls-cert-file",
     "server-tls-key-file",
     "server-tls-ca-file",
@@ -24,26 +24,28 @@ const NAMES: [&str; 6] = [
     "acl-policy-file",
     "gossip-key-file",
 ];
+/// The position of the gossip key in that list. It is the only one of these files that can be used without TLS.
+const GOSSIP_KEY_INDEX: usize = 5;
 
 #[derive(Debug, Clone)]
-pub struct Security {
-    /// The files of [`NAMES`], in this order.
-    files: [Option<Set<PathBuf>>; 6],
+pub struct SecuritySettings {
+    /// The files of [`REQUIRED_TLS_SETTINGS`], in this order.
+    files: [Option<Setting<PathBuf>>; 6],
     /// Certificate, key and CA for the connections to other nodes. By default those above.
-    peer: [Option<Set<PathBuf>>; 3],
-    passwords: Set<bool>,
+    peer: [Option<Setting<PathBuf>>; 3],
+    passwords: Setting<bool>,
 }
 
 /// The files with which a node uses TLS.
 #[derive(Debug, Clone)]
-pub struct Certificates {
+pub struct CertificateFiles {
     pub server: ServerFiles,
-    /// What the node shows to other nodes when it calls them.
+    /// The certificate and key with which the node connects to other nodes.
     pub to_peers: TlsFiles,
 }
 
-/// The files that `seedlog certs init` creates, by the settings that they are for.
-const CREATED: [(&str, &str); 9] = [
+/// Pairs of a setting and the file that `seedlog certs init` creates for it.
+const CERTS_INIT_FILES: [(&str, &str); 9] = [
     ("server-tls-cert-file", "server.pem"),
     ("server-tls-key-file", "server-key.pem"),
     ("server-tls-ca-file", "ca.pem"),
@@ -56,38 +58,45 @@ const CREATED: [(&str, &str); 9] = [
 ];
 
 /// The flags of `seedlog agent` for the files in a directory that `seedlog certs init` has made.
-pub fn flags_for(dir: &Path) -> Vec<String> {
-    CREATED.iter().flat_map(|(name, file)| [format!("--{name}"), dir.join(file).display().to_string()]).collect()
+pub fn security_flags_for(dir: &Path) -> Vec<String> {
+    CERTS_INIT_FILES
+        .iter()
+        .flat_map(|(name, file)| [format!("--{name}"), dir.join(file).display().to_string()])
+        .collect()
 }
 
 impl Settings {
-    pub fn security(&self) -> Security {
+    pub fn security(&self) -> SecuritySettings {
         let Settings { server_tls_cert_file: cert, server_tls_key_file: key, server_tls_ca_file: ca, .. } = self;
         let files = [cert, key, ca, &self.acl_model_file, &self.acl_policy_file, &self.gossip_key_file];
         let peer = [&self.peer_tls_cert_file, &self.peer_tls_key_file, &self.peer_tls_ca_file];
-        Security { files: files.map(Clone::clone), peer: peer.map(Clone::clone), passwords: self.passwords.clone() }
+        SecuritySettings {
+            files: files.map(Clone::clone),
+            peer: peer.map(Clone::clone),
+            passwords: self.passwords.clone(),
+        }
     }
 }
 
-impl Security {
+impl SecuritySettings {
     /// The settings for the files in a directory that `seedlog certs init` has made, with passwords.
-    pub fn in_dir(dir: &Path) -> Security {
-        let file = |(_, name): (&str, &str)| Some(Set { value: dir.join(name), from: Source::Default });
-        let [cert, key, ca, model, policy, gossip, peer @ ..] = CREATED.map(file);
-        Security {
+    pub fn in_dir(dir: &Path) -> SecuritySettings {
+        let file = |(_, name): (&str, &str)| Some(Setting { value: dir.join(name), from: SettingSource::Default });
+        let [cert, key, ca, model, policy, gossip, peer @ ..] = CERTS_INIT_FILES.map(file);
+        SecuritySettings {
             files: [cert, key, ca, model, policy, gossip],
             peer,
-            passwords: Set { value: true, from: Source::Default },
+            passwords: Setting { value: true, from: SettingSource::Default },
         }
     }
 
     /// Whether any security setting other than the gossip key is set.
     pub fn has_tls(&self) -> bool {
-        self.given().next().is_some()
+        self.tls_setting_sources().next().is_some()
     }
 
-    fn given(&self) -> impl Iterator<Item = &Source> {
-        let files = self.files[..5].iter().chain(&self.peer).flatten().map(|file| &file.from);
+    fn tls_setting_sources(&self) -> impl Iterator<Item = &SettingSource> {
+        let files = self.files[..GOSSIP_KEY_INDEX].iter().chain(&self.peer).flatten().map(|file| &file.from);
         files.chain(self.passwords.value.then_some(&self.passwords.from))
     }
 
@@ -95,24 +104,24 @@ impl Security {
     ///
     /// # Errors
     /// If a file is missing or cannot be used.
-    pub async fn apply(&self, config: &mut Config) -> Result<(), BadSetting> {
+    pub async fn apply(&self, config: &mut Config) -> Result<(), SettingError> {
         let disk = Arc::new(RealDisk::new());
-        if let Some(file) = &self.files[5] {
+        if let Some(file) = &self.files[GOSSIP_KEY_INDEX] {
             let keys = watch_gossip_keys(disk.clone(), absolute(file)?).await;
-            config.gossip_keys = keys.map_err(|error| BadSetting::GossipKeys { error, from: file.from.clone() })?;
+            config.gossip_keys = keys.map_err(|error| SettingError::GossipKeys { error, from: file.from.clone() })?;
         }
 
-        let Some(Certificates { server, to_peers }) = self.certificates()? else { return Ok(()) };
+        let Some(CertificateFiles { server, to_peers }) = self.certificates()? else { return Ok(()) };
         let own = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
         let [_, _, _, Some(model), Some(policy), _] = &self.files else { unreachable!("`certificates` demands them") };
-        let acl = Acl::open(disk.clone(), Files { model: absolute(model)?, policy: absolute(policy)? }).await?;
+        let acl = Acl::open(disk.clone(), PolicyFiles { model: absolute(model)?, policy: absolute(policy)? }).await?;
 
-        let outside = config.client_addrs.as_ref().and_then(|addrs| addrs.of(&config.node_name));
-        let outside: Option<HostPort> = outside.and_then(|addr| addr.parse().ok());
-        let hosts = (config.rpc_host(), outside.map(|addr| addr.host));
-        config.tls = Some(ServerTls::open(disk, server, hosts, subject_of, only_nodes(acl.clone())).await?);
+        let client_addr = config.client_addrs.as_ref().and_then(|addrs| addrs.of_node(&config.node_name));
+        let client_addr: Option<HostPort> = client_addr.and_then(|addr| addr.parse().ok());
+        let hosts = (config.rpc_host(), client_addr.map(|addr| addr.host));
+        config.tls = Some(ServerTls::open(disk, server, hosts, subject_of, accept_only_nodes(acl.clone())).await?);
 
-        let peer_tls = ClientTls::load(own)?.only_to(only_nodes(acl.clone()));
+        let peer_tls = ClientTls::load(own)?.only_to(accept_only_nodes(acl.clone()));
         config.dialer = Dialer::with_tls(peer_tls.followed());
         config.acl = Some(acl);
         config.passwords.is_enabled = self.passwords.value;
@@ -123,21 +132,22 @@ impl Security {
         for (name, seconds) in certificate_state().expiries {
             let expires_ms = seconds.saturating_mul(1000);
             if expires_ms < clock::wall_ms() as i64 {
-                tracing::error!("the {name} certificate expired at {}: renew it", moment::shown(expires_ms));
+                tracing::error!("the {name} certificate expired at {}: renew it", moment::format_timestamp(expires_ms));
             }
         }
         Ok(())
     }
 
-    /// `None` if the node has no TLS.
+    /// Returns the absolute paths of the TLS files, or `None` if the node does not use TLS.
     ///
     /// # Errors
     /// If a setting is missing.
-    pub fn certificates(&self) -> Result<Option<Certificates>, BadSetting> {
-        let Some(given) = self.given().next() else { return Ok(None) };
+    pub fn certificates(&self) -> Result<Option<CertificateFiles>, SettingError> {
+        let Some(given) = self.tls_setting_sources().next() else { return Ok(None) };
         let [Some(cert), Some(key), Some(ca), Some(_), Some(_), Some(_)] = &self.files else {
-            let missing = NAMES.iter().zip(&self.files).filter(|(_, file)| file.is_none()).map(|(name, _)| *name);
-            return Err(BadSetting::HalfSecured { from: given.clone(), missing: missing.collect() });
+            let missing =
+                REQUIRED_TLS_SETTINGS.iter().zip(&self.files).filter(|(_, file)| file.is_none()).map(|(name, _)| *name);
+            return Err(SettingError::IncompleteTls { from: given.clone(), missing: missing.collect() });
         };
 
         let own = TlsFiles { cert: absolute(cert)?, key: absolute(key)? };
@@ -148,21 +158,22 @@ impl Security {
             (Some(cert), Some(key)) => TlsFiles { cert: absolute(cert)?, key: absolute(key)? },
             (Some(one), None) | (None, Some(one)) => {
                 let missing = if peer_key.is_none() { "peer-tls-key-file" } else { "peer-tls-cert-file" };
-                return Err(BadSetting::HalfSecured { from: one.from.clone(), missing: vec![missing] });
+                return Err(SettingError::IncompleteTls { from: one.from.clone(), missing: vec![missing] });
             }
         };
         let is_certificate_optional = self.passwords.value;
         let server = ServerFiles { own, client_ca: absolute(ca)?, peer_ca, is_certificate_optional };
-        Ok(Some(Certificates { server, to_peers }))
+        Ok(Some(CertificateFiles { server, to_peers }))
     }
 }
 
-fn absolute(file: &Set<PathBuf>) -> Result<PathBuf, BadSetting> {
-    std::path::absolute(&file.value).map_err(BadSetting::Dir)
+fn absolute(file: &Setting<PathBuf>) -> Result<PathBuf, SettingError> {
+    std::path::absolute(&file.value).map_err(SettingError::Dir)
 }
 
-/// A node sends the log only to nodes, and not to everyone with a certificate of the right CA.
-fn only_nodes(acl: Acl) -> Accepts {
+/// Returns a check that accepts a certificate only if the policy allows it the action `peer`. A signature of the right
+/// CA is not enough, because clients may have one too, and a peer receives the whole log.
+fn accept_only_nodes(acl: Acl) -> Accepts {
     Arc::new(move |certificate| {
         let identity = Identity::of_certificate(certificate).map_err(|error| error.to_string())?;
         if acl.allows(&identity, Action::Peer, seedlog_auth::CLUSTER) {

@@ -1,12 +1,12 @@
 //! Every setting of `seedlog agent`. To add one, declare it here and use it in `config.rs`. `ci/docs --generate` then
 //! adds it to docs/reference/configuration.md.
 
-use super::declare::{Declared, settings};
-use super::error::BadSetting;
-use super::file::File;
-use super::layers::{Field, Layers, Set, Shown, source_of};
-use super::source::Source;
-use super::value::{HostNames, MaybeHostPort, Names, Value as _};
+use super::declare::{SettingDeclaration, settings};
+use super::error::SettingError;
+use super::file::ConfigFile;
+use super::layers::{PrintableSetting, Setting, SettingField, SettingLayers, source_of};
+use super::source::SettingSource;
+use super::value::{HostNames, MaybeHostPort, NodeNames, SettingValue as _};
 use crate::host_port::HostPort;
 use crate::moment::Age;
 use crate::size::Size;
@@ -18,130 +18,134 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-/// A call that takes this long is traced in any case.
-pub const SLOW_MS: u64 = 500;
+/// By default, a call that takes this long is traced even if it was not sampled.
+pub const DEFAULT_TRACE_SLOW_MS: u64 = 500;
 
 settings! {
     "The node and its cluster" {
         /// Data directory (required); created if it does not exist
-        data_dir: Option<Set<PathBuf>>;
+        data_dir: Option<Setting<PathBuf>>;
         /// Name of this node, unique within the cluster [default: the host name]
-        node_name: Set<String> = machine_name();
+        node_name: Setting<String> = machine_name();
         /// Start a new cluster with this node, unless the data directory already has a log; on a non-loopback address,
         /// use bootstrap-expect
-        bootstrap: Set<bool> = false;
+        bootstrap: Setting<bool> = false;
         /// Names of the nodes that start a new cluster together; they wait until all of them are running
-        bootstrap_expect: Option<Set<Names>>;
+        bootstrap_expect: Option<Setting<NodeNames>>;
         /// Gossip addresses of nodes in the cluster to join; retried until one responds
-        start_join_addrs: Option<Set<Vec<HostPort>>>;
+        start_join_addrs: Option<Setting<Vec<HostPort>>>;
         /// Remove a voter that has been unreachable for this long, such as 30m or 7d, if at least three voters
         /// remain
-        dead_server_grace: Set<Age> = Age(defaults().dead_server_grace.as_millis() as u64), same;
+        dead_server_grace: Setting<Age> = Age(defaults().dead_server_grace.as_millis() as u64), same;
         /// Leave the cluster permanently on SIGTERM; otherwise the cluster expects the node to come back
-        leave_on_terminate: Set<bool> = defaults().leave_on_stop;
+        leave_on_terminate: Setting<bool> = defaults().leave_on_stop;
         /// Create a topic automatically on the first write to it
-        auto_create_topics: Set<bool> = defaults().auto_create.is_enabled, same;
+        auto_create_topics: Setting<bool> = defaults().auto_create.is_enabled, same;
         /// Retention time that an automatically created topic gets, such as 7d; existing topics do not change
-        auto_create_max_age: Option<Set<Age>>, same;
+        auto_create_max_age: Option<Setting<Age>>, same;
         /// Size limit for each partition that an automatically created topic gets, such as 10GiB
-        auto_create_max_bytes: Option<Set<Size>>, same;
+        auto_create_max_bytes: Option<Setting<Size>>, same;
         /// Default partition count for topics created by Kafka clients (Kafka's num.partitions)
-        kafka_partitions: Set<u32> = defaults().kafka_partitions, same;
+        kafka_partitions: Setting<u32> = defaults().kafka_partitions, same;
         /// Delete a consumer group and its offsets after this long with no members and no commits
-        group_retention: Set<Age> = Age(defaults().group_retention.as_millis() as u64), same;
+        group_retention: Setting<Age> = Age(defaults().group_retention.as_millis() as u64), same;
         /// Longest transaction.timeout.ms that a Kafka producer may request (Kafka's transaction.max.timeout.ms)
-        transaction_timeout_max: Set<Age> = Age(defaults().limits.transaction_timeout_ms_max.into()), same;
+        transaction_timeout_max: Setting<Age> = Age(defaults().limits.transaction_timeout_ms_max.into()), same;
     }
     "Network" {
         /// Address to listen on for gossip (UDP); gRPC uses the same host
-        bind_addr: Set<HostPort> = loopback(8401);
+        bind_addr: Setting<HostPort> = loopback(8401);
         /// Host name or address advertised to other nodes and clients (Kafka's advertised.listeners) [default: the
         /// host of bind-addr]
-        advertise_host: Option<Set<String>>;
+        advertise_host: Option<Setting<String>>;
         /// IP address advertised to other nodes for gossip [default: advertise-host, resolved at startup]
-        advertise_ip: Option<Set<IpAddr>>;
+        advertise_ip: Option<Setting<IpAddr>>;
         /// Address advertised to external clients: a single address, such as a load balancer; a pattern, such as
         /// {name}.log.example.org:8400; or a list, such as a=localhost:8400,b=localhost:8410 [default: none; 127.0.0.1
         /// and rpc-port for a single node in a container]
-        advertise_client_addr: Option<Set<ClientAddrs>>, same;
+        advertise_client_addr: Option<Setting<ClientAddrs>>, same;
         /// Port for gRPC and the Kafka protocol, used by clients and other nodes; 0 picks a free port
-        rpc_port: Set<u16> = 8400;
+        rpc_port: Setting<u16> = 8400;
         /// Address to listen on for HTTP/JSON, the web UI, health checks and metrics; `none` disables HTTP
-        http_addr: Set<MaybeHostPort> = MaybeHostPort(Some(loopback(8080)));
+        http_addr: Setting<MaybeHostPort> = MaybeHostPort(Some(loopback(8080)));
         /// Host names allowed in HTTP requests, in addition to localhost and the advertised host
-        http_hosts: Option<Set<HostNames>>;
+        http_hosts: Option<Setting<HostNames>>;
     }
     "Security" {
         /// Allow listening on non-loopback addresses without TLS: anyone who can reach a port can then read and write
-        insecure: Set<bool> = false;
+        insecure: Setting<bool> = false;
         /// Server certificate, presented to clients
-        server_tls_cert_file: Option<Set<PathBuf>>;
+        server_tls_cert_file: Option<Setting<PathBuf>>;
         /// Private key for the server certificate
-        server_tls_key_file: Option<Set<PathBuf>>;
+        server_tls_key_file: Option<Setting<PathBuf>>;
         /// CA certificate for verifying clients
-        server_tls_ca_file: Option<Set<PathBuf>>;
+        server_tls_ca_file: Option<Setting<PathBuf>>;
         /// Access control model, in Casbin format
-        acl_model_file: Option<Set<PathBuf>>;
+        acl_model_file: Option<Setting<PathBuf>>;
         /// Access control policy
-        acl_policy_file: Option<Set<PathBuf>>;
+        acl_policy_file: Option<Setting<PathBuf>>;
         /// Let clients log in with a user name and a password instead of a certificate; needs TLS
-        passwords: Set<bool> = defaults().passwords.is_enabled;
+        passwords: Setting<bool> = defaults().passwords.is_enabled;
         /// Gossip encryption keys, one per line; can be used without TLS. All nodes need the same file
-        gossip_key_file: Option<Set<PathBuf>>;
+        gossip_key_file: Option<Setting<PathBuf>>;
         /// Peer certificate, presented to other nodes [default: server-tls-cert-file]
-        peer_tls_cert_file: Option<Set<PathBuf>>;
+        peer_tls_cert_file: Option<Setting<PathBuf>>;
         /// Private key for the peer certificate [default: server-tls-key-file]
-        peer_tls_key_file: Option<Set<PathBuf>>;
+        peer_tls_key_file: Option<Setting<PathBuf>>;
         /// CA certificate for verifying other nodes [default: server-tls-ca-file]
-        peer_tls_ca_file: Option<Set<PathBuf>>;
+        peer_tls_ca_file: Option<Setting<PathBuf>>;
     }
     "Limits" {
         /// Maximum size of a record with its key and headers, at least 64 bytes less than batch-bytes-max
-        record_bytes_max: Set<Size> = Size(defaults().limits.record_bytes_max as u64), same;
+        record_bytes_max: Setting<Size> = Size(defaults().limits.record_bytes_max as u64), same;
         /// Maximum size of an atomic batch of records, 1KiB to 6MiB
-        batch_bytes_max: Set<Size> = Size(defaults().limits.batch_bytes_max as u64), same;
+        batch_bytes_max: Setting<Size> = Size(defaults().limits.batch_bytes_max as u64), same;
         /// Memory budget, at least 192MiB; request and connection limits are derived from it [default: the container's
         /// limit, or a quarter of the machine's memory]
-        memory: Set<Size> = Size(memory::available());
+        memory: Setting<Size> = Size(memory::available());
         /// Maximum size of a segment file, 4KiB to 4GiB, and at most a sixteenth of memory [default: 64MiB, or a
         /// sixteenth of memory if that is less]
-        segment_bytes_max: Set<Size> = Size(defaults().log.segment_bytes_max);
+        segment_bytes_max: Setting<Size> = Size(defaults().log.segment_bytes_max);
         /// Reject writes when free disk space falls below this; reads continue. At least 33.25MiB, or less on nodes
         /// with little memory [default: 64MiB, growing with the log to what is needed to reclaim space on a full disk]
-        reserve_bytes: Set<Size> = Size(defaults().reserve_bytes);
+        reserve_bytes: Setting<Size> = Size(defaults().reserve_bytes);
         /// Leader heartbeat interval, 10 to 10000; the voters elect a new leader after 4 to 8 missed heartbeats
-        heartbeat_ms: Set<u64> = defaults().heartbeat.as_millis() as u64, same;
+        heartbeat_ms: Setting<u64> = defaults().heartbeat.as_millis() as u64, same;
         /// Rate of the background check for damaged data, in bytes per second; 0 disables it
-        scrub_rate: Set<Size> = Size(defaults().scrub_bytes_per_s);
+        scrub_rate: Setting<Size> = Size(defaults().scrub_bytes_per_s);
     }
     "Traces" {
         /// Send request traces to an OpenTelemetry collector, such as http://127.0.0.1:4317
-        otlp_endpoint: Option<Set<Endpoint>>;
+        otlp_endpoint: Option<Setting<Endpoint>>;
         /// Fraction of requests to trace when the client sends no trace context
-        trace_ratio: Set<Ratio> = Ratio::DEFAULT;
+        trace_ratio: Setting<Ratio> = Ratio::DEFAULT;
         /// Also trace every request that takes at least this long
-        trace_slow_ms: Set<u64> = SLOW_MS;
+        trace_slow_ms: Setting<u64> = DEFAULT_TRACE_SLOW_MS;
         /// Write metrics and all request traces to files in this directory; see `seedlog debug trace`
-        debug_dir: Option<Set<PathBuf>>;
+        debug_dir: Option<Setting<PathBuf>>;
     }
 }
 
 impl Settings {
+    /// Reads all settings, and lowers the default segment size if it does not fit the memory budget.
+    ///
     /// # Errors
     /// The first value of the wrong type, with its source.
-    pub fn read(matches: &ArgMatches) -> Result<Settings, BadSetting> {
+    pub fn read(matches: &ArgMatches) -> Result<Settings, SettingError> {
         let path = matches.get_one::<String>("config-file");
-        let file = path.map(|path| File::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
+        let file = path.map(|path| ConfigFile::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
         let names: Vec<&str> = names().collect();
-        let layers = Layers::new(matches, file, &names)?;
-        let mut settings = Settings::of_layers(layers)?;
+        let layers = SettingLayers::new(matches, file, &names)?;
+        let mut settings = Settings::from_layers(layers)?;
         let budget = Budget::new(settings.memory.value.0).unwrap_or(Budget::MIN);
         let segment = &mut settings.segment_bytes_max;
-        let most = Size(budget.segment_bytes());
-        if segment.from == Source::Default && segment.value > most {
-            segment.value = most;
-            if let Some(shown) = settings.shown.iter_mut().find(|shown| shown.name == "segment-bytes-max") {
-                shown.value = Some((most.shown(), most.written()));
+        let segment_limit = Size(budget.segment_bytes());
+        if segment.from == SettingSource::Default && segment.value > segment_limit {
+            segment.value = segment_limit;
+            if let Some(printable) =
+                settings.printable.iter_mut().find(|printable| printable.name == "segment-bytes-max")
+            {
+                printable.value = Some((segment_limit.to_json(), segment_limit.to_toml()));
             }
         }
         Ok(settings)
@@ -150,7 +154,7 @@ impl Settings {
 
 /// The names of all settings, in the order of the help.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    ALL.iter().map(|declared| &*declared.name)
+    ALL_SETTINGS.iter().map(|declared| &*declared.name)
 }
 
 /// The default of `--node-name`.

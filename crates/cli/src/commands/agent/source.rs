@@ -1,35 +1,35 @@
-//! The place that the value of a setting comes from.
+//! [`SettingSource`] records where the value of a setting came from, for error messages and `--print-config`.
 
 use serde_json::{Value as Json, json};
 use std::fmt;
 use std::path::PathBuf;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum SettingSource {
     Flag(&'static str),
     Environment(String),
     File(PathBuf),
     Default,
 }
 
-impl Source {
-    pub fn shown(&self) -> Json {
+impl SettingSource {
+    pub fn to_json(&self) -> Json {
         match self {
-            Source::Flag(name) => json!({ "kind": "flag", "name": format!("--{name}") }),
-            Source::Environment(variable) => json!({ "kind": "environment", "name": variable }),
-            Source::File(path) => json!({ "kind": "file", "name": path.display().to_string() }),
-            Source::Default => json!({ "kind": "default" }),
+            SettingSource::Flag(name) => json!({ "kind": "flag", "name": format!("--{name}") }),
+            SettingSource::Environment(variable) => json!({ "kind": "environment", "name": variable }),
+            SettingSource::File(path) => json!({ "kind": "file", "name": path.display().to_string() }),
+            SettingSource::Default => json!({ "kind": "default" }),
         }
     }
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for SettingSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Source::Flag(name) => write!(f, "flag --{name}"),
-            Source::Environment(variable) => write!(f, "environment variable {variable}"),
-            Source::File(path) => write!(f, "file {}", path.display()),
-            Source::Default => f.write_str("default"),
+            SettingSource::Flag(name) => write!(f, "flag --{name}"),
+            SettingSource::Environment(variable) => write!(f, "environment variable {variable}"),
+            SettingSource::File(path) => write!(f, "file {}", path.display()),
+            SettingSource::Default => f.write_str("default"),
         }
     }
 }

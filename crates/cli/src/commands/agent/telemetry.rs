@@ -1,13 +1,14 @@
-//! The traces of a node, and the files of `--debug-dir`.
+//! Exports a node's traces to an OpenTelemetry collector, and writes its traces and metrics to files in `--debug-dir`.
+//! Both `seedlog agent` and `seedlog dev` use this module.
 
-use super::error::BadSetting;
-use super::layers::Set;
-use super::settings::SLOW_MS;
-use super::source::Source;
+use super::error::SettingError;
+use super::layers::Setting;
+use super::settings::DEFAULT_TRACE_SLOW_MS;
+use super::source::SettingSource;
 use seedlog_agent::{Agent, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
-use seedlog_trace::{DebugFile, Endpoint, Exporter, Ratio, Sampling, Targets, Tracer, new_debug_files};
+use seedlog_trace::{DebugFile, Endpoint, ExportTargets, Exporter, Ratio, Sampling, Tracer, new_debug_files};
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use std::time::Duration;
 /// The flags of `seedlog dev`.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Traces")]
-pub struct Flags {
+pub struct TelemetryFlags {
     /// Send request traces to an OpenTelemetry collector, such as http://127.0.0.1:4317
     #[arg(long, value_name = "URL")]
     otlp_endpoint: Option<Endpoint>,
@@ -27,12 +28,12 @@ pub struct Flags {
 }
 
 /// How often the metrics are written to their file.
-const METRICS_EVERY: Duration = Duration::from_secs(5);
+const METRICS_WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
-pub struct Settings {
+pub struct TelemetrySettings {
     collector: Option<Endpoint>,
     sampling: Sampling,
-    pub debug_dir: Option<Set<PathBuf>>,
+    pub debug_dir: Option<Setting<PathBuf>>,
 }
 
 /// The exports of a running node.
@@ -41,8 +42,8 @@ pub struct Telemetry {
     metrics: Option<DebugFile>,
 }
 
-impl Flags {
-    /// The same flags for `seedlog agent`.
+impl TelemetryFlags {
+    /// Converts the flags back into arguments for a `seedlog agent` child process.
     pub fn arguments(&self) -> Vec<String> {
         let endpoint = self.otlp_endpoint.iter().flat_map(|it| ["--otlp-endpoint".to_owned(), it.to_string()]);
         let dir = self.debug_dir.iter().flat_map(|it| ["--debug-dir".to_owned(), it.display().to_string()]);
@@ -50,31 +51,31 @@ impl Flags {
     }
 
     /// The settings of a node that has these flags and otherwise the defaults.
-    pub fn settings(self) -> Settings {
-        let sampling = Sampling { ratio: Ratio::DEFAULT, slow: Duration::from_millis(SLOW_MS) };
-        let debug_dir = self.debug_dir.map(|value| Set { value, from: Source::Flag("debug-dir") });
-        Settings { collector: self.otlp_endpoint, sampling, debug_dir }
+    pub fn settings(self) -> TelemetrySettings {
+        let sampling = Sampling { ratio: Ratio::DEFAULT, slow: Duration::from_millis(DEFAULT_TRACE_SLOW_MS) };
+        let debug_dir = self.debug_dir.map(|value| Setting { value, from: SettingSource::Flag("debug-dir") });
+        TelemetrySettings { collector: self.otlp_endpoint, sampling, debug_dir }
     }
 }
 
 impl super::Settings {
-    pub fn telemetry(&self) -> Settings {
+    pub fn telemetry(&self) -> TelemetrySettings {
         let collector = self.otlp_endpoint.as_ref().map(|endpoint| endpoint.value.clone());
         let sampling =
             Sampling { ratio: self.trace_ratio.value, slow: Duration::from_millis(self.trace_slow_ms.value) };
-        Settings { collector, sampling, debug_dir: self.debug_dir.clone() }
+        TelemetrySettings { collector, sampling, debug_dir: self.debug_dir.clone() }
     }
 }
 
-impl Settings {
+impl TelemetrySettings {
     /// Gives the node a tracer, and starts the export.
     ///
     /// # Errors
     /// If the files of `--debug-dir` cannot be created.
-    pub async fn start(self, config: &mut Config) -> Result<Telemetry, BadSetting> {
-        let Settings { collector, sampling, debug_dir } = self;
+    pub async fn start(self, config: &mut Config) -> Result<Telemetry, SettingError> {
+        let TelemetrySettings { collector, sampling, debug_dir } = self;
         let files = match &debug_dir {
-            Some(dir) => Some(create(dir).await?),
+            Some(dir) => Some(create_debug_files(dir).await?),
             None => None,
         };
 
@@ -87,25 +88,27 @@ impl Settings {
         let all = Sampling { ratio: Ratio::ALL, slow: Duration::ZERO };
         let (tracer, spans) = Tracer::new(if traces.is_some() { all } else { sampling });
         config.tracer = tracer.clone();
-        let targets = Targets { collector, file: traces, instance: config.node_name.clone() };
+        let targets = ExportTargets { collector, file: traces, instance: config.node_name.clone() };
         Ok(Telemetry { exporter: Some(Exporter::start(tracer, spans, targets)), metrics })
     }
 }
 
-async fn create(Set { value: dir, from }: &Set<PathBuf>) -> Result<(DebugFile, DebugFile), BadSetting> {
-    let dir = std::path::absolute(dir).map_err(BadSetting::Dir)?;
+async fn create_debug_files(
+    Setting { value: dir, from }: &Setting<PathBuf>,
+) -> Result<(DebugFile, DebugFile), SettingError> {
+    let dir = std::path::absolute(dir).map_err(SettingError::Dir)?;
     let files = new_debug_files(Arc::new(RealDisk::new()), dir.clone()).await;
-    files.map_err(|error| BadSetting::DebugDir { dir, from: from.clone(), error })
+    files.map_err(|error| SettingError::DebugDir { dir, from: from.clone(), error })
 }
 
 impl Telemetry {
-    /// Exports until the node has stopped and everything is exported. `running` runs the node.
-    pub async fn during<T>(mut self, agent: &Agent, running: impl Future<Output = T>) -> T {
+    /// Exports telemetry while awaiting `running`, the future that runs the node, and then flushes the remainder.
+    pub async fn export_during<T>(mut self, agent: &Agent, running: impl Future<Output = T>) -> T {
         let ended = seedlog_runtime::select! {
             ended = running => ended,
             never = self.write_metrics(agent) => match never {},
         };
-        self.write_once(agent).await;
+        self.write_metrics_once(agent).await;
         if let Some(exporter) = self.exporter {
             exporter.finish().await;
         }
@@ -115,13 +118,13 @@ impl Telemetry {
     /// Writes the metrics to their file repeatedly.
     async fn write_metrics(&mut self, agent: &Agent) -> Infallible {
         while self.metrics.is_some() {
-            self.write_once(agent).await;
-            clock::sleep(METRICS_EVERY).await;
+            self.write_metrics_once(agent).await;
+            clock::sleep(METRICS_WRITE_INTERVAL).await;
         }
         std::future::pending().await
     }
 
-    async fn write_once(&mut self, agent: &Agent) {
+    async fn write_metrics_once(&mut self, agent: &Agent) {
         let Some(file) = &mut self.metrics else { return };
         let page = format!("# time_ms {}\n{}\n", clock::wall_ms(), agent.metrics_page().await);
         if let Err(error) = file.append(page).await {

@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 /// The value types that a configuration file accepts. Strings and numbers are not converted into each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum ValueKind {
     Text,
     Path,
     Number,
@@ -24,9 +24,10 @@ pub enum Kind {
     List,
 }
 
-pub trait Value: Sized {
-    const KIND: Kind;
-    /// Stands for the value in the help.
+/// A type that the value of a setting can have.
+pub trait SettingValue: Sized {
+    const KIND: ValueKind;
+    /// The placeholder for the value in the help text, such as `PORT`.
     const NAME: &'static str;
     /// Continues an error message after "expected".
     const EXPECTED: &'static str;
@@ -37,31 +38,33 @@ pub trait Value: Sized {
 
     fn from_file(value: &Json) -> Option<Self> {
         match (Self::KIND, value) {
-            (Kind::Text | Kind::Path | Kind::Size | Kind::List, Json::String(text)) => Self::from_text(text),
-            (Kind::Number | Kind::Size, Json::Number(_)) | (Kind::Switch, Json::Bool(_)) => {
+            (ValueKind::Text | ValueKind::Path | ValueKind::Size | ValueKind::List, Json::String(text)) => {
+                Self::from_text(text)
+            }
+            (ValueKind::Number | ValueKind::Size, Json::Number(_)) | (ValueKind::Switch, Json::Bool(_)) => {
                 Self::from_text(&value.to_string())
             }
-            (Kind::List, Json::Array(all)) => {
+            (ValueKind::List, Json::Array(all)) => {
                 Self::from_text(&all.iter().map(Json::as_str).collect::<Option<Vec<_>>>()?.join(","))
             }
             _ => None,
         }
     }
 
-    fn shown(&self) -> Json {
+    fn to_json(&self) -> Json {
         let text = self.text();
         match Self::KIND {
-            Kind::Text | Kind::Path => json!(text),
-            Kind::Number | Kind::Switch => text.parse().unwrap_or_default(),
-            Kind::Size => json!(text.parse().ok().map(|Size(bytes)| bytes)),
-            Kind::List => json!(list::<String>(&text)),
+            ValueKind::Text | ValueKind::Path => json!(text),
+            ValueKind::Number | ValueKind::Switch => text.parse().unwrap_or_default(),
+            ValueKind::Size => json!(text.parse().ok().map(|Size(bytes)| bytes)),
+            ValueKind::List => json!(parse_list::<String>(&text)),
         }
     }
 
     /// The value in TOML. Reading it back gives the same value.
-    fn written(&self) -> String {
-        let has_unit = Self::KIND == Kind::Size && self.text().ends_with('B');
-        toml_of(&if has_unit { json!(self.text()) } else { self.shown() })
+    fn to_toml(&self) -> String {
+        let has_unit = Self::KIND == ValueKind::Size && self.text().ends_with('B');
+        toml_of(&if has_unit { json!(self.text()) } else { self.to_json() })
     }
 }
 
@@ -71,17 +74,18 @@ pub struct MaybeHostPort(pub Option<HostPort>);
 
 /// Names of nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Names(pub Vec<String>);
+pub struct NodeNames(pub Vec<String>);
 
 /// Names of hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);
 
-/// Each type has its [`Kind`], its name, a description of valid values, and the functions from and to text.
+/// Implements [`SettingValue`]. Each row lists a type, its [`ValueKind`], its placeholder, a description of valid
+/// values, its parser and its formatter.
 macro_rules! values {
     ($($type:ty: $kind:ident, $name:literal, $expected:expr, $from:expr, $to:expr;)+) => {$(
-        impl Value for $type {
-            const KIND: Kind = Kind::$kind;
+        impl SettingValue for $type {
+            const KIND: ValueKind = ValueKind::$kind;
             const NAME: &'static str = $name;
             const EXPECTED: &'static str = $expected;
 
@@ -98,41 +102,41 @@ macro_rules! values {
 
 values! {
     PathBuf: Path, "PATH", "a path", (|text| (!text.is_empty()).then(|| text.into())), (|it| it.display().to_string());
-    String: Text, "NAME", "text", parsed, Self::to_string;
-    bool: Switch, "true|false", "true or false", switch, Self::to_string;
-    u16: Number, "PORT", "a port, 0 to 65535", parsed, Self::to_string;
-    u32: Number, "N", "a whole number", parsed, Self::to_string;
-    u64: Number, "MILLISECONDS", "a whole number of milliseconds", parsed, Self::to_string;
-    Ratio: Number, "0..1", "a number from 0 to 1, such as 0.01", parsed, (|it| it.share().to_string());
-    Size: Size, "SIZE", Size::EXPECTED, parsed, Self::to_string;
-    Age: Text, "DURATION", Age::EXPECTED, parsed, Self::to_string;
-    Endpoint: Text, "URL", Endpoint::EXPECTED, parsed, Self::to_string;
-    ClientAddrs: Text, "HOST:PORT", ClientAddrs::EXPECTED, parsed, Self::to_string;
+    String: Text, "NAME", "text", parse_text, Self::to_string;
+    bool: Switch, "true|false", "true or false", parse_switch, Self::to_string;
+    u16: Number, "PORT", "a port, 0 to 65535", parse_text, Self::to_string;
+    u32: Number, "N", "a whole number", parse_text, Self::to_string;
+    u64: Number, "MILLISECONDS", "a whole number of milliseconds", parse_text, Self::to_string;
+    Ratio: Number, "0..1", "a number from 0 to 1, such as 0.01", parse_text, (|it| it.share().to_string());
+    Size: Size, "SIZE", Size::EXPECTED, parse_text, Self::to_string;
+    Age: Text, "DURATION", Age::EXPECTED, parse_text, Self::to_string;
+    Endpoint: Text, "URL", Endpoint::EXPECTED, parse_text, Self::to_string;
+    ClientAddrs: Text, "HOST:PORT", ClientAddrs::EXPECTED, parse_text, Self::to_string;
     HostPort: Text, "HOST:PORT", "host:port, such as 127.0.0.1:8401, node-1.example:8401 or [::1]:8401",
-        parsed, Self::to_string;
+        parse_text, Self::to_string;
     IpAddr: Text, "IP", "an IP address that other nodes can reach, such as 10.0.0.1 or fd00::1",
-        (|text| parsed(text).filter(|ip: &IpAddr| !ip.is_unspecified())), Self::to_string;
+        (|text| parse_text(text).filter(|ip: &IpAddr| !ip.is_unspecified())), Self::to_string;
     MaybeHostPort: Text, "HOST:PORT", "host:port, such as 127.0.0.1:8080, localhost:8080 or [::1]:8080, or `none`",
-        (|text| if text == "none" { Some(Self(None)) } else { parsed(text).map(Some).map(Self) }),
+        (|text| if text == "none" { Some(Self(None)) } else { parse_text(text).map(Some).map(Self) }),
         (|it| it.0.as_ref().map_or("none".to_owned(), HostPort::to_string));
     Vec<HostPort>: List, "HOST:PORT,..", "a list of host:port, such as node-1:8401,node-2:8401",
-        list, (|it| it.iter().map(HostPort::to_string).collect::<Vec<_>>().join(","));
-    Names: List, "NAME,..", "a list of names, such as node-1,node-2,node-3",
-        (|text| list(text).map(Self)), (|it| it.0.join(","));
+        parse_list, (|it| it.iter().map(HostPort::to_string).collect::<Vec<_>>().join(","));
+    NodeNames: List, "NAME,..", "a list of names, such as node-1,node-2,node-3",
+        (|text| parse_list(text).map(Self)), (|it| it.0.join(","));
     HostNames: List, "NAME,..", "a list of host names without ports, such as seedlog.example,node-1",
-        (|text| list::<String>(text).filter(|all| all.iter().all(|it| is_host(it))).map(Self)), (|it| it.0.join(","));
+        (|text| parse_list::<String>(text).filter(|all| all.iter().all(|it| is_host(it))).map(Self)), (|it| it.0.join(","));
 }
 
-fn parsed<T: FromStr>(text: &str) -> Option<T> {
+fn parse_text<T: FromStr>(text: &str) -> Option<T> {
     text.parse().ok()
 }
 
-/// Separated by commas.
-fn list<T: FromStr>(text: &str) -> Option<Vec<T>> {
-    text.split(',').map(str::trim).filter(|one| !one.is_empty()).map(parsed).collect()
+/// Parses a comma-separated list, ignoring empty items.
+fn parse_list<T: FromStr>(text: &str) -> Option<Vec<T>> {
+    text.split(',').map(str::trim).filter(|one| !one.is_empty()).map(parse_text).collect()
 }
 
-fn switch(text: &str) -> Option<bool> {
+fn parse_switch(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Some(true),
         "false" | "no" | "off" | "0" => Some(false),
@@ -157,9 +161,9 @@ fn toml_of(value: &Json) -> String {
 mod tests {
     use super::*;
 
-    fn back<T: Value + std::fmt::Debug + PartialEq>(text: &str) {
+    fn back<T: SettingValue + std::fmt::Debug + PartialEq>(text: &str) {
         let value = T::from_text(text).unwrap_or_else(|| panic!("{text} does not read"));
-        let line: toml::Table = format!("key = {}", value.written()).parse().unwrap();
+        let line: toml::Table = format!("key = {}", value.to_toml()).parse().unwrap();
         let read = serde_json::to_value(&line["key"]).unwrap();
         assert_eq!(T::from_file(&read), Some(value), "{text}");
     }
@@ -186,8 +190,8 @@ mod tests {
         back::<MaybeHostPort>("localhost:80");
         back::<Vec<HostPort>>("a:1,b:2");
         back::<Vec<HostPort>>("");
-        back::<Names>("a,b");
-        back::<Names>("");
+        back::<NodeNames>("a,b");
+        back::<NodeNames>("");
         back::<HostNames>("seedlog.example,fd00::1");
         back::<Age>("24h");
         back::<Age>("1h30m");

@@ -1,16 +1,17 @@
-//! `seedlog backup create`, `seedlog backup verify` and `seedlog backup restore`.
+//! `seedlog backup create`, with `verify` and `restore` in submodules. The crate `seedlog_backup` does the copying;
+//! these commands check the arguments and print the results.
 
 pub mod report;
 pub mod restore;
 pub mod verify;
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::local_path;
 use crate::output::{self, Output};
 use crate::permissions;
 use clap::Args;
-use seedlog_backup::{Error, Taken, Target, take};
+use seedlog_backup::{BackupSummary, Error, Target, take};
 use seedlog_log::DataDir;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
@@ -29,7 +30,7 @@ AWS_ENDPOINT. See docs/guides/backup.md for details.
 Examples:
   seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400
   seedlog backup create s3://my-bucket/seedlog --output json | jq .new_records")]
-pub struct Backup {
+pub struct BackupArgs {
     /// A directory whose parent exists, or a folder in an S3-compatible bucket: s3://BUCKET/FOLDER
     pub target: String,
 
@@ -37,15 +38,15 @@ pub struct Backup {
     pub connection: Connection,
 }
 
-pub async fn run(args: Backup, format: Output) -> Exit {
-    let mut target = target(&args.target)?;
-    // Without its volume, the backup would succeed on the wrong disk.
+pub async fn run(args: BackupArgs, format: Output) -> Exit {
+    let mut target = parse_target(&args.target)?;
+    // A missing parent may be an unmounted volume. Creating it would put the backup on the wrong disk.
     let parent = Path::new(&args.target).parent().filter(|_| !is_bucket(&args.target));
     if let Some(missing) = parent.filter(|dir| dir.join(".").try_exists().is_ok_and(|exists| !exists)) {
         return Err(Failure::usage(format!("{} does not exist: mount or create it first", missing.display())));
     }
 
-    let Found { addr, client, .. } = connect::node(&args.connection).await?;
+    let RespondingNode { addr, client, .. } = connect::node(&args.connection).await?;
     let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, &client, |done, all| {
         bar.set_length(all);
@@ -58,7 +59,7 @@ pub async fn run(args: Backup, format: Output) -> Exit {
     })?;
     bar.finish_and_clear();
 
-    let Taken { cluster_id, topics, new_records, new_bytes, missed_records, missed, is_confirmed } = taken;
+    let BackupSummary { cluster_id, topics, new_records, new_bytes, missed_records, missed, is_confirmed } = taken;
     if missed_records > 0 {
         report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
     }
@@ -92,7 +93,7 @@ fn is_bucket(target: &str) -> bool {
 }
 
 /// Reads the TARGET of a command.
-fn target(given: &str) -> Result<Target, Failure> {
+fn parse_target(given: &str) -> Result<Target, Failure> {
     if is_bucket(given) {
         return Target::bucket(given).map_err(Failure::usage);
     }

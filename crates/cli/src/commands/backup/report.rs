@@ -1,14 +1,14 @@
-//! Shows the topics of a log that no node serves: a backup, or the data of a stopped node.
+//! Formats topics and offset ranges for the commands that inspect a backup or the data directory of a stopped node.
 
 use crate::logs::print_message;
 use crate::table::table;
-use seedlog_backup::Offsets;
+use seedlog_backup::PartitionRange;
 use seedlog_state::topics::{PartitionState, TopicInfo};
 use serde_json::{Value, json};
 use std::ops::Range;
 
-/// A warning names at most this many partitions.
-const NAMED_MAX: usize = 10;
+/// The maximum number of offset ranges that a message lists.
+const LISTED_RANGES_MAX: usize = 10;
 
 pub fn range_json(range: &Range<u64>) -> Value {
     json!({ "first_offset": range.start, "next_offset": range.end })
@@ -35,25 +35,25 @@ pub fn topics_table(topics: &[TopicInfo]) -> String {
     table(["TOPIC", "PARTITION", "OFFSETS"], rows)
 }
 
-pub fn offsets_json(all: &[Offsets]) -> Value {
-    let one = |offsets: &Offsets| {
-        let Offsets { topic, partition, range } = offsets;
+pub fn offsets_json(all: &[PartitionRange]) -> Value {
+    let one = |offsets: &PartitionRange| {
+        let PartitionRange { topic, partition, range } = offsets;
         json!({ "topic": topic, "partition": partition, "first_offset": range.start, "next_offset": range.end })
     };
     all.iter().map(one).collect()
 }
 
 /// Warns with `what`, and lists the offsets below it.
-pub fn warn(what: &str, all: &[Offsets]) {
-    print_message("WARN", listed(what, all));
+pub fn warn(what: &str, all: &[PartitionRange]) {
+    print_message("WARN", with_offset_list(what, all));
 }
 
-/// `what`, and the offsets below it.
-pub fn listed(what: &str, all: &[Offsets]) -> String {
+/// Returns the message `what`, followed by an indented line for each offset range.
+pub fn with_offset_list(what: &str, all: &[PartitionRange]) -> String {
     let mut lines = vec![what.to_owned()];
-    lines.extend(all.iter().take(NAMED_MAX).map(ToString::to_string));
-    if all.len() > NAMED_MAX {
-        lines.push(format!("and {} more ranges of offsets", all.len() - NAMED_MAX));
+    lines.extend(all.iter().take(LISTED_RANGES_MAX).map(ToString::to_string));
+    if all.len() > LISTED_RANGES_MAX {
+        lines.push(format!("and {} more ranges of offsets", all.len() - LISTED_RANGES_MAX));
     }
     lines.join("\n  ")
 }

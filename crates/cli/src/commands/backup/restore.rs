@@ -1,3 +1,6 @@
+//! `seedlog backup restore`: creates the data directory of a new single-node cluster from a backup, optionally as of an
+//! earlier point in time.
+
 use super::report;
 use crate::commands::agent::machine_name;
 use crate::failure::{Exit, Failure};
@@ -7,7 +10,7 @@ use crate::new_dir;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
-use seedlog_backup::{Restored, Until, plan};
+use seedlog_backup::{RestorePoint, RestoreSummary, plan};
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::disk::{Disk, RealDisk};
 use seedlog_runtime::{blocking, clock};
@@ -28,7 +31,7 @@ Examples:
   seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
   seedlog backup restore /mnt/backup/seedlog ./before --until-offset 51200 -t orders -p 2
   seedlog backup restore s3://my-bucket/seedlog ./before --until-time 2026-11-24T10:00:00Z")]
-pub struct Restore {
+pub struct RestoreArgs {
     /// Backup location, as given to `seedlog backup create`
     pub target: String,
 
@@ -68,11 +71,11 @@ pub struct Restore {
     pub node_name: Option<String>,
 }
 
-pub async fn run(args: Restore, format: Output) -> Exit {
-    let mut target = super::target(&args.target)?;
+pub async fn run(args: RestoreArgs, format: Output) -> Exit {
+    let mut target = super::parse_target(&args.target)?;
     let dir = crate::local_path::absolute(&args.data_dir, "a local directory")?;
 
-    let mut plan = plan(&mut target, until(&args)).await.map_err(Failure::new)?;
+    let mut plan = plan(&mut target, restore_point(&args)).await.map_err(Failure::new)?;
     if args.without_retention {
         plan.remove_retention();
     }
@@ -80,24 +83,24 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         let what = "nothing was restored: the cluster deleted a part of its log before a backup had it. Choose another \
                     moment, or use --partial for a log without these records (`seedlog backup verify` shows whether \
                     the backup has them):";
-        return Err(Failure::new(report::listed(what, plan.lacking())));
+        return Err(Failure::new(report::with_offset_list(what, plan.lacking())));
     }
 
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
     let begun = blocking({
         let disk = disk.clone();
         let dir = dir.clone();
-        move || begin(&disk, &dir)
+        move || begin_new_cluster(&disk, &dir)
     });
 
     let new = begun.await?;
     let restored = plan.write(&disk, &new.log_dir()).await.map_err(|error| new_dir::incomplete(&dir, error))?;
     let name = args.node_name.unwrap_or_else(machine_name);
-    // The node knows its address when it starts.
-    let founded = blocking(move || new.found(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
+    // The address is left empty, because it is not known until the node starts.
+    let founded = blocking(move || new.finish(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
 
     print_warnings(&restored);
-    let Restored { cluster_id: old, topics, lacking, aborted, users, acls, time_ms, .. } = restored;
+    let RestoreSummary { cluster_id: old, topics, lacking, aborted, users, acls, time_ms, .. } = restored;
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
@@ -115,33 +118,33 @@ pub async fn run(args: Restore, format: Output) -> Exit {
         "{}restored these records, up to {}\n\
          start the first node of the new cluster: seedlog agent --data-dir {}\n",
         report::topics_table(&topics),
-        moment::shown(time_ms as i64),
+        moment::format_timestamp(time_ms as i64),
         dir.display(),
     );
     output::change(format, &as_json, &text)
 }
 
 /// The point in time that the `--until` flags select.
-fn until(args: &Restore) -> Option<Until> {
+fn restore_point(args: &RestoreArgs) -> Option<RestorePoint> {
     if let Some(offset) = args.until_offset {
         let topic = args.topic.as_deref().unwrap_or(DEFAULT_TOPIC).to_owned();
-        return Some(Until::Offset { topic, partition: args.partition, offset });
+        return Some(RestorePoint::Offset { topic, partition: args.partition, offset });
     }
     if let Some(time) = args.until_time {
         let ms = time.unix_ms(clock::wall_ms());
         // No record is from before 1970.
-        return Some(Until::Time(u64::try_from(ms).unwrap_or_default()));
+        return Some(RestorePoint::Time(u64::try_from(ms).unwrap_or_default()));
     }
-    args.until_deletion.clone().map(Until::Deletion)
+    args.until_deletion.clone().map(RestorePoint::Deletion)
 }
 
-fn begin(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
+fn begin_new_cluster(disk: &Arc<dyn Disk>, dir: &Path) -> Result<NewCluster, Failure> {
     new_dir::check(&**disk, dir).map_err(Failure::new)?;
     NewCluster::begin(disk, dir).map_err(Failure::new)
 }
 
-fn print_warnings(restored: &Restored) {
-    let Restored { topics, lacking, ends_early, aborted, users, acls, .. } = restored;
+fn print_warnings(restored: &RestoreSummary) {
+    let RestoreSummary { topics, lacking, ends_early, aborted, users, acls, .. } = restored;
     if *users > 0 || *acls > 0 {
         let users = output::counted(*users as u64, "user");
         let acls = output::counted(*acls as u64, "ACL");
@@ -164,7 +167,7 @@ fn print_warnings(restored: &Restored) {
         print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
     }
 
-    let limited = topics.iter().filter(|topic| !topic.settings.limits().keeps_all()).count() as u64;
+    let limited = topics.iter().filter(|topic| !topic.settings.effective_retention().keeps_all()).count() as u64;
     if limited > 0 {
         let what = "the new cluster applies it immediately, and may delete restored records; see --without-retention";
         print_message("WARN", format_args!("retention is set for {}: {what}", output::counted(limited, "topic")));

@@ -1,10 +1,12 @@
+//! `seedlog backup verify`: checks a backup for damage, and lists the offsets that it contains for each partition.
+
 use super::report::range_json;
 use crate::failure::{Exit, Failure};
 use crate::moment;
 use crate::output::{self, Output};
 use crate::table::table;
 use clap::Args;
-use seedlog_backup::{Verified, VerifiedTopic, verify};
+use seedlog_backup::{VerifiedBackup, VerifiedTopic, verify};
 use serde_json::{Value, json};
 use std::ops::Range;
 
@@ -17,14 +19,14 @@ topic, some of these offsets have no record.
 Examples:
   seedlog backup verify /mnt/backup/seedlog
   seedlog backup verify s3://my-bucket/seedlog --output json | jq .taken_ms")]
-pub struct VerifyBackup {
+pub struct VerifyBackupArgs {
     /// Backup location, as given to `seedlog backup create`
     pub target: String,
 }
 
-pub async fn run(args: VerifyBackup, format: Output) -> Exit {
-    let verified = verify(&mut super::target(&args.target)?).await.map_err(Failure::new)?;
-    let Verified { cluster_id, taken_ms, topics, missed_records, chunks, bytes } = verified;
+pub async fn run(args: VerifyBackupArgs, format: Output) -> Exit {
+    let verified = verify(&mut super::parse_target(&args.target)?).await.map_err(Failure::new)?;
+    let VerifiedBackup { cluster_id, taken_ms, topics, missed_records, chunks, bytes } = verified;
     let as_json = json!({
         "cluster_id": cluster_id,
         "taken_ms": taken_ms,
@@ -40,7 +42,7 @@ pub async fn run(args: VerifyBackup, format: Output) -> Exit {
          cluster  {cluster_id}\n\
          missed   {missed_records} records between two backups\n\n{}",
         output::counted(chunks as u64, "chunk"),
-        moment::shown(taken_ms as i64),
+        moment::format_timestamp(taken_ms as i64),
         table(["TOPIC", "PARTITION", "OFFSETS", "DELETED"], topics.iter().flat_map(rows)),
     );
     output::result(format, &as_json, &text)
@@ -59,7 +61,7 @@ fn topic_json(topic: &VerifiedTopic) -> Value {
 
 fn rows(topic: &VerifiedTopic) -> impl Iterator<Item = [String; 4]> {
     let deleted = match topic.deleted_ms {
-        Some(deleted_ms) => moment::shown(deleted_ms as i64),
+        Some(deleted_ms) => moment::format_timestamp(deleted_ms as i64),
         None if topic.is_deleted => "at an unknown time".to_owned(),
         None => String::new(),
     };

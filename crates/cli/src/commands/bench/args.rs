@@ -9,12 +9,12 @@ use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Concurrent calls on one connection.
-pub const CALLS_MAX: u32 = 1024;
-/// Records of the client library without a response.
+/// The limit of `--in-flight` in the modes that make all calls on one connection.
+pub const CONNECTION_CALLS_MAX: u32 = 1024;
+/// The limit of `--in-flight` in the modes `callers` and `producer`, where it counts unacknowledged records.
 const IN_FLIGHT_MAX: i64 = 64 << 10;
-/// Records in one message of a consume stream.
-const BATCH_MAX: i64 = 32 << 10;
+/// The limit of `--batch`: the most records in one message of a consume stream.
+const BATCH_RECORDS_MAX: i64 = 32 << 10;
 const DURATION_MAX_S: f64 = 24.0 * 3600.0;
 
 #[derive(Debug, Args)]
@@ -45,7 +45,7 @@ Examples:
   seedlog bench --mode consume --count 1000000
   seedlog bench --data-dir /mnt/disk                  a temporary node with its data on this disk
   seedlog bench --addr 127.0.0.1:8400 --duration 30 --output json | jq .records_per_s")]
-pub struct Bench {
+pub struct BenchArgs {
     /// gRPC address of a running node [default: a temporary node on loopback]
     #[arg(long, value_name = "HOST:PORT")]
     #[arg(short = 'b', aliases = crate::connect::ADDR_ALIASES)]
@@ -59,7 +59,7 @@ pub struct Bench {
     pub data_dir: Option<PathBuf>,
 
     /// Topic to use; created if it does not exist
-    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = crate::commands::topic::name)]
+    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = crate::commands::topic::parse_name)]
     pub topic: String,
 
     /// Partition count for a new topic; an existing topic must match it
@@ -79,7 +79,7 @@ pub struct Bench {
     pub size: usize,
 
     /// Records per call, with --mode batch [default: 64] or --mode consume [default: 1024]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=BATCH_MAX))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=BATCH_RECORDS_MAX))]
     pub batch: Option<u32>,
 
     /// Limit the rate to this many records per second [default: unlimited]
@@ -110,20 +110,20 @@ pub enum Mode {
     Consume,
 }
 
-/// What each call does.
+/// The kind, size and concurrency of the benchmark's calls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Shape {
+pub struct Workload {
     pub mode: Mode,
     pub in_flight: u32,
     pub size_bytes: usize,
     pub batch_records: u32,
 }
 
-impl Bench {
+impl BenchArgs {
     /// # Errors
     /// If the flags cannot be combined.
-    pub fn shape(&self) -> Result<Shape, Failure> {
-        let shape = Shape {
+    pub fn workload(&self) -> Result<Workload, Failure> {
+        let workload = Workload {
             mode: self.mode,
             in_flight: self.in_flight.unwrap_or(if self.mode == Mode::Consume { 1 } else { 64 }),
             size_bytes: self.size,
@@ -139,16 +139,16 @@ impl Bench {
             return Err(Failure::usage(format!("--batch {batch} needs --mode batch or --mode consume")));
         }
 
-        let is_shared = matches!(self.mode, Mode::Callers | Mode::Producer);
-        if !is_shared && shape.in_flight > CALLS_MAX {
-            let in_flight = shape.in_flight;
+        let uses_client_batching = matches!(self.mode, Mode::Callers | Mode::Producer);
+        if !uses_client_batching && workload.in_flight > CONNECTION_CALLS_MAX {
+            let in_flight = workload.in_flight;
             let why = format!(
-                "--in-flight {in_flight} needs --mode callers or producer; other modes are limited to {CALLS_MAX}"
+                "--in-flight {in_flight} needs --mode callers or producer; other modes are limited to {CONNECTION_CALLS_MAX}"
             );
             return Err(Failure::usage(why));
         }
 
-        let records = shape.records_per_request();
+        let records = workload.records_per_request();
         let size = self.size;
         let bytes = u128::from(records) * size as u128;
         if bytes > MESSAGE_BYTES_MAX as u128 {
@@ -156,11 +156,11 @@ impl Bench {
                 "{records} records of --size {size} are a request of {bytes} bytes, the limit is {MESSAGE_BYTES_MAX}"
             )));
         }
-        Ok(shape)
+        Ok(workload)
     }
 }
 
-impl Shape {
+impl Workload {
     /// Records per produce request. Before a consume, the topic is filled with one record per request.
     pub fn records_per_request(&self) -> u32 {
         if self.mode == Mode::Consume { 1 } else { self.batch_records }
@@ -189,17 +189,17 @@ mod tests {
     #[derive(Parser)]
     struct Cli {
         #[command(flatten)]
-        bench: Bench,
+        bench: BenchArgs,
     }
 
-    fn shape(args: &[&str]) -> Result<Shape, String> {
+    fn workload(args: &[&str]) -> Result<Workload, String> {
         let cli = Cli::try_parse_from(["bench"].iter().chain(args)).map_err(|error| error.to_string())?;
-        cli.bench.shape().map_err(|failure| failure.to_string())
+        cli.bench.workload().map_err(|failure| failure.to_string())
     }
 
     #[test]
     fn each_mode_has_defaults_of_its_own() {
-        let of = |mode| shape(&["--mode", mode]).map(|shape| (shape.in_flight, shape.batch_records));
+        let of = |mode| workload(&["--mode", mode]).map(|workload| (workload.in_flight, workload.batch_records));
         assert_eq!(of("callers"), Ok((64, 1)));
         assert_eq!(of("unary"), Ok((64, 1)));
         assert_eq!(of("stream"), Ok((64, 1)));
@@ -230,9 +230,9 @@ mod tests {
             ),
             (&["--mode", "batch", "--size", "18446744073709551615"], "the limit is 8388608"),
         ] {
-            let refused = shape(args).unwrap_err();
+            let refused = workload(args).unwrap_err();
             assert!(refused.contains(wanted), "{args:?}: {refused}");
         }
-        assert!(shape(&["--size", "8388608"]).is_ok(), "the node checks the rest");
+        assert!(workload(&["--size", "8388608"]).is_ok(), "the node checks the rest");
     }
 }

@@ -1,6 +1,6 @@
-//! Latencies and rates of the measured calls.
+//! Records the latency and size of each call of `seedlog bench`, and computes throughput and latency percentiles.
 
-use crate::commands::bench::args::{Mode, Shape};
+use crate::commands::bench::args::{Mode, Workload};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use std::time::Duration;
@@ -8,38 +8,38 @@ use std::time::Duration;
 /// A longer latency is recorded as this one.
 const LATENCY_MAX_NS: u64 = 600_000_000_000;
 
-/// The calls of one task.
+/// Accumulates the measurements of one task. The recorders of all tasks are merged at the end.
 #[derive(Debug, Clone)]
-pub struct Recorder {
+pub struct CallRecorder {
     latency_ns: Histogram<u64>,
     records: u64,
     value_bytes: u64,
 }
 
-impl Recorder {
-    pub fn new() -> Recorder {
-        // Three digits: half a microsecond in a millisecond.
+impl CallRecorder {
+    pub fn new() -> CallRecorder {
+        // The histogram keeps three significant digits.
         let latency_ns = Histogram::new_with_bounds(1, LATENCY_MAX_NS, 3).expect("the bounds are constant");
-        Recorder { latency_ns, records: 0, value_bytes: 0 }
+        CallRecorder { latency_ns, records: 0, value_bytes: 0 }
     }
 
-    pub fn call(&mut self, latency: Duration, records: u64, value_bytes: u64) {
+    pub fn record_call(&mut self, latency: Duration, records: u64, value_bytes: u64) {
         self.latency_ns.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX).max(1));
         self.records += records;
         self.value_bytes += value_bytes;
     }
 
-    pub fn add(&mut self, other: &Recorder) {
+    pub fn add(&mut self, other: &CallRecorder) {
         self.latency_ns.add(&other.latency_ns).expect("all have the same bounds");
         self.records += other.records;
         self.value_bytes += other.value_bytes;
     }
 
     /// `elapsed` is from before the first call to after the last response.
-    pub fn figures(&self, elapsed: Duration) -> Figures {
+    pub fn statistics(&self, elapsed: Duration) -> CallStatistics {
         let seconds = elapsed.as_secs_f64().max(1e-9);
         let us = |quantile| self.latency_ns.value_at_quantile(quantile) as f64 / 1e3;
-        Figures {
+        CallStatistics {
             calls: self.latency_ns.len(),
             records: self.records,
             value_bytes: self.value_bytes,
@@ -55,7 +55,7 @@ impl Recorder {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Figures {
+pub struct CallStatistics {
     pub calls: u64,
     pub records: u64,
     pub value_bytes: u64,
@@ -68,10 +68,10 @@ pub struct Figures {
     pub max_us: f64,
 }
 
-pub fn table(shape: &Shape, figures: &Figures) -> String {
-    let call = match shape.mode {
-        Mode::Consume => format!("{} records read", shape.batch_records),
-        Mode::Batch => format!("one acknowledged batch of {} records", shape.batch_records),
+pub fn table(workload: &Workload, figures: &CallStatistics) -> String {
+    let call = match workload.mode {
+        Mode::Consume => format!("{} records read", workload.batch_records),
+        Mode::Batch => format!("one acknowledged batch of {} records", workload.batch_records),
         Mode::Callers | Mode::Producer | Mode::Unary | Mode::Stream => "one acknowledged record".to_owned(),
     };
 
@@ -79,10 +79,10 @@ pub fn table(shape: &Shape, figures: &Figures) -> String {
     let cells = [
         format!("{:.0}", figures.records_per_s),
         format!("{:.1}", figures.mb_per_s),
-        latency(figures.p50_us),
-        latency(figures.p99_us),
-        latency(figures.p99_9_us),
-        latency(figures.max_us),
+        latency_text(figures.p50_us),
+        latency_text(figures.p99_us),
+        latency_text(figures.p99_9_us),
+        latency_text(figures.max_us),
     ];
 
     let row = |cells: [&str; 6]| cells.map(|cell| format!("{cell:>10}")).join("  ");
@@ -92,11 +92,11 @@ pub fn table(shape: &Shape, figures: &Figures) -> String {
         row(cells.each_ref().map(String::as_str)),
         figures.records,
         figures.seconds,
-        shape.in_flight,
+        workload.in_flight,
     )
 }
 
-fn latency(us: f64) -> String {
+fn latency_text(us: f64) -> String {
     match us {
         us if us < 1e3 => format!("{us:.0} us"),
         us if us < 1e6 => format!("{:.2} ms", us / 1e3),
@@ -110,14 +110,14 @@ mod tests {
 
     #[test]
     fn rates_and_quantiles_are_of_all_tasks_together() {
-        let mut one = Recorder::new();
-        let mut other = Recorder::new();
+        let mut one = CallRecorder::new();
+        let mut other = CallRecorder::new();
         for ms in 1..=50 {
-            one.call(Duration::from_millis(ms), 2, 2000);
-            other.call(Duration::from_millis(50 + ms), 2, 2000);
+            one.record_call(Duration::from_millis(ms), 2, 2000);
+            other.record_call(Duration::from_millis(50 + ms), 2, 2000);
         }
         one.add(&other);
-        let figures = one.figures(Duration::from_secs(2));
+        let figures = one.statistics(Duration::from_secs(2));
         assert_eq!((figures.calls, figures.records, figures.value_bytes), (100, 200, 200_000));
         assert_eq!((figures.records_per_s, figures.mb_per_s), (100.0, 0.1));
         let near = |value: f64, wanted: f64| (value / wanted - 1.0).abs() < 0.01;
@@ -126,9 +126,9 @@ mod tests {
 
     #[test]
     fn a_call_that_took_for_ever_is_counted_all_the_same() {
-        let mut recorder = Recorder::new();
-        recorder.call(Duration::MAX, 1, 1);
-        recorder.call(Duration::ZERO, 1, 1);
-        assert_eq!(recorder.figures(Duration::from_secs(1)).calls, 2);
+        let mut recorder = CallRecorder::new();
+        recorder.record_call(Duration::MAX, 1, 1);
+        recorder.record_call(Duration::ZERO, 1, 1);
+        assert_eq!(recorder.statistics(Duration::from_secs(1)).calls, 2);
     }
 }

@@ -1,8 +1,8 @@
-//! Makes the measured calls through the client library.
+//! Generates the load of `seedlog bench` in each [`Mode`], and records the latency of every call.
 
-use crate::commands::bench::args::{Mode, Shape};
-use crate::commands::bench::budget::Budget;
-use crate::commands::bench::figures::Recorder;
+use crate::commands::bench::args::{Mode, Workload};
+use crate::commands::bench::budget::CallBudget;
+use crate::commands::bench::figures::CallRecorder;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use seedlog_client::{Client, Cluster, Error, Partition, ProducerOptions, Record, Start};
@@ -10,9 +10,9 @@ use seedlog_runtime::{clock, spawn};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 
-/// Some modes measure one node, and some the client of the whole cluster.
+/// The clients for the benchmark's topic. The modes `callers` and `producer` use `cluster`; the others use `node`.
 #[derive(Clone)]
-pub struct Clients {
+pub struct BenchClients {
     pub node: Client,
     pub cluster: Cluster,
     /// The partitions of the clients' topic. A consume needs at least one record in one of them.
@@ -20,32 +20,46 @@ pub struct Clients {
 }
 
 /// Makes calls until the budget is used up, and returns when all have completed. Ends at the first failure.
-pub async fn load(clients: &Clients, shape: Shape, budget: &Arc<Budget>) -> Result<Recorder, Error> {
-    let Clients { node: client, cluster, partitions } = clients;
-    let record = Record { value: value(shape.size_bytes), ..Record::default() };
-    match shape.mode {
+pub async fn generate_load(
+    clients: &BenchClients,
+    workload: Workload,
+    budget: &Arc<CallBudget>,
+) -> Result<CallRecorder, Error> {
+    let BenchClients { node: client, cluster, partitions } = clients;
+    let record = Record { value: sample_value(workload.size_bytes), ..Record::default() };
+    match workload.mode {
         Mode::Callers | Mode::Unary => {
-            concurrently(shape.in_flight, budget, |budget| caller(clients.clone(), shape.mode, record.clone(), budget))
-                .await
+            run_concurrently(workload.in_flight, budget, |budget| {
+                run_caller(clients.clone(), workload.mode, record.clone(), budget)
+            })
+            .await
         }
-        Mode::Producer => producer(cluster, shape, record, budget.clone()).await,
-        Mode::Stream | Mode::Batch => stream(client, partitions.len() as u32, shape, record, budget.clone()).await,
+        Mode::Producer => run_producer(cluster, workload, record, budget.clone()).await,
+        Mode::Stream | Mode::Batch => {
+            run_produce_stream(client, partitions.len() as u32, workload, record, budget.clone()).await
+        }
         Mode::Consume => {
-            let batch = u64::from(shape.batch_records);
-            concurrently(shape.in_flight, budget, |budget| tail(client.clone(), partitions.clone(), batch, budget))
-                .await
+            let batch = u64::from(workload.batch_records);
+            run_concurrently(workload.in_flight, budget, |budget| {
+                run_consumer(client.clone(), partitions.clone(), batch, budget)
+            })
+            .await
         }
     }
 }
 
-/// The bytes differ, because a file system may compress equal bytes.
-fn value(bytes: usize) -> Bytes {
+/// Returns a record value with varied bytes, because a file system might compress a run of equal ones.
+fn sample_value(bytes: usize) -> Bytes {
     (0..bytes as u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
 }
 
-async fn concurrently<F>(tasks: u32, budget: &Arc<Budget>, task: impl Fn(Arc<Budget>) -> F) -> Result<Recorder, Error>
+async fn run_concurrently<F>(
+    tasks: u32,
+    budget: &Arc<CallBudget>,
+    task: impl Fn(Arc<CallBudget>) -> F,
+) -> Result<CallRecorder, Error>
 where
-    F: Future<Output = Result<Recorder, Error>> + Send + 'static,
+    F: Future<Output = Result<CallRecorder, Error>> + Send + 'static,
 {
     let tasks: Vec<_> = (0..tasks)
         .map(|_| {
@@ -55,7 +69,7 @@ where
         })
         .collect();
 
-    let mut all = Recorder::new();
+    let mut all = CallRecorder::new();
     for done in join_all(tasks).await {
         all.add(&done.unwrap_or(Err(Error::StreamEnded))?);
     }
@@ -63,34 +77,45 @@ where
 }
 
 /// Appends one record after the other, and waits for each response.
-async fn caller(clients: Clients, mode: Mode, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
-    let mut recorder = Recorder::new();
-    while budget.next().await {
-        let made = clock::now();
+async fn run_caller(
+    clients: BenchClients,
+    mode: Mode,
+    record: Record,
+    budget: Arc<CallBudget>,
+) -> Result<CallRecorder, Error> {
+    let mut recorder = CallRecorder::new();
+    while budget.wait_for_call().await {
+        let started_at = clock::now();
         match mode {
             Mode::Unary => _ = clients.node.produce(vec![record.clone()]).await?,
             _ => _ = clients.cluster.produce(record.clone()).await?,
         }
-        recorder.call(made.elapsed(), 1, record.value.len() as u64);
-        budget.done(1);
+        recorder.record_call(started_at.elapsed(), 1, record.value.len() as u64);
+        budget.add_records_done(1);
     }
     Ok(recorder)
 }
 
-async fn producer(cluster: &Cluster, shape: Shape, record: Record, budget: Arc<Budget>) -> Result<Recorder, Error> {
+/// Sends records through the client library's producer, with up to `in_flight` of them unacknowledged.
+async fn run_producer(
+    cluster: &Cluster,
+    workload: Workload,
+    record: Record,
+    budget: Arc<CallBudget>,
+) -> Result<CallRecorder, Error> {
     let producer = cluster.producer(ProducerOptions { buffer_bytes_max: usize::MAX, ..ProducerOptions::default() });
-    let window = Arc::new(Semaphore::new(shape.in_flight as usize));
-    let (made, mut in_flight) = mpsc::unbounded_channel();
+    let window = Arc::new(Semaphore::new(workload.in_flight as usize));
+    let (call_queue, mut in_flight) = mpsc::unbounded_channel();
     let sending = spawn({
         let record = record.clone();
         let budget = budget.clone();
         async move {
             while let Ok(permit) = window.clone().acquire_owned().await
-                && budget.next().await
+                && budget.wait_for_call().await
             {
-                let called = clock::now();
+                let called_at = clock::now();
                 let delivery = producer.send(record.clone()).await?;
-                if made.send((called, delivery, permit)).is_err() {
+                if call_queue.send((called_at, delivery, permit)).is_err() {
                     break;
                 }
             }
@@ -98,35 +123,36 @@ async fn producer(cluster: &Cluster, shape: Shape, record: Record, budget: Arc<B
         }
     });
 
-    let mut recorder = Recorder::new();
-    while let Some((called, delivery, _permit)) = in_flight.recv().await {
+    let mut recorder = CallRecorder::new();
+    while let Some((called_at, delivery, _permit)) = in_flight.recv().await {
         delivery.await?;
-        recorder.call(called.elapsed(), 1, record.value.len() as u64);
-        budget.done(1);
+        recorder.record_call(called_at.elapsed(), 1, record.value.len() as u64);
+        budget.add_records_done(1);
     }
     sending.await.unwrap_or(Err(Error::StreamEnded)).map(|()| recorder)
 }
 
-async fn stream(
+/// Sends batches on one produce stream, to the partitions in round-robin order.
+async fn run_produce_stream(
     client: &Client,
     partitions: u32,
-    shape: Shape,
+    workload: Workload,
     record: Record,
-    budget: Arc<Budget>,
-) -> Result<Recorder, Error> {
-    let records = shape.records_per_request();
+    budget: Arc<CallBudget>,
+) -> Result<CallRecorder, Error> {
+    let records = workload.records_per_request();
     let batch = vec![record; records as usize];
     let (mut sender, mut results) = client.produce_stream().await?;
     // This window limits the requests in flight. The latency of a call must not include waiting for the client.
-    let window = Arc::new(Semaphore::new(shape.in_flight as usize));
-    let (made, mut in_flight) = mpsc::unbounded_channel();
+    let window = Arc::new(Semaphore::new(workload.in_flight as usize));
+    let (call_queue, mut in_flight) = mpsc::unbounded_channel();
     let sending = spawn({
         let budget = budget.clone();
         async move {
             let mut partition = 0;
             while let Ok(permit) = window.clone().acquire_owned().await
-                && budget.next().await
-                && made.send((clock::now(), permit)).is_ok()
+                && budget.wait_for_call().await
+                && call_queue.send((clock::now(), permit)).is_ok()
             {
                 sender.set_partition(partition);
                 partition = (partition + 1) % partitions;
@@ -136,12 +162,12 @@ async fn stream(
         }
     });
 
-    let mut recorder = Recorder::new();
+    let mut recorder = CallRecorder::new();
     while let Some(result) = results.next().await {
         result?;
-        let Some((made, _permit)) = in_flight.recv().await else { break };
-        recorder.call(made.elapsed(), records.into(), u64::from(records) * shape.size_bytes as u64);
-        budget.done(records.into());
+        let Some((started_at, _permit)) = in_flight.recv().await else { break };
+        recorder.record_call(started_at.elapsed(), records.into(), u64::from(records) * workload.size_bytes as u64);
+        budget.add_records_done(records.into());
     }
 
     match results.take_ended_idle() {
@@ -151,23 +177,23 @@ async fn stream(
 }
 
 /// Reads one partition after the other, repeatedly.
-async fn tail(
+async fn run_consumer(
     client: Client,
     partitions: Arc<[Partition]>,
     batch: u64,
-    budget: Arc<Budget>,
-) -> Result<Recorder, Error> {
-    let mut recorder = Recorder::new();
+    budget: Arc<CallBudget>,
+) -> Result<CallRecorder, Error> {
+    let mut recorder = CallRecorder::new();
     let filled = (0..).zip(&*partitions).filter(|(_, partition)| partition.first_offset < partition.stable_end());
     for (number, partition) in filled.collect::<Vec<_>>().into_iter().cycle() {
         let mut tail = client.partition(number).consume_stream(Start::Offset(partition.first_offset)).await?;
         let mut position = partition.first_offset;
         let end = partition.stable_end();
         while position < end {
-            if !budget.next().await {
+            if !budget.wait_for_call().await {
                 return Ok(recorder);
             }
-            let made = clock::now();
+            let started_at = clock::now();
             let mut records = 0;
             let mut bytes = 0;
             while records < batch && position < end {
@@ -179,8 +205,8 @@ async fn tail(
                 records += 1;
                 bytes += record.value.len() as u64;
             }
-            recorder.call(made.elapsed(), records, bytes);
-            budget.done(records);
+            recorder.record_call(started_at.elapsed(), records, bytes);
+            budget.add_records_done(records);
         }
     }
     Ok(recorder)

@@ -1,4 +1,6 @@
 //! `seedlog bench`: measures how fast a node acknowledges and returns records.
+//!
+//! A run has three phases: preparation (a trial call, or filling the topic for consumers), warm-up, and measurement.
 
 pub mod args;
 mod budget;
@@ -9,93 +11,93 @@ mod target;
 use crate::failure::{self, Exit, Failure};
 use crate::output::{self, Output};
 use crate::signals::Signals;
-use args::{Bench, Mode, Shape};
-use budget::{Budget, Until};
-use figures::{Figures, Recorder};
+use args::{BenchArgs, Mode, Workload};
+use budget::{CallBudget, PhaseLength};
+use figures::{CallRecorder, CallStatistics};
 use indicatif::ProgressBar;
-use load::Clients;
+use load::BenchClients;
 use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options, Topic, TopicChange};
 use seedlog_runtime::clock;
 use serde::Serialize;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
-use target::OwnNode;
+use target::TemporaryNode;
 
 /// The topic has at least this many records before a consume is measured. They fit in the page cache.
-const CONSUMED_RECORDS: u64 = 100_000;
+const FILL_RECORDS: u64 = 100_000;
 const FILL_IN_FLIGHT: u32 = 256;
 /// Long enough that a call to a slow disk is measured and does not fail.
-const RESPONSE_MAX: Duration = Duration::from_secs(60);
-const TICK: Duration = Duration::from_millis(100);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Serialize)]
-struct Report {
+struct BenchReport {
     addr: String,
-    /// Where the temporary node has its data.
+    /// The type of the file system that holds the temporary node's data.
     file_system: Option<String>,
     topic: String,
     partitions: usize,
     #[serde(flatten)]
-    shape: Shape,
+    workload: Workload,
     /// Acknowledged or read before the measured part.
     warm_up_records: u64,
     interrupted: bool,
     #[serde(flatten)]
-    figures: Figures,
+    figures: CallStatistics,
 }
 
-pub async fn run(args: Bench, format: Output) -> Exit {
-    let shape = args.shape()?;
+pub async fn run(args: BenchArgs, format: Output) -> Exit {
+    let workload = args.workload()?;
     // The temporary node has no TLS.
     let dialer = if args.addr.is_some() { args.credentials.dialer()? } else { Dialer::default() };
     let signals = Signals::install()?;
-    let (addr, own) = match &args.addr {
+    let (addr, temporary) = match &args.addr {
         Some(addr) => (addr.clone(), None),
         None => {
-            let own = OwnNode::start(args.data_dir.as_deref()).await?;
-            (own.agent.rpc_addr().to_string(), Some(own))
+            let temporary = TemporaryNode::start(args.data_dir.as_deref()).await?;
+            (temporary.agent.rpc_addr().to_string(), Some(temporary))
         }
     };
 
-    let file_system = own.as_ref().and_then(|own| target::file_system(own.dir.path()));
+    let file_system = temporary.as_ref().and_then(|temporary| target::file_system(temporary.dir.path()));
     if file_system.as_deref() == Some("tmpfs") {
         eprintln!("the data directory is on tmpfs, where a sync does nothing; use --data-dir for a real disk");
     }
 
-    let measured = measure(&args, shape, addr, dialer, file_system, signals).await;
-    if let Some(own) = own {
-        own.agent.shutdown().await;
+    let measured = measure(&args, workload, addr, dialer, file_system, signals).await;
+    if let Some(temporary) = temporary {
+        temporary.agent.shutdown().await;
     }
 
     let report = measured?;
-    let done = output::result(format, &report, &figures::table(&report.shape, &report.figures))?;
+    let done = output::result(format, &report, &figures::table(&report.workload, &report.figures))?;
     Ok(if report.interrupted { ExitCode::from(failure::INTERRUPTED) } else { done })
 }
 
 async fn measure(
-    args: &Bench,
-    shape: Shape,
+    args: &BenchArgs,
+    workload: Workload,
     addr: String,
     dialer: Dialer,
     file_system: Option<String>,
     mut signals: Signals,
-) -> Result<Report, Failure> {
+) -> Result<BenchReport, Failure> {
     let cluster = ClusterOptions {
         dialer: dialer.clone(),
-        call_timeout: RESPONSE_MAX,
-        attempt_timeout: RESPONSE_MAX,
+        call_timeout: RESPONSE_TIMEOUT,
+        attempt_timeout: RESPONSE_TIMEOUT,
         ..ClusterOptions::default()
     };
 
     let options = Options {
         compression: seedlog_client::Compression::None,
         dialer,
-        response_timeout: RESPONSE_MAX,
+        response_timeout: RESPONSE_TIMEOUT,
         // `load.rs` limits the requests in flight.
-        in_flight_max: args::CALLS_MAX as usize,
+        in_flight_max: args::CONNECTION_CALLS_MAX as usize,
         continue_on_error: false,
-        tail_records_max: shape.batch_records,
+        tail_records_max: workload.batch_records,
     };
 
     let node = Client::connect_with(&addr, options)?.topic(&args.topic);
@@ -111,35 +113,44 @@ async fn measure(
         )));
     }
 
-    let clients = Clients {
+    let clients = BenchClients {
         node: node.topic_id(topic.id),
         cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
-    let mut driver = Driver { clients, addr, shape, signals, rate: None };
-    let until = args.count.map_or(Until::Elapsed(args.duration), Until::Records);
+    let mut runner = PhaseRunner { clients, addr, workload, signals, rate: None };
+    let until = args.count.map_or(PhaseLength::Elapsed(args.duration), PhaseLength::Records);
 
-    match shape.mode {
-        Mode::Consume => driver.fill(until).await?,
+    match workload.mode {
+        Mode::Consume => runner.fill_topic(until).await?,
         // One call first: if it fails, all calls would fail.
         Mode::Callers | Mode::Producer | Mode::Unary | Mode::Stream | Mode::Batch => {
-            driver.load("trying", Until::Records(1)).await?;
+            runner.run_phase("trying", PhaseLength::Records(1)).await?;
         }
     }
 
-    driver.rate = args.rate;
-    let warm_up = driver.load("warming up", Until::Elapsed(args.warm_up)).await?;
+    runner.rate = args.rate;
+    let warm_up = runner.run_phase("warming up", PhaseLength::Elapsed(args.warm_up)).await?;
     if warm_up.interrupted {
         return Err(nothing_measured());
     }
 
-    let done = driver.load("measuring", until).await?;
-    let Driver { addr, shape, .. } = driver;
-    let figures = done.recorder.figures(done.elapsed);
-    let warm_up_records = warm_up.recorder.figures(warm_up.elapsed).records;
+    let done = runner.run_phase("measuring", until).await?;
+    let PhaseRunner { addr, workload, .. } = runner;
+    let figures = done.recorder.statistics(done.elapsed);
+    let warm_up_records = warm_up.recorder.statistics(warm_up.elapsed).records;
     let partitions = topic.partitions.len();
     let topic = topic.name;
-    Ok(Report { addr, file_system, topic, partitions, shape, warm_up_records, interrupted: done.interrupted, figures })
+    Ok(BenchReport {
+        addr,
+        file_system,
+        topic,
+        partitions,
+        workload,
+        warm_up_records,
+        interrupted: done.interrupted,
+        figures,
+    })
 }
 
 /// Describes the topic of `client`, and creates a missing one.
@@ -148,7 +159,7 @@ async fn open_topic(client: &Client, partitions: Option<u32>) -> Result<Topic, E
         Err(Error::Server(ApiError::UnknownTopic { .. })) if partitions.is_some() => {
             client.create_topic(TopicChange { partitions, ..TopicChange::default() }).await
         }
-        // This way needs only the permission to produce.
+        // Let the node create the topic automatically, which requires only the permission to produce.
         Err(Error::Server(ApiError::UnknownTopic { .. })) => {
             client.describe_for_produce(None).await?;
             client.info().await
@@ -157,28 +168,28 @@ async fn open_topic(client: &Client, partitions: Option<u32>) -> Result<Topic, E
     }
 }
 
-struct Driver {
-    clients: Clients,
+struct PhaseRunner {
+    clients: BenchClients,
     addr: String,
-    shape: Shape,
+    workload: Workload,
     signals: Signals,
     /// The rate limit, in records per second.
     rate: Option<u32>,
 }
 
-struct Done {
-    recorder: Recorder,
+struct PhaseResult {
+    recorder: CallRecorder,
     elapsed: Duration,
     interrupted: bool,
 }
 
-impl Driver {
+impl PhaseRunner {
     /// Makes calls and shows a progress bar on a terminal. After Ctrl-C it waits for the open calls.
-    async fn load(&mut self, what: &'static str, until: Until) -> Result<Done, Failure> {
-        let between_calls = self.rate.map(|rate| Duration::from_secs(self.shape.batch_records.into()) / rate);
-        let budget = Arc::new(Budget::new(until, self.shape.batch_records).paced(between_calls));
-        let bar = progress(what, until);
-        let mut loading = std::pin::pin!(load::load(&self.clients, self.shape, &budget));
+    async fn run_phase(&mut self, what: &'static str, until: PhaseLength) -> Result<PhaseResult, Failure> {
+        let between_calls = self.rate.map(|rate| Duration::from_secs(self.workload.batch_records.into()) / rate);
+        let budget = Arc::new(CallBudget::new(until, self.workload.batch_records).paced(between_calls));
+        let bar = progress_bar(what, until);
+        let mut loading = std::pin::pin!(load::generate_load(&self.clients, self.workload, &budget));
         let mut interrupted = false;
         let done = loop {
             seedlog_runtime::select! {
@@ -191,33 +202,34 @@ impl Driver {
                     interrupted = true;
                     budget.stop();
                 }
-                () = clock::sleep(TICK) => advance(&bar, until, &budget),
+                () = clock::sleep(PROGRESS_INTERVAL) => update_progress(&bar, until, &budget),
             }
         };
         bar.finish_and_clear();
         match done {
-            Ok(recorder) => Ok(Done { recorder, elapsed: budget.elapsed(), interrupted }),
+            Ok(recorder) => Ok(PhaseResult { recorder, elapsed: budget.elapsed(), interrupted }),
             Err(error) => Err(self.failure(error)),
         }
     }
 
     /// Appends records until there are enough to consume.
-    async fn fill(&mut self, until: Until) -> Result<(), Failure> {
+    async fn fill_topic(&mut self, until: PhaseLength) -> Result<(), Failure> {
         let wanted = match until {
-            Until::Records(records) => records.min(CONSUMED_RECORDS),
-            Until::Elapsed(_) => CONSUMED_RECORDS,
+            PhaseLength::Records(records) => records.min(FILL_RECORDS),
+            PhaseLength::Elapsed(_) => FILL_RECORDS,
         };
 
-        let there = self.clients.partitions.iter().map(|partition| partition.next_offset - partition.first_offset);
-        let missing = wanted.saturating_sub(there.sum());
+        let record_counts =
+            self.clients.partitions.iter().map(|partition| partition.next_offset - partition.first_offset);
+        let missing = wanted.saturating_sub(record_counts.sum());
         if missing == 0 {
             return Ok(());
         }
 
-        let consume = self.shape;
-        self.shape = Shape { mode: Mode::Stream, batch_records: 1, in_flight: FILL_IN_FLIGHT, ..consume };
-        let filled = self.load("filling the topic", Until::Records(missing)).await?;
-        self.shape = consume;
+        let consume = self.workload;
+        self.workload = Workload { mode: Mode::Stream, batch_records: 1, in_flight: FILL_IN_FLIGHT, ..consume };
+        let filled = self.run_phase("filling the topic", PhaseLength::Records(missing)).await?;
+        self.workload = consume;
         if filled.interrupted {
             return Err(nothing_measured());
         }
@@ -228,7 +240,7 @@ impl Driver {
     }
 
     fn failure(&self, error: Error) -> Failure {
-        let Shape { size_bytes: size, batch_records: records, .. } = self.shape;
+        let Workload { size_bytes: size, batch_records: records, .. } = self.workload;
         match error {
             Error::Server(ApiError::RecordTooLarge { bytes, max, .. }) => {
                 Failure::usage(format!("--size {size}: a record of {bytes} bytes is over the node's limit of {max}"))
@@ -245,19 +257,19 @@ fn nothing_measured() -> Failure {
     Failure::with_exit_code(failure::INTERRUPTED, "interrupted before anything was measured")
 }
 
-fn progress(what: &'static str, until: Until) -> ProgressBar {
+fn progress_bar(what: &'static str, until: PhaseLength) -> ProgressBar {
     let length = match until {
-        Until::Elapsed(duration) => duration.as_millis() as u64,
-        Until::Records(records) => records,
+        PhaseLength::Elapsed(duration) => duration.as_millis() as u64,
+        PhaseLength::Records(records) => records,
     };
     crate::progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
 }
 
-fn advance(bar: &ProgressBar, until: Until, budget: &Budget) {
+fn update_progress(bar: &ProgressBar, until: PhaseLength, budget: &CallBudget) {
     let records = budget.records_done();
     bar.set_position(match until {
-        Until::Elapsed(_) => budget.elapsed().as_millis() as u64,
-        Until::Records(_) => records,
+        PhaseLength::Elapsed(_) => budget.elapsed().as_millis() as u64,
+        PhaseLength::Records(_) => records,
     });
     let rate = records as f64 / budget.elapsed().as_secs_f64().max(1e-9);
     bar.set_message(format!("{records} records, {rate:.0}/s"));

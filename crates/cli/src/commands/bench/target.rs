@@ -11,16 +11,16 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// A node with an empty log is ready within a second.
-const READY_MAX: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub struct OwnNode {
+pub struct TemporaryNode {
     pub agent: Agent,
     pub dir: TempDir,
 }
 
-impl OwnNode {
+impl TemporaryNode {
     /// Starts the node on a free port, with a new directory inside `parent`.
-    pub async fn start(parent: Option<&Path>) -> Result<OwnNode, Failure> {
+    pub async fn start(parent: Option<&Path>) -> Result<TemporaryNode, Failure> {
         let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
         let parent = std::path::absolute(parent).map_err(Failure::new)?;
         let dir = tempfile::Builder::new().prefix("seedlog-bench-").tempdir_in(&parent);
@@ -29,10 +29,10 @@ impl OwnNode {
         })?;
         let config = Config::new(dir.path().to_owned(), (Ipv4Addr::LOCALHOST, 0).into());
         let agent = Agent::start(config, Arc::new(RealDisk::new())).await?;
-        match clock::timeout(READY_MAX, agent.node().monitor().ready()).await {
-            Ok(Ok(())) => Ok(OwnNode { agent, dir }),
+        match clock::timeout(READY_TIMEOUT, agent.node().monitor().ready()).await {
+            Ok(Ok(())) => Ok(TemporaryNode { agent, dir }),
             Ok(Err(why)) => Err(Failure::new(format!("the node has stopped: {why}"))),
-            Err(_) => Err(Failure::new(format!("the node is not ready after {READY_MAX:?}"))),
+            Err(_) => Err(Failure::new(format!("the node is not ready after {READY_TIMEOUT:?}"))),
         }
     }
 }

@@ -1,9 +1,9 @@
-//! [`Authority`]: a certificate authority (CA), and the certificates that it signs.
+//! Creates and loads a certificate authority (CA), issues certificates with it, and reads existing ones for renewal.
 
-use super::files::{self, New};
+use super::files::{self, NewFile};
 use super::names::{CommonName, Host, SpiffeId};
 use crate::failure::Failure;
-use crate::moment::{Age, shown};
+use crate::moment::{Age, format_timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
@@ -14,13 +14,13 @@ use std::time::Duration;
 use x509_parser::parse_x509_certificate;
 use x509_parser::pem::{Pem, parse_x509_pem};
 
-/// The names of the files, as in the book. The key of `root-client.pem` is in `root-client-key.pem`.
-pub const CA: &str = "ca";
+/// The CA is stored in `ca.pem` and `ca-key.pem`.
+pub const CA_FILE_STEM: &str = "ca";
 const CA_VALID_FOR: Age = Age(10 * 365 * 86_400_000);
-/// Certificates are valid from a moment before their creation, for machines with a slow clock.
+/// Certificates are backdated by this much, so that machines whose clock is behind accept them.
 const CLOCK_MS_BEHIND_MAX: u64 = 3_600_000;
 
-pub struct Authority {
+pub struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     /// The authority's own certificate, as DER.
     certificate: Vec<u8>,
@@ -46,35 +46,35 @@ impl Subject {
     }
 }
 
-/// Whom an existing certificate is for, and how long it was valid in all. A renewal keeps both.
-pub struct Issued {
+/// The subject and the validity period of a certificate on disk. A renewal keeps both.
+pub struct ExistingCertificate {
     pub subject: Subject,
     pub valid_for: Age,
 }
 
-impl Issued {
-    /// Reads `NAME.pem` in `dir`. `None` if there is no such file, or if it has no certificate and the new one
-    /// `is_named`.
+impl ExistingCertificate {
+    /// Reads `NAME.pem` in `dir`, or returns `None` if it does not exist. If the caller already has a common name for
+    /// the new certificate (`has_common_name`), a file without a valid certificate also counts as missing.
     ///
     /// # Errors
     /// If the file cannot be read or has no certificate, because a renewal would then lose its names.
-    pub fn read(dir: &Path, name: &str, is_named: bool) -> Result<Option<Issued>, Failure> {
-        let path = paths(dir, name).0;
-        if !files::is_there(&path) {
+    pub fn read(dir: &Path, name: &str, has_common_name: bool) -> Result<Option<ExistingCertificate>, Failure> {
+        let path = cert_and_key_paths(dir, name).0;
+        if !files::path_exists(&path) {
             return Ok(None);
         }
         let advice = "replace it with `seedlog certs issue --force`, and give --node and --host, or --cn";
         let bad = || Failure::new(format!("{} has no certificate that seedlog can renew: {advice}", path.display()));
-        let old = Issued::parse(&files::read(&path)?, name);
-        if old.is_some() || is_named { Ok(old) } else { Err(bad()) }
+        let old = ExistingCertificate::parse(&files::read(&path)?, name);
+        if old.is_some() || has_common_name { Ok(old) } else { Err(bad()) }
     }
 
-    fn parse(text: &str, name: &str) -> Option<Issued> {
+    fn parse(text: &str, name: &str) -> Option<ExistingCertificate> {
         let pem = parse_x509_pem(text.as_bytes()).ok()?.1;
         let parsed = pem.parse_x509().ok()?;
         let common = parsed.subject().iter_common_name().find_map(|name| name.as_str().ok());
         let names = parsed.subject_alternative_name().ok()?;
-        let names = || names.iter().flat_map(|names| &names.value.general_names).map(super::show::name);
+        let names = || names.iter().flat_map(|names| &names.value.general_names).map(super::show::alt_name_text);
         let subject = Subject {
             name: CommonName(common.unwrap_or(name).to_owned()),
             hosts: names().filter_map(|name| name.parse().ok()).collect(),
@@ -83,26 +83,36 @@ impl Issued {
 
         let seconds = parsed.validity().not_after.timestamp() - parsed.validity().not_before.timestamp();
         let ms = u64::try_from(seconds).ok()? * 1000;
-        Some(Issued { subject, valid_for: Age(if ms > CLOCK_MS_BEHIND_MAX { ms - CLOCK_MS_BEHIND_MAX } else { ms }) })
+        Some(ExistingCertificate {
+            subject,
+            valid_for: Age(if ms > CLOCK_MS_BEHIND_MAX { ms - CLOCK_MS_BEHIND_MAX } else { ms }),
+        })
     }
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates an authority, and its files for `dir`.
-    pub fn create(dir: &Path) -> Result<(Authority, [New; 2]), Failure> {
-        let mut params = params(&CommonName("seedlog CA".to_owned()), CA_VALID_FOR);
+    pub fn create(dir: &Path) -> Result<(CertificateAuthority, [NewFile; 2]), Failure> {
+        let mut params = base_params(&CommonName("seedlog CA".to_owned()), CA_VALID_FOR);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = generate()?;
+        let key = generate_key()?;
         let certificate = params.self_signed(&key).map_err(Failure::new)?;
-        let files = pair(dir, CA, certificate.pem(), &key);
+        let files = cert_and_key_files(dir, CA_FILE_STEM, certificate.pem(), &key);
         let expires_ms = clock::wall_ms() + CA_VALID_FOR.0;
-        Ok((Authority { issuer: Issuer::new(params, key), certificate: certificate.der().to_vec(), expires_ms }, files))
+        Ok((
+            CertificateAuthority {
+                issuer: Issuer::new(params, key),
+                certificate: certificate.der().to_vec(),
+                expires_ms,
+            },
+            files,
+        ))
     }
 
     /// Reads the authority that is in `dir`. During a CA rotation, `ca.pem` has two; the key selects one.
-    pub fn read(dir: &Path) -> Result<Authority, Failure> {
-        let (certificate, key) = paths(dir, CA);
+    pub fn read(dir: &Path) -> Result<CertificateAuthority, Failure> {
+        let (certificate, key) = cert_and_key_paths(dir, CA_FILE_STEM);
         let bad = |path: &Path, why: &str| Failure::new(format!("{}: {why}", path.display()));
         let pair = KeyPair::from_pem(&files::read(&key)?)
             .map_err(|error| bad(&key, &format!("it is not a private key that seedlog can use: {error}")))?;
@@ -125,17 +135,17 @@ impl Authority {
         let expires_ms = parsed.validity().not_after.timestamp().max(0) as u64 * 1000;
         let issuer = Issuer::from_ca_cert_der(&pem.contents.as_slice().into(), pair);
         let issuer = issuer.map_err(|error| bad(&certificate, &error.to_string()))?;
-        Ok(Authority { issuer, certificate: pem.contents.clone(), expires_ms })
+        Ok(CertificateAuthority { issuer, certificate: pem.contents.clone(), expires_ms })
     }
 
     /// Creates a key and a certificate, as the files `NAME.pem` and `NAME-key.pem` in `dir`.
-    pub fn issue(&self, dir: &Path, file: &str, subject: &Subject, valid_for: Age) -> Result<[New; 2], Failure> {
+    pub fn issue(&self, dir: &Path, file: &str, subject: &Subject, valid_for: Age) -> Result<[NewFile; 2], Failure> {
         if clock::wall_ms().saturating_add(valid_for.0) > self.expires_ms {
-            let expires = shown(self.expires_ms as i64);
+            let expires = format_timestamp(self.expires_ms as i64);
             return Err(Failure::usage(format!("--valid-for {valid_for}: the CA itself expires at {expires}")));
         }
 
-        let mut params = params(&subject.name, valid_for);
+        let mut params = base_params(&subject.name, valid_for);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if !subject.hosts.is_empty() {
@@ -145,13 +155,14 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         let hosts = subject.hosts.iter().map(|host| host.0.clone());
         params.subject_alt_names = hosts.chain(subject.spiffe.clone().map(|id| id.0)).collect();
-        let key = generate()?;
+        let key = generate_key()?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(Failure::new)?;
         self.check_is_issuer_of(certificate.der())?;
-        Ok(pair(dir, file, certificate.pem(), &key))
+        Ok(cert_and_key_files(dir, file, certificate.pem(), &key))
     }
 
-    /// rcgen keeps only one value of each attribute of a name. No client would find the CA by the shorter name.
+    /// Checks that the issuer name in `certificate` is exactly the CA's subject. They can differ because rcgen keeps
+    /// only one value for each attribute of a name, and clients would then fail to find the CA.
     fn check_is_issuer_of(&self, certificate: &[u8]) -> Result<(), Failure> {
         let parse = |der| parse_x509_certificate(der).map(|(_, parsed)| parsed).map_err(Failure::new);
         let own = parse(&self.certificate)?;
@@ -169,7 +180,7 @@ impl Authority {
     }
 }
 
-fn params(name: &CommonName, valid_for: Age) -> CertificateParams {
+fn base_params(name: &CommonName, valid_for: Age) -> CertificateParams {
     let now = date_time_ymd(1970, 1, 1) + Duration::from_millis(clock::wall_ms());
     let mut params = CertificateParams::default();
     params.not_before = now - Duration::from_millis(CLOCK_MS_BEHIND_MAX);
@@ -179,15 +190,15 @@ fn params(name: &CommonName, valid_for: Age) -> CertificateParams {
     params
 }
 
-fn generate() -> Result<KeyPair, Failure> {
+fn generate_key() -> Result<KeyPair, Failure> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Failure::new)
 }
 
-fn paths(dir: &Path, name: &str) -> (PathBuf, PathBuf) {
+fn cert_and_key_paths(dir: &Path, name: &str) -> (PathBuf, PathBuf) {
     (dir.join(format!("{name}.pem")), dir.join(format!("{name}-key.pem")))
 }
 
-fn pair(dir: &Path, name: &str, certificate: String, key: &KeyPair) -> [New; 2] {
-    let (path, key_path) = paths(dir, name);
-    [New::open(path, certificate), New::secret(key_path, key.serialize_pem())]
+fn cert_and_key_files(dir: &Path, name: &str, certificate: String, key: &KeyPair) -> [NewFile; 2] {
+    let (path, key_path) = cert_and_key_paths(dir, name);
+    [NewFile::public(path, certificate), NewFile::secret(key_path, key.serialize_pem())]
 }

@@ -1,6 +1,7 @@
-//! Writes and reads the files. No file is overwritten without `--force`.
+//! Reads and writes the files of `seedlog certs`. Each file is written under a temporary name, synced, and then
+//! renamed. No file is overwritten without `--force`.
 
-// These lints are for the log's files. Certificates are the user's.
+// Only the log's files must be accessed through the runtime's disk. Certificates are accessed directly.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use crate::failure::Failure;
@@ -12,42 +13,44 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
 /// A file to write.
-pub struct New {
+pub struct NewFile {
     pub path: PathBuf,
     pub text: String,
     /// Only its owner may read a secret file.
     pub secret: bool,
 }
 
-impl New {
-    pub fn open(path: PathBuf, text: String) -> New {
-        New { path, text, secret: false }
+impl NewFile {
+    pub fn public(path: PathBuf, text: String) -> NewFile {
+        NewFile { path, text, secret: false }
     }
 
-    pub fn secret(path: PathBuf, text: String) -> New {
-        New { path, text, secret: true }
+    pub fn secret(path: PathBuf, text: String) -> NewFile {
+        NewFile { path, text, secret: true }
     }
 }
 
 /// Writes all files or, if one of them exists and `force` is not set, none.
-pub fn write(files: &[New], force: bool) -> Result<(), Failure> {
-    if let Some(file) = files.iter().find(|file| !force && is_there(&file.path)) {
-        return Err(exists(&file.path));
+pub fn write(files: &[NewFile], force: bool) -> Result<(), Failure> {
+    if let Some(file) = files.iter().find(|file| !force && path_exists(&file.path)) {
+        return Err(already_exists_failure(&file.path));
     }
 
     // All files are complete before the first gets its name, so that a key and its certificate change almost at once.
-    let written: Result<Vec<NamedTempFile>, Failure> =
-        files.iter().map(|file| temporary(file).map_err(|error| cannot("write", &file.path, &error))).collect();
-    for (temporary, New { path, .. }) in written?.into_iter().zip(files) {
+    let written: Result<Vec<NamedTempFile>, Failure> = files
+        .iter()
+        .map(|file| write_temporary(file).map_err(|error| io_failure("write", &file.path, &error)))
+        .collect();
+    for (temporary, NewFile { path, .. }) in written?.into_iter().zip(files) {
         let named = if force { temporary.persist(path) } else { temporary.persist_noclobber(path) };
         named.map_err(|error| match error.error.kind() {
-            io::ErrorKind::AlreadyExists => exists(path),
-            _ => cannot("write", path, &error.error),
+            io::ErrorKind::AlreadyExists => already_exists_failure(path),
+            _ => io_failure("write", path, &error.error),
         })?;
     }
 
     for file in files {
-        sync_name(&file.path).map_err(|error| cannot("write", &file.path, &error))?;
+        sync_parent_dir(&file.path).map_err(|error| io_failure("write", &file.path, &error))?;
     }
     Ok(())
 }
@@ -57,11 +60,11 @@ fn dir_of(path: &Path) -> &Path {
 }
 
 /// Lets a new file or directory survive a power loss.
-fn sync_name(path: &Path) -> io::Result<()> {
+fn sync_parent_dir(path: &Path) -> io::Result<()> {
     std::fs::File::open(dir_of(path))?.sync_all()
 }
 
-fn temporary(file: &New) -> io::Result<NamedTempFile> {
+fn write_temporary(file: &NewFile) -> io::Result<NamedTempFile> {
     let mode = if file.secret { 0o600 } else { 0o644 };
     let dir = dir_of(&file.path);
     let mut temporary =
@@ -71,26 +74,26 @@ fn temporary(file: &New) -> io::Result<NamedTempFile> {
     Ok(temporary)
 }
 
-pub fn is_there(path: &Path) -> bool {
+pub fn path_exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
 pub fn create_dir(dir: &Path) -> Result<(), Failure> {
     crate::local_path::absolute(dir, "a local directory")?;
-    let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !is_there(dir)).collect();
-    let created = std::fs::create_dir_all(dir).and_then(|()| missing.into_iter().try_for_each(sync_name));
-    created.map_err(|error| cannot("create the directory", dir, &error))
+    let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !path_exists(dir)).collect();
+    let created = std::fs::create_dir_all(dir).and_then(|()| missing.into_iter().try_for_each(sync_parent_dir));
+    created.map_err(|error| io_failure("create the directory", dir, &error))
 }
 
 pub fn read(path: &Path) -> Result<String, Failure> {
-    let bytes = std::fs::read(path).map_err(|error| cannot("read", path, &error))?;
+    let bytes = std::fs::read(path).map_err(|error| io_failure("read", path, &error))?;
     Ok(String::from_utf8_lossy(without_bom(&bytes)).into_owned())
 }
 
-fn exists(path: &Path) -> Failure {
+fn already_exists_failure(path: &Path) -> Failure {
     Failure::new(format!("{} already exists; nothing was written (--force replaces it)", path.display()))
 }
 
-fn cannot(what: &str, path: &Path, error: &io::Error) -> Failure {
+fn io_failure(what: &str, path: &Path, error: &io::Error) -> Failure {
     Failure::new(format!("cannot {what} {}: {error}", path.display()))
 }

@@ -1,7 +1,8 @@
-//! `seedlog certs init DIR`.
+//! `seedlog certs init DIR`: creates all files that a cluster with TLS needs: a certificate authority (CA),
+//! certificates for the nodes and two clients, a gossip key, and an access policy.
 
-use super::authority::{Authority, Issued, Subject};
-use super::files::{self, New};
+use super::authority::{CertificateAuthority, ExistingCertificate, Subject};
+use super::files::{self, NewFile};
 use super::names::{CommonName, Host};
 use crate::failure::Failure;
 use crate::moment::Age;
@@ -11,10 +12,10 @@ use seedlog_agent::GossipKeys;
 use std::path::PathBuf;
 
 /// The common name of all servers' certificates. The policy allows it the action `peer`.
-pub const SERVER: &str = "server";
+pub const NODE_COMMON_NAME: &str = "server";
 
 /// A year.
-pub const VALID_FOR_MS: u64 = 365 * 24 * 3600 * 1000;
+pub const DEFAULT_VALIDITY_MS: u64 = 365 * 24 * 3600 * 1000;
 
 const POLICY: &str = "\
 # subject, topic (* for all, shop.* for a prefix), action: produce, consume, admin or peer (to take part as a node)
@@ -37,7 +38,7 @@ Creates these files; keys are readable only by their owner:
 Examples:
   seedlog certs init certs                                     for nodes on this machine
   seedlog certs init certs --host '*.seedlog.default.svc.cluster.local'")]
-pub struct Init {
+pub struct InitArgs {
     /// Output directory; created if it does not exist
     pub dir: PathBuf,
 
@@ -56,10 +57,10 @@ pub struct Init {
 }
 
 /// Creates all files and returns their paths.
-pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
-    let Init { dir, host, valid_for, force } = args;
-    let (authority, ca) = Authority::create(dir)?;
-    if let Some(old) = ca.iter().find(|file| !force && files::is_there(&file.path)) {
+pub fn create(args: &InitArgs) -> Result<Vec<PathBuf>, Failure> {
+    let InitArgs { dir, host, valid_for, force } = args;
+    let (authority, ca) = CertificateAuthority::create(dir)?;
+    if let Some(old) = ca.iter().find(|file| !force && files::path_exists(&file.path)) {
         return Err(Failure::new(format!(
             "{} already exists; nothing was written. `seedlog certs issue` adds or renews one certificate. --force \
              deletes the CA's key, and nodes then refuse all certificates that it has signed",
@@ -69,16 +70,16 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
 
     let local = ["localhost", "127.0.0.1", "::1"].map(|host| host.parse::<Host>().expect("it is a host"));
     let subject = |name: &str, hosts| Subject { name: CommonName(name.to_owned()), hosts, spiffe: None };
-    let mut written: Vec<New> = ca.into();
+    let mut written: Vec<NewFile> = ca.into();
     for (file, subject) in [
-        ("server", subject(SERVER, local.into_iter().chain(host.iter().cloned()).collect())),
+        ("server", subject(NODE_COMMON_NAME, local.into_iter().chain(host.iter().cloned()).collect())),
         ("root-client", subject("root", Vec::new())),
         ("nobody-client", subject("nobody", Vec::new())),
     ] {
-        let old = Issued::read(dir, file, false)?;
-        let valid_for = valid_for.or(old.as_ref().map(|old| old.valid_for)).unwrap_or(Age(VALID_FOR_MS));
+        let old = ExistingCertificate::read(dir, file, false)?;
+        let valid_for = valid_for.or(old.as_ref().map(|old| old.valid_for)).unwrap_or(Age(DEFAULT_VALIDITY_MS));
         let subject = match old {
-            Some(Issued { subject: mut old, .. }) => {
+            Some(ExistingCertificate { subject: mut old, .. }) => {
                 if !host.is_empty() {
                     let further: Vec<Host> = subject.hosts.into_iter().filter(|it| !old.hosts.contains(it)).collect();
                     old.hosts.extend(further);
@@ -92,14 +93,14 @@ pub fn create(args: &Init) -> Result<Vec<PathBuf>, Failure> {
 
     let gossip_key = GossipKeys::line(seedlog_runtime::rng("gossip key").random());
     let others = [
-        New::secret(dir.join("gossip.key"), gossip_key + "\n"),
-        New::open(dir.join("model.conf"), seedlog_auth::PREFIX_MODEL.to_owned()),
-        New::open(dir.join("policy.csv"), POLICY.to_owned()),
+        NewFile::secret(dir.join("gossip.key"), gossip_key + "\n"),
+        NewFile::public(dir.join("model.conf"), seedlog_auth::PREFIX_MODEL.to_owned()),
+        NewFile::public(dir.join("policy.csv"), POLICY.to_owned()),
     ];
-    written.extend(others.into_iter().filter(|file| !files::is_there(&file.path)));
+    written.extend(others.into_iter().filter(|file| !files::path_exists(&file.path)));
     files::create_dir(dir)?;
 
-    let is_replaced = files::is_there(&written[0].path);
+    let is_replaced = files::path_exists(&written[0].path);
     files::write(&written, *force)?;
     if is_replaced {
         eprintln!(

@@ -1,8 +1,9 @@
-//! `seedlog certs issue DIR NAME`.
+//! `seedlog certs issue DIR NAME`: issues or renews one certificate, signed by the CA in `DIR`. A renewal keeps the
+//! names and the validity period of the old certificate unless flags override them.
 
-use super::authority::{Authority, CA, Issued, Subject};
+use super::authority::{CA_FILE_STEM, CertificateAuthority, ExistingCertificate, Subject};
 use super::files;
-use super::init::{SERVER, VALID_FOR_MS};
+use super::init::{DEFAULT_VALIDITY_MS, NODE_COMMON_NAME};
 use super::names::{CommonName, Host, SpiffeId};
 use crate::failure::{Exit, Failure};
 use crate::moment::Age;
@@ -22,7 +23,7 @@ Examples:
   seedlog certs issue certs pods --node --host '*.seedlog.default.svc.cluster.local'
   seedlog certs issue certs web                                              the CN is `web`
   seedlog certs issue certs web --spiffe-id spiffe://example.org/web")]
-pub struct Issue {
+pub struct IssueArgs {
     /// CA directory (ca.pem, ca-key.pem); the new files are also written there
     pub dir: PathBuf,
 
@@ -55,23 +56,23 @@ pub struct Issue {
 }
 
 /// Creates the certificate and its key.
-pub fn run(args: Issue, format: Output) -> Exit {
-    let Issue { dir, name, node, mut host, mut cn, mut spiffe_id, mut valid_for, force } = args;
+pub fn run(args: IssueArgs, format: Output) -> Exit {
+    let IssueArgs { dir, name, node, mut host, mut cn, mut spiffe_id, mut valid_for, force } = args;
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\0']) {
         return Err(Failure::usage(format!("{name:?} is not a valid file name in {}", dir.display())));
     }
 
     // Some file systems ignore the case.
-    if name.eq_ignore_ascii_case(CA) || name.to_ascii_lowercase().ends_with("-key") {
+    if name.eq_ignore_ascii_case(CA_FILE_STEM) || name.to_ascii_lowercase().ends_with("-key") {
         return Err(Failure::usage(format!("{name}.pem is reserved for the CA or for a key: choose another name")));
     }
 
     if node {
-        cn = Some(CommonName(SERVER.to_owned()));
+        cn = Some(CommonName(NODE_COMMON_NAME.to_owned()));
     }
-    let issued = Issued::read(&dir, &name, cn.is_some())?;
+    let issued = ExistingCertificate::read(&dir, &name, cn.is_some())?;
     let old_hosts = issued.as_ref().map(|old| old.subject.hosts.clone()).unwrap_or_default();
-    if let Some(Issued { subject: old, valid_for: old_validity }) = issued {
+    if let Some(ExistingCertificate { subject: old, valid_for: old_validity }) = issued {
         if force && old.hosts.is_empty() && !host.is_empty() {
             return Err(Failure::usage(format!(
                 "nothing was written: {name}.pem is for a client, and --host would make it a server's certificate; \
@@ -86,14 +87,14 @@ pub fn run(args: Issue, format: Output) -> Exit {
         valid_for = valid_for.or(Some(old_validity));
     }
 
-    let valid_for = valid_for.unwrap_or(Age(VALID_FOR_MS));
+    let valid_for = valid_for.unwrap_or(Age(DEFAULT_VALIDITY_MS));
     let cn = match cn {
         Some(cn) => cn,
         None => default_common_name(&name)?,
     };
 
     let subject = Subject { name: cn, hosts: host, spiffe: spiffe_id };
-    let written = Authority::read(&dir)?.issue(&dir, &name, &subject, valid_for)?;
+    let written = CertificateAuthority::read(&dir)?.issue(&dir, &name, &subject, valid_for)?;
     files::write(&written, force)?;
     let lost: Vec<_> = old_hosts.iter().filter(|host| !subject.hosts.contains(host)).map(Host::to_string).collect();
     if !lost.is_empty() {
@@ -107,14 +108,16 @@ pub fn run(args: Issue, format: Output) -> Exit {
 }
 
 fn default_common_name(name: &str) -> Result<CommonName, Failure> {
-    if name == SERVER {
-        return Err(Failure::usage(format!("{SERVER:?} is the identity of the nodes: use --node, or another name")));
+    if name == NODE_COMMON_NAME {
+        return Err(Failure::usage(format!(
+            "{NODE_COMMON_NAME:?} is the identity of the nodes: use --node, or another name"
+        )));
     }
     name.parse().map_err(|why| Failure::usage(format!("{name:?} is not a valid common name: {why}; set --cn")))
 }
 
 fn identity_note(subject: &Subject) -> &'static str {
-    if subject.identity() == SERVER {
+    if subject.identity() == NODE_COMMON_NAME {
         " (a node: it may join the cluster and receive all records)"
     } else if subject.hosts.is_empty() {
         ""

@@ -20,33 +20,33 @@ Examples:
   seedlog certs issue certs node-2 --node --host node-2.example.org   a certificate for another node
   seedlog certs issue certs web                                a certificate for a client
   seedlog certs show certs/*.pem")]
-pub struct Certs {
+pub struct CertsArgs {
     #[command(subcommand)]
-    command: Command,
+    command: CertsCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum CertsCommand {
     /// Create a certificate authority, certificates, a gossip key and an access control list
-    Init(init::Init),
+    Init(init::InitArgs),
     /// Issue a client or node certificate, signed by the CA in a directory
-    Issue(issue::Issue),
+    Issue(issue::IssueArgs),
     /// Show the subject, issuer and expiry date of certificates
-    Show(show::Show),
+    Show(show::ShowArgs),
 }
 
 /// Creates the files for nodes on this machine, as `seedlog certs init DIR` does.
 pub fn create(dir: &Path) -> Result<(), Failure> {
-    init::create(&init::Init { dir: dir.to_owned(), ..Default::default() }).map(drop)
+    init::create(&init::InitArgs { dir: dir.to_owned(), ..Default::default() }).map(drop)
 }
 
-pub fn run(args: Certs, format: Output) -> Exit {
+pub fn run(args: CertsArgs, format: Output) -> Exit {
     match args.command {
-        Command::Init(args) => {
+        CertsCommand::Init(args) => {
             let paths: Vec<String> = init::create(&args)?.iter().map(|path| path.display().to_string()).collect();
             output::change(format, &json!({ "files": paths }), &(paths.join("\n") + "\n"))
         }
-        Command::Issue(args) => issue::run(args, format),
-        Command::Show(args) => show::run(args, format),
+        CertsCommand::Issue(args) => issue::run(args, format),
+        CertsCommand::Show(args) => show::run(args, format),
     }
 }

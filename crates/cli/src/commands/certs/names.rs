@@ -5,7 +5,7 @@ use seedlog_auth::Identity;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// A name or an IP address at which clients reach a server. `*.example.org` stands for all names with one label more.
+/// A host name or IP address at which clients reach a server. The wildcard in `*.example.org` matches one label.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host(pub SanType);
 

@@ -1,6 +1,7 @@
-//! `seedlog cluster remove`, `replace`, `transfer-leader` and `raise-level`: change the cluster.
+//! `seedlog cluster remove`, `replace`, `transfer-leader` and `raise-level`: change the membership, the leader or the
+//! feature level. Users may identify a node by its name, which these commands resolve to the id that the API expects.
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::output::{self, Output};
@@ -17,7 +18,7 @@ its new address.
 Examples:
   seedlog cluster remove node-3
   seedlog cluster remove 00c0ffee00c0ffee --addr 127.0.0.1:8410")]
-pub struct Remove {
+pub struct RemoveArgs {
     /// Node id or unique node name; see `seedlog cluster nodes`
     #[arg(value_name = "ID")]
     pub node: String,
@@ -40,7 +41,7 @@ OLD`.
 Examples:
   seedlog cluster replace node-3 node-4
   seedlog cluster replace 00c0ffee00c0ffee node-3 --addr 127.0.0.1:8410")]
-pub struct Replace {
+pub struct ReplaceArgs {
     /// Id or unique name of the voter to remove
     #[arg(value_name = "OLD")]
     pub old: String,
@@ -60,7 +61,7 @@ pub struct Replace {
 Examples:
   seedlog cluster transfer-leader                   before the leader's machine is shut down
   seedlog cluster transfer-leader node-2")]
-pub struct TransferLeader {
+pub struct TransferLeaderArgs {
     /// Id or unique name of a voter [default: the voter with the longest log]
     #[arg(value_name = "ID")]
     pub node: Option<String>,
@@ -79,15 +80,15 @@ Examples:
   seedlog cluster raise-level --output json | jq .feature_level";
 
 pub async fn raise_level(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&connection).await?;
+    let RespondingNode { addr, client, .. } = connect::node(&connection).await?;
     let level = client.raise_feature_level().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &json!({ "feature_level": level }), &format!("the cluster has feature level {level}\n"))
 }
 
-pub async fn remove(args: Remove, format: Output) -> Exit {
-    let Found { addr, client, members } = connect::node(&args.connection).await?;
-    let servers = removable(members);
-    let id = resolve(&args.node, &servers)?;
+pub async fn remove(args: RemoveArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, members } = connect::node(&args.connection).await?;
+    let servers = removal_candidates(members);
+    let id = resolve_node_id(&args.node, &servers)?;
     client.remove_server(&id).await.map_err(|error| Failure::change(&addr, error))?;
     let voters = servers.iter().filter(|server| is_voter(server) && server.id != id).count() as u64;
     if voters < 3 {
@@ -101,30 +102,35 @@ fn is_voter(server: &Server) -> bool {
     matches!(server.role(), Role::Leader | Role::Voter)
 }
 
-/// The members, and the running non-members that have the name of one: the operator may mean either of the two.
-fn removable(GetServersResponse { mut servers, mut non_members }: GetServersResponse) -> Vec<Server> {
+/// Returns the members, plus any running non-member that shares its name with a member. Including the latter makes such
+/// a name ambiguous, so that the operator has to give an id.
+fn removal_candidates(GetServersResponse { mut servers, mut non_members }: GetServersResponse) -> Vec<Server> {
     let runs = |node: &Server| node.gossip.as_ref().is_some_and(|gossip| gossip.liveness() == Liveness::Alive);
     non_members.retain(|node| runs(node) && servers.iter().any(|member| member.name == node.name));
     servers.append(&mut non_members);
     servers
 }
 
-pub async fn replace(args: Replace, format: Output) -> Exit {
-    let Found { addr, client, members } = connect::node(&args.connection).await?;
+pub async fn replace(args: ReplaceArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, members } = connect::node(&args.connection).await?;
     let GetServersResponse { servers, non_members } = members;
     let all = [servers, non_members].concat();
     let (voters, others): (Vec<Server>, Vec<Server>) = all.iter().cloned().partition(is_voter);
     let old = resolve_among(&args.old, &voters, &all)?;
     let new = resolve_among(&args.new, &others, &all)?;
     client.replace_server(&old, &new).await.map_err(|error| Failure::change(&addr, error))?;
-    let shown = json!({ "old": as_json(&old, &all), "new": as_json(&new, &all) });
-    output::change(format, &shown, &format!("{} replaces {} as a voter\n", as_text(&new, &all), as_text(&old, &all)))
+    let json_output = json!({ "old": as_json(&old, &all), "new": as_json(&new, &all) });
+    output::change(
+        format,
+        &json_output,
+        &format!("{} replaces {} as a voter\n", as_text(&new, &all), as_text(&old, &all)),
+    )
 }
 
-pub async fn transfer_leader(args: TransferLeader, format: Output) -> Exit {
-    let Found { addr, client, members } = connect::node(&args.connection).await?;
+pub async fn transfer_leader(args: TransferLeaderArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, members } = connect::node(&args.connection).await?;
     let servers = members.servers;
-    let to = args.node.as_deref().map(|given| resolve(given, &servers)).transpose()?;
+    let to = args.node.as_deref().map(|given| resolve_node_id(given, &servers)).transpose()?;
     let leader = client.transfer_leader(to.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
     match leader {
         Some(id) => {
@@ -137,25 +143,25 @@ pub async fn transfer_leader(args: TransferLeader, format: Output) -> Exit {
     }
 }
 
-fn is_meant(given: &str, server: &Server) -> bool {
+fn has_id_or_name(given: &str, server: &Server) -> bool {
     server.id.eq_ignore_ascii_case(given) || (server.name == given && !given.is_empty())
 }
 
-/// A node that lost its disk comes back with a new id and its old name. So a name shared by several nodes means the
-/// one among `candidates`, which are those that the command can apply to.
+/// Like [`resolve_node_id`], but prefers the `candidates`, the nodes that the command can apply to. Names can be
+/// ambiguous, because a node that lost its disk comes back with a new id and its old name.
 fn resolve_among(given: &str, candidates: &[Server], all: &[Server]) -> Result<String, Failure> {
-    let is_candidate = candidates.iter().any(|server| is_meant(given, server));
-    resolve(given, if is_candidate { candidates } else { all })
+    let is_candidate = candidates.iter().any(|server| has_id_or_name(given, server));
+    resolve_node_id(given, if is_candidate { candidates } else { all })
 }
 
 /// The id of the node with this id or name.
-fn resolve(given: &str, servers: &[Server]) -> Result<String, Failure> {
+fn resolve_node_id(given: &str, servers: &[Server]) -> Result<String, Failure> {
     if let Some(server) = servers.iter().find(|server| server.id.eq_ignore_ascii_case(given)) {
         return Ok(server.id.clone());
     }
 
     let named: Vec<&str> =
-        servers.iter().filter(|server| is_meant(given, server)).map(|server| server.id.as_str()).collect();
+        servers.iter().filter(|server| has_id_or_name(given, server)).map(|server| server.id.as_str()).collect();
     match &named[..] {
         [id] => Ok((*id).to_owned()),
         // The leader may know a node that the asked node does not know yet.
@@ -212,7 +218,11 @@ mod tests {
             let member = Server { id: "aa".into(), name: "a".into(), ..Server::default() };
             let mut other = Server { id: "bb".into(), ..member.clone() };
             other.gossip.get_or_insert_default().set_liveness(liveness);
-            resolve("a", &removable(GetServersResponse { servers: vec![member], non_members: vec![other] })).ok()
+            resolve_node_id(
+                "a",
+                &removal_candidates(GetServersResponse { servers: vec![member], non_members: vec![other] }),
+            )
+            .ok()
         };
         assert_eq!([Liveness::Alive, Liveness::Dead].map(removed), [None, Some("aa".to_owned())]);
     }
@@ -227,7 +237,7 @@ mod tests {
             server("00000000000000dd", "00000000000000aa"),
             server("00000000000000ee", ""),
         ];
-        let meant = |given: &str| resolve(given, &servers).map_err(|failure| failure.to_string());
+        let meant = |given: &str| resolve_node_id(given, &servers).map_err(|failure| failure.to_string());
         assert_eq!(meant("a"), Ok("00000000000000aa".into()));
         assert_eq!(meant("00000000000000AA"), Ok("00000000000000aa".into()));
         assert_eq!(meant("00000000000000ff"), Ok("00000000000000ff".into()));

@@ -1,6 +1,6 @@
 //! `seedlog cluster nodes`: the members of the cluster, which of them leads, and how far the others are behind.
 
-use crate::commands::status::{self, Member};
+use crate::commands::status::{self, NodeStatus};
 use crate::connect::Connection;
 use crate::failure::Exit;
 use crate::output::{self, Output};
@@ -18,15 +18,15 @@ Examples:
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
     let mut members = status::members(&connection).await?;
-    members.retain(Member::is_member);
-    if !members.iter().any(Member::is_ready) {
+    members.retain(NodeStatus::is_member);
+    if !members.iter().any(NodeStatus::is_ready) {
         eprintln!("seedlog: no reachable node is ready, so this list may be out of date; see `seedlog status`");
     }
     output::result(format, &members.iter().map(as_json).collect::<Vec<_>>(), &as_text(&members))
 }
 
-fn as_text(members: &[Member]) -> String {
-    let row = |member: &Member| {
+fn as_text(members: &[NodeStatus]) -> String {
+    let row = |member: &NodeStatus| {
         let id = member.listed.id.clone();
         let addr = member.listed.rpc_addr.clone();
         [id, member.name(), member.role.to_owned(), addr, or_dash(member.lag)]
@@ -34,7 +34,7 @@ fn as_text(members: &[Member]) -> String {
     table(["ID", "NAME", "ROLE", "ADDRESS", "LAG"], members.iter().map(row))
 }
 
-fn as_json(member: &Member) -> Value {
+fn as_json(member: &NodeStatus) -> Value {
     json!({
         "id": member.listed.id,
         "name": member.listed.name,

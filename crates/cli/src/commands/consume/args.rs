@@ -1,8 +1,8 @@
 //! The flags of `seedlog consume`.
 
-use super::format::Format;
-use super::start::StartAt;
-use super::until::Until;
+use super::format::FormatString;
+use super::start::StartPosition;
+use super::until::EndPosition;
 use crate::connect::ClusterConnection;
 use crate::moment::Age;
 use crate::own_trace::OwnTrace;
@@ -60,13 +60,13 @@ Examples:
   seedlog consume --follow --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400
   seedlog consume --from -1h --follow                  the last hour, and then new records
   seedlog consume --from 2026-11-24T10:00:00Z --json | jq -r .value_text")]
-pub struct Consume {
+pub struct ConsumeArgs {
     /// The same as --topic
-    #[arg(value_name = "TOPIC", value_parser = crate::commands::topic::name, conflicts_with = "topic")]
+    #[arg(value_name = "TOPIC", value_parser = crate::commands::topic::parse_name, conflicts_with = "topic")]
     pub positional_topic: Option<String>,
 
     /// Topic to consume from
-    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::commands::topic::name)]
+    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
     pub topic: String,
 
     /// Read only this partition [default: all]
@@ -74,7 +74,7 @@ pub struct Consume {
     pub partition: Option<u32>,
 
     /// Read as a member of this consumer group, see below
-    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = crate::commands::group::name)]
+    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = crate::commands::group::parse_name)]
     #[arg(conflicts_with = "partition")]
     pub group: Option<String>,
 
@@ -95,11 +95,11 @@ pub struct Consume {
         value_name = "START",
         allow_hyphen_values = true
     )]
-    pub from: StartAt,
+    pub from: StartPosition,
 
     /// Stop each partition before this offset or time, or at its end if that comes first
     #[arg(long, value_name = "END", allow_hyphen_values = true, conflicts_with_all = ["follow", "group"])]
-    pub until: Option<Until>,
+    pub until: Option<EndPosition>,
 
     /// Print only the records with exactly this key
     #[arg(long, short, value_name = "KEY", conflicts_with_all = ["follow", "group"])]
@@ -128,7 +128,7 @@ pub struct Consume {
 
     /// Print each record in this format, see below
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["json", "raw"])]
-    pub format: Option<Format>,
+    pub format: Option<FormatString>,
 
     /// Print the value of a tombstone as NULL instead of as an empty value
     #[arg(long, short = 'Z')]

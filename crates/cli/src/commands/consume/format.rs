@@ -1,4 +1,4 @@
-//! `--format`: the letters mean the same as in kcat.
+//! Parses the format string of `seedlog consume --format`, and prints records with it. The `%` tokens are kcat's.
 
 use crate::escapes::escaped;
 use seedlog_client::Record;
@@ -6,10 +6,10 @@ use std::io::{self, Write};
 use std::str::FromStr;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Format(Vec<Part>);
+pub struct FormatString(Vec<FormatToken>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Part {
+enum FormatToken {
     Byte(u8),
     Partition,
     Offset,
@@ -21,61 +21,61 @@ enum Part {
     Headers,
 }
 
-impl FromStr for Format {
+impl FromStr for FormatString {
     type Err = String;
 
-    fn from_str(given: &str) -> Result<Format, String> {
-        let mut parts = Vec::new();
+    fn from_str(given: &str) -> Result<FormatString, String> {
+        let mut tokens = Vec::new();
         let mut bytes = given.bytes();
         while let Some(byte) = bytes.next() {
-            parts.push(match byte {
+            tokens.push(match byte {
                 b'%' => match bytes.next() {
-                    Some(b'p') => Part::Partition,
-                    Some(b'o') => Part::Offset,
-                    Some(b'T') => Part::Time,
-                    Some(b'k') => Part::Key,
-                    Some(b'K') => Part::KeyBytes,
-                    Some(b's') => Part::Value,
-                    Some(b'S') => Part::ValueBytes,
-                    Some(b'h') => Part::Headers,
-                    Some(b'%') => Part::Byte(b'%'),
+                    Some(b'p') => FormatToken::Partition,
+                    Some(b'o') => FormatToken::Offset,
+                    Some(b'T') => FormatToken::Time,
+                    Some(b'k') => FormatToken::Key,
+                    Some(b'K') => FormatToken::KeyBytes,
+                    Some(b's') => FormatToken::Value,
+                    Some(b'S') => FormatToken::ValueBytes,
+                    Some(b'h') => FormatToken::Headers,
+                    Some(b'%') => FormatToken::Byte(b'%'),
                     _ => return Err("% must be followed by one of p, o, T, k, K, s, S, h and %".to_owned()),
                 },
-                b'\\' => {
-                    Part::Byte(bytes.next().and_then(escaped).ok_or("\\ must be followed by one of n, t, r, 0 and \\")?)
-                }
-                byte => Part::Byte(byte),
+                b'\\' => FormatToken::Byte(
+                    bytes.next().and_then(escaped).ok_or("\\ must be followed by one of n, t, r, 0 and \\")?,
+                ),
+                byte => FormatToken::Byte(byte),
             });
         }
 
-        if parts.iter().all(|part| matches!(part, Part::Byte(_))) {
+        if tokens.iter().all(|token| matches!(token, FormatToken::Byte(_))) {
             return Err("it prints no part of a record; for example: '%o %s\\n'. For JSON, use --json".to_owned());
         }
-        Ok(Format(parts))
+        Ok(FormatString(tokens))
     }
 }
 
-impl Format {
+impl FormatString {
     pub fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
-        for part in &self.0 {
-            part.write(out, record)?;
+        for token in &self.0 {
+            token.write(out, record)?;
         }
         Ok(())
     }
 }
 
-impl Part {
+impl FormatToken {
     fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
         match self {
-            Part::Byte(byte) => out.write_all(&[*byte]),
-            Part::Partition => write!(out, "{}", record.partition),
-            Part::Offset => write!(out, "{}", record.offset),
-            Part::Time => write!(out, "{}", record.timestamp_ms.unwrap_or(record.append_time_ms)),
-            Part::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
-            Part::KeyBytes => write!(out, "{}", record.key.as_ref().map_or(-1, |key| key.len() as i64)),
-            Part::Value => out.write_all(&record.value),
-            Part::ValueBytes => write!(out, "{}", if record.tombstone { -1 } else { record.value.len() as i64 }),
-            Part::Headers => {
+            FormatToken::Byte(byte) => out.write_all(&[*byte]),
+            FormatToken::Partition => write!(out, "{}", record.partition),
+            FormatToken::Offset => write!(out, "{}", record.offset),
+            FormatToken::Time => write!(out, "{}", record.timestamp_ms.unwrap_or(record.append_time_ms)),
+            FormatToken::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
+            FormatToken::KeyBytes => write!(out, "{}", record.key.as_ref().map_or(-1, |key| key.len() as i64)),
+            FormatToken::Value => out.write_all(&record.value),
+            FormatToken::ValueBytes => write!(out, "{}", if record.tombstone { -1 } else { record.value.len() as i64 }),
+            FormatToken::Headers => {
                 for (nth, header) in record.headers.iter().enumerate() {
                     let separator = if nth > 0 { "," } else { "" };
                     write!(out, "{separator}{}=", header.name)?;
@@ -106,13 +106,13 @@ mod tests {
         };
         let written = |format: &str| {
             let mut out = Vec::new();
-            format.parse::<Format>().unwrap().write(&mut out, &record).unwrap();
+            format.parse::<FormatString>().unwrap().write(&mut out, &record).unwrap();
             String::from_utf8(out).unwrap()
         };
         assert_eq!(written("%p %o %T %k %s\\n"), "2 7 9 k hello\n");
         assert_eq!(written("%K/%S\\t%h 100%%\\\\"), "1/5\ta=1,b= 100%\\");
         for bad in ["json", "%x", "%", "\\x", "\\"] {
-            assert!(bad.parse::<Format>().is_err(), "{bad}");
+            assert!(bad.parse::<FormatString>().is_err(), "{bad}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! `--from -N` in a partition with gaps, where the last N offsets may have fewer than N records.
+//! Finds the start offset for `seedlog consume --from -N` in a partition with offset gaps. After compaction or aborted
+//! transactions, the last N offsets may hold fewer than N records, so the records have to be read and counted.
 
 use seedlog_client::{Error, Fetch, Page, Partition, Start};
 use std::collections::VecDeque;

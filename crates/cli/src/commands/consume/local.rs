@@ -1,5 +1,5 @@
-//! [`Local`]: reads partitions from one node. It asks only for offsets that the node has applied, because the node
-//! serves these without a leader.
+//! [`SingleNodeReader`] is the fallback of `seedlog consume` when the cluster has no leader. It reads partitions from
+//! one node, and requests only offsets that this node has applied, which the node can serve on its own.
 
 use seedlog_client::{Client, Fetch, Partition, Record, Start, TailError};
 use std::collections::VecDeque;
@@ -8,14 +8,14 @@ use std::time::Duration;
 
 const FETCH_RECORDS_MAX: u64 = 4096;
 
-pub struct Local {
+pub struct SingleNodeReader {
     client: Client,
-    parts: VecDeque<Part>,
+    parts: VecDeque<PartitionRange>,
     fetched: VecDeque<Record>,
 }
 
 /// What is left to fetch of a partition.
-struct Part {
+struct PartitionRange {
     number: u32,
     offsets: Range<u64>,
     /// The start time, until a record has reached it. The records before that one are read and dropped, because the
@@ -23,17 +23,17 @@ struct Part {
     since_ms: Option<i64>,
 }
 
-impl Local {
+impl SingleNodeReader {
     /// `client` must have the topic's id, or the node would ask the leader for it.
-    pub fn new(client: Client) -> Local {
-        Local { client, parts: VecDeque::new(), fetched: VecDeque::new() }
+    pub fn new(client: Client) -> SingleNodeReader {
+        SingleNodeReader { client, parts: VecDeque::new(), fetched: VecDeque::new() }
     }
 
     /// Adds the records of `partition` from `start` on. A start past the end is no error, because other nodes may have
     /// this offset.
     pub fn add(&mut self, number: u32, partition: &Partition, start: Start) {
         let end = partition.stable_end();
-        let mut part = Part { number, offsets: partition.first_offset..end, since_ms: None };
+        let mut part = PartitionRange { number, offsets: partition.first_offset..end, since_ms: None };
         match start {
             Start::Earliest => {}
             Start::Latest => part.offsets.start = end,
@@ -49,10 +49,10 @@ impl Local {
         self.fetched.clear();
     }
 
-    /// `None` is the end of the last partition.
+    /// Returns the next record, or `None` after the end of the last partition.
     pub async fn next(&mut self) -> Result<Option<Record>, TailError> {
         while self.fetched.is_empty()
-            && let Some(Part { number, offsets, since_ms }) = self.parts.front_mut()
+            && let Some(PartitionRange { number, offsets, since_ms }) = self.parts.front_mut()
         {
             if offsets.start >= offsets.end {
                 self.parts.pop_front();
@@ -66,7 +66,7 @@ impl Local {
 
             let has_gap = (page.records.len() as u64) < page.next_offset - offsets.start;
             if has_gap {
-                // Later records may have replaced the missing ones.
+                // Compaction may have replaced the missing records by newer ones, so read to the current end.
                 offsets.end = offsets.end.max(page.end_offset);
             }
 

@@ -1,12 +1,15 @@
-//! `seedlog consume --group`: a record counts as processed when stdout has taken it.
+//! `seedlog consume --group`: reads as a member of a consumer group.
+//!
+//! A record counts as processed once it has been written to stdout. Records that were polled but not written are put
+//! back, so that their offsets are not committed.
 
-use super::args::Consume;
-use super::show::Shape;
-use super::start::StartAt;
-use super::stop::Stop;
+use super::args::ConsumeArgs;
+use super::quota::PrintQuota;
+use super::show::RecordLayout;
+use super::start::StartPosition;
 use crate::failure::{Failure, INTERRUPTED};
 use crate::moment::Age;
-use crate::output::Reader;
+use crate::output::StdoutState;
 use crate::signals::Signals;
 use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, TailError};
 use seedlog_runtime::{clock, select};
@@ -14,19 +17,27 @@ use std::convert::Infallible;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-const RECORDS_MAX: usize = 8192;
-/// A slow reader of stdout gets fewer records at a time, so that commits and rebalances do not wait long for it.
-const WRITE_TAKES_MAX: Duration = Duration::from_millis(100);
-/// The other members learn of a new one with their next heartbeat.
-const JOIN_TAKES_MAX: Duration = Duration::from_secs(5);
+const POLL_RECORDS_MAX: usize = 8192;
+/// If a write to stdout takes longer than this, the next poll asks for half as many records, so that a slow reader does
+/// not delay commits and rebalances.
+const SLOW_WRITE_THRESHOLD: Duration = Duration::from_millis(100);
+/// How long joining may take before the command explains the wait. Some delay is normal, because the other members
+/// learn of a new one only with their next heartbeat.
+const JOIN_NOTICE_DELAY: Duration = Duration::from_secs(5);
 /// After a signal, a write may take this long. Its records then count as not written.
-const LAST_WRITE_MAX: Duration = Duration::from_secs(1);
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub async fn run(args: &Consume, topic: &Cluster, group: &str, stop: Stop, shape: &Shape) -> Result<(), Failure> {
-    let addr = &args.cluster.servers.shown();
+pub async fn run(
+    args: &ConsumeArgs,
+    topic: &Cluster,
+    group: &str,
+    quota: PrintQuota,
+    layout: &RecordLayout,
+) -> Result<(), Failure> {
+    let addr = &args.cluster.servers.format_addrs();
     let mut consumer = topic.consumer(group, options(args)?).await.map_err(|error| Failure::call(addr, error))?;
     let mut signals = Signals::install()?;
-    let copied = copy(args, &mut consumer, &mut signals, stop, shape).await;
+    let copied = poll_and_print(args, &mut consumer, &mut signals, quota, layout).await;
     let closed = select! {
         closed = consumer.close() => closed.map_err(|error| Failure::call(addr, error).to_string()),
         () = signals.next() => Err("interrupted by a signal".to_owned()),
@@ -35,12 +46,12 @@ pub async fn run(args: &Consume, topic: &Cluster, group: &str, stop: Stop, shape
     closed.map_err(|why| Failure::new(format!("the last records will be redelivered to the group: {why}")))
 }
 
-fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {
+fn options(args: &ConsumeArgs) -> Result<ConsumerOptions, Failure> {
     let start = match args.from {
-        StartAt::Earliest => Start::Earliest,
-        StartAt::Latest => Start::Latest,
-        StartAt::Time(moment) => Start::Time(moment.unix_ms(clock::wall_ms())),
-        StartAt::Offset(_) | StartAt::Last(_) => {
+        StartPosition::Earliest => Start::Earliest,
+        StartPosition::Latest => Start::Latest,
+        StartPosition::Time(moment) => Start::Time(moment.unix_ms(clock::wall_ms())),
+        StartPosition::Offset(_) | StartPosition::Last(_) => {
             return Err(Failure::usage(
                 "with --group, --from takes `earliest`, `latest` or a time; `seedlog group seek` resets a group to an \
                  offset",
@@ -60,26 +71,26 @@ fn options(args: &Consume) -> Result<ConsumerOptions, Failure> {
     Ok(options)
 }
 
-async fn copy(
-    args: &Consume,
+async fn poll_and_print(
+    args: &ConsumeArgs,
     consumer: &mut Consumer,
     signals: &mut Signals,
-    mut stop: Stop,
-    shape: &Shape,
+    mut quota: PrintQuota,
+    layout: &RecordLayout,
 ) -> Result<(), Failure> {
     let mut records_max = 1;
     let mut partitions = Vec::new();
     let mut is_first = true;
     let mut buffer = Vec::new();
     // With `-n 0`, the first poll stores the start of a new group.
-    while (is_first || !stop.is_reached()) && (args.follow || !consumer.is_at_end()) {
+    while (is_first || !quota.is_exhausted()) && (args.follow || !consumer.is_at_end()) {
         let polled = select! {
             () = signals.next() => return interrupted(args),
             polled = consumer.poll(records_max) => polled,
             never = explain_the_wait(), if is_first => match never {},
         };
         is_first = false;
-        let records = polled.or_else(|failed| skipped(failed, args))?;
+        let records = polled.or_else(|failed| warn_or_fail(failed, args))?;
         let Some(first) = records.first() else {
             let before = std::mem::replace(&mut partitions, consumer.partitions());
             if args.follow && !partitions.is_empty() && partitions != before && io::stderr().is_terminal() {
@@ -87,7 +98,7 @@ async fn copy(
             }
             continue;
         };
-        let admitted_count = records.iter().take_while(|record| stop.admits(record)).count();
+        let admitted_count = records.iter().take_while(|record| quota.admit(record)).count();
         let (admitted, rest) = records.split_at(admitted_count);
         if let Some(first_unread) = rest.first() {
             consumer.put_back(first_unread);
@@ -95,55 +106,57 @@ async fn copy(
         let began = clock::now();
         let mut is_signalled = false;
         let written = select! {
-            written = shape.print(admitted, &mut buffer) => written,
+            written = layout.print(admitted, &mut buffer) => written,
             () = async {
                 signals.next().await;
                 is_signalled = true;
-                clock::sleep(LAST_WRITE_MAX).await;
-            } => Ok(Reader::Closed),
+                clock::sleep(LAST_WRITE_TIMEOUT).await;
+            } => Ok(StdoutState::Closed),
         };
-        if written != Ok(Reader::Open) {
+        if written != Ok(StdoutState::Open) {
             consumer.put_back(first);
         }
         let reader = written?;
         if is_signalled {
             return interrupted(args);
         }
-        if reader == Reader::Closed {
+        if reader == StdoutState::Closed {
             return Ok(());
         }
-        records_max = if clock::now() - began > WRITE_TAKES_MAX { records_max.div_ceil(2) } else { 2 * records_max };
-        records_max = records_max.min(RECORDS_MAX);
+        records_max =
+            if clock::now() - began > SLOW_WRITE_THRESHOLD { records_max.div_ceil(2) } else { 2 * records_max };
+        records_max = records_max.min(POLL_RECORDS_MAX);
     }
     Ok(())
 }
 
 /// Only a command with `--follow` is meant to end by a signal.
-fn interrupted(args: &Consume) -> Result<(), Failure> {
+fn interrupted(args: &ConsumeArgs) -> Result<(), Failure> {
     if args.follow { Ok(()) } else { Err(Failure::with_exit_code(INTERRUPTED, "interrupted before the end")) }
 }
 
-/// Never returns.
+/// Tells the user why joining the group is slow. The future never completes.
 async fn explain_the_wait() -> Infallible {
-    clock::sleep(JOIN_TAKES_MAX).await;
+    clock::sleep(JOIN_NOTICE_DELAY).await;
     eprintln!(
         "seedlog: waiting for the other members of the group; a killed member remains until its session times out"
     );
     std::future::pending().await
 }
 
-/// A group cannot get deleted records back, so the command warns and continues.
-fn skipped(TailError { partition, error }: TailError, args: &Consume) -> Result<Vec<Record>, Failure> {
+/// Handles a failed poll. An offset that is out of range causes only a warning and an empty result, because the group
+/// cannot get deleted records back. All other errors end the command.
+fn warn_or_fail(TailError { partition, error }: TailError, args: &ConsumeArgs) -> Result<Vec<Record>, Failure> {
     match error {
         // The consumer has ended, and each further poll returns the same error.
-        error if partition.is_none() => return Err(Failure::call(&args.cluster.servers.shown(), error)),
+        error if partition.is_none() => return Err(Failure::call(&args.cluster.servers.format_addrs(), error)),
         Error::Server(ApiError::OffsetOutOfRange { asked, first, .. }) if asked < first => {
             tracing::warn!(partition, "offsets {asked}..{first} were deleted before the group read them");
         }
         Error::Server(ApiError::OffsetOutOfRange { asked, next, .. }) => {
             tracing::warn!(partition, "the group's offset {asked} is past the end; continuing from the end, {next}");
         }
-        error => return Err(Failure::call(&args.cluster.servers.shown(), error)),
+        error => return Err(Failure::call(&args.cluster.servers.format_addrs(), error)),
     }
     Ok(Vec::new())
 }

@@ -1,40 +1,44 @@
-//! `seedlog consume`: prints records.
+//! `seedlog consume`: prints the records of a topic.
+//!
+//! The flags select one of three ways to read: as a member of a consumer group (`member.rs`), by a search on the nodes
+//! (`search.rs`), or directly from the partitions (`source.rs`). If there is no leader to confirm the end of the topic,
+//! a direct read prints what the most current node has, and then fails.
 
 pub mod args;
 mod format;
-mod in_turn;
 mod last;
 mod local;
 mod member;
+mod quota;
 mod search;
+mod sequential;
 mod show;
 mod source;
 mod start;
-mod stop;
 mod until;
 
-use crate::connect::{self, Found};
+use crate::connect::{self, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::output::{Output, Reader, written};
-use args::Consume;
+use crate::output::{Output, StdoutState, check_write};
+use args::ConsumeArgs;
 use futures_util::FutureExt as _;
+use quota::PrintQuota;
 use seedlog_client::{Cluster, TraceContext};
-use show::Shape;
-use source::Source;
-pub use start::StartAt;
+use show::RecordLayout;
+use source::RecordSource;
+pub use start::StartPosition;
 use std::io::{BufWriter, Write};
 use std::pin::pin;
 use std::process::ExitCode;
-use stop::Stop;
 
-pub async fn run(mut args: Consume, format: Output) -> Exit {
+pub async fn run(mut args: ConsumeArgs, format: Output) -> Exit {
     if let Some(topic) = args.positional_topic.take() {
         args.topic = topic;
     }
-    args.trace.around("seedlog consume", async |span| consume(&args, span, format).await).await
+    args.trace.run_in_span("seedlog consume", async |span| consume(&args, span, format).await).await
 }
 
-async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> Exit {
+async fn consume(args: &ConsumeArgs, span: Option<TraceContext>, format: Output) -> Exit {
     if format == Output::Json && (args.raw || args.format.is_some()) {
         return Err(Failure::usage("--output json cannot be used with --raw or --format"));
     }
@@ -43,44 +47,54 @@ async fn consume(args: &Consume, span: Option<TraceContext>, format: Output) -> 
     }
 
     let found = connect::started_node(&args.cluster.servers, args.cluster.timeout).await?;
-    let stop = Stop { count: args.count, bytes: args.max_bytes.map(|size| size.0), has_printed: false };
-    let shape = match &args.format {
-        Some(format) => Shape::Format(format.clone()),
-        None if args.raw => Shape::Raw,
-        None if args.json || format == Output::Json => Shape::Json,
-        None => Shape::Line,
+    let quota =
+        PrintQuota { records_left: args.count, bytes_left: args.max_bytes.map(|size| size.0), has_printed: false };
+    let layout = match &args.format {
+        Some(format) => RecordLayout::Format(format.clone()),
+        None if args.raw => RecordLayout::Raw,
+        None if args.json || format == Output::Json => RecordLayout::Json,
+        None => RecordLayout::Line,
     };
-    let shape = if args.tombstones && shape != Shape::Json { Shape::WithNull(shape.into()) } else { shape };
+    let layout =
+        if args.tombstones && layout != RecordLayout::Json { RecordLayout::WithNull(layout.into()) } else { layout };
 
     if let Some(group) = &args.group {
         let cluster = connect_to_topic(args, found, span).await?;
-        member::run(args, &cluster, group, stop, &shape).await?;
+        member::run(args, &cluster, group, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
     if args.key.is_some() || args.search.is_some() {
         let cluster = connect_to_topic(args, found, span).await?;
-        search::run(args, &cluster, stop, &shape).await?;
+        search::run(args, &cluster, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
 
     match open_confirmed(args, found, span.clone()).await {
-        Ok(source) => print(source.until(args.until), stop, &shape).await?,
+        Ok(source) => print(source.until(args.until), quota, &layout).await?,
         // The client has retried for the whole timeout, so this is more than an election.
-        Err(cause) if cause.is_transient() => return print_unconfirmed(args, span, stop, &shape, cause).await,
+        Err(cause) if cause.is_transient() => return print_unconfirmed(args, span, quota, &layout, cause).await,
         Err(failure) => return Err(failure),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn connect_to_topic(args: &Consume, found: Found, span: Option<TraceContext>) -> Result<Cluster, Failure> {
+async fn connect_to_topic(
+    args: &ConsumeArgs,
+    found: RespondingNode,
+    span: Option<TraceContext>,
+) -> Result<Cluster, Failure> {
     let (cluster, _) = connect::cluster_of(found, &args.cluster).await?;
     Ok(cluster.in_span(span).topic(&args.topic))
 }
 
-async fn open_confirmed(args: &Consume, found: Found, span: Option<TraceContext>) -> Result<Source, Failure> {
+async fn open_confirmed(
+    args: &ConsumeArgs,
+    found: RespondingNode,
+    span: Option<TraceContext>,
+) -> Result<RecordSource, Failure> {
     let cluster = connect_to_topic(args, found, span).await?;
-    let addr = args.cluster.servers.shown();
-    Source::open(&cluster, &args.topic, &addr, args.partition, args.from, args.follow).await
+    let addr = args.cluster.servers.format_addrs();
+    RecordSource::open(&cluster, &args.topic, &addr, args.partition, args.from, args.follow).await
 }
 
 /// Prints the records that one node has. `cause` says why no leader has confirmed the topic and its end.
@@ -88,20 +102,20 @@ async fn open_confirmed(args: &Consume, found: Found, span: Option<TraceContext>
 /// # Errors
 /// Always, even if `-n` is reached: with a leader, the same flags might select other records.
 async fn print_unconfirmed(
-    args: &Consume,
+    args: &ConsumeArgs,
     span: Option<TraceContext>,
-    stop: Stop,
-    shape: &Shape,
+    quota: PrintQuota,
+    layout: &RecordLayout,
     cause: Failure,
 ) -> Exit {
-    let Ok(Found { addr, client, .. }) = connect::most_current_node(&args.cluster.servers).await else {
+    let Ok(RespondingNode { addr, client, .. }) = connect::most_current_node(&args.cluster.servers).await else {
         return Err(cause);
     };
     tracing::warn!("no leader has confirmed the topic; reading the committed records that {addr} has");
 
     let client = client.in_span(span).topic(&args.topic);
-    let printed = match Source::open_local(&client, &addr, args.partition, args.from).await {
-        Ok(source) => print(source.until(args.until), stop, shape).await,
+    let printed = match RecordSource::open_local(&client, &addr, args.partition, args.from).await {
+        Ok(source) => print(source.until(args.until), quota, layout).await,
         Err(failure) => Err(failure),
     };
 
@@ -113,37 +127,42 @@ async fn print_unconfirmed(
     }
 }
 
-async fn print(mut source: Source, stop: Stop, shape: &Shape) -> Result<(), Failure> {
-    if stop.is_reached() {
+async fn print(mut source: RecordSource, quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
+    if quota.is_exhausted() {
         return Ok(());
     }
     let out = BufWriter::with_capacity(64 << 10, crate::output::stdout()?);
-    copy(&mut source, out, stop, shape).await
+    write_records(&mut source, out, quota, layout).await
 }
 
-async fn copy(source: &mut Source, mut out: impl Write, mut stop: Stop, shape: &Shape) -> Result<(), Failure> {
-    while !stop.is_reached() {
+async fn write_records(
+    source: &mut RecordSource,
+    mut out: impl Write,
+    mut quota: PrintQuota,
+    layout: &RecordLayout,
+) -> Result<(), Failure> {
+    while !quota.is_exhausted() {
         // Flush before waiting for a new record, so that the reader sees all records so far.
         let mut coming = pin!(source.next());
         let next = match coming.as_mut().now_or_never() {
             Some(next) => next,
             None => {
-                if written(out.flush())? == Reader::Closed {
+                if check_write(out.flush())? == StdoutState::Closed {
                     return Ok(());
                 }
                 coming.await
             }
         };
         let Ok(Some(record)) = next else {
-            written(out.flush())?;
+            check_write(out.flush())?;
             return next.map(drop);
         };
-        if !stop.admits(&record) {
+        if !quota.admit(&record) {
             break;
         }
-        if written(shape.write(&mut out, &record))? == Reader::Closed {
+        if check_write(layout.write(&mut out, &record))? == StdoutState::Closed {
             return Ok(());
         }
     }
-    written(out.flush()).map(drop)
+    check_write(out.flush()).map(drop)
 }

@@ -1,13 +1,13 @@
 //! `seedlog consume --key` and `--search`: the nodes search step by step, and the command prints the matches.
 
-use super::args::Consume;
-use super::show::Shape;
+use super::args::ConsumeArgs;
+use super::quota::PrintQuota;
+use super::show::RecordLayout;
 use super::source::partition_starts;
-use super::start::StartAt;
-use super::stop::Stop;
-use super::until::Until;
+use super::start::StartPosition;
+use super::until::EndPosition;
 use crate::failure::{Failure, INTERRUPTED};
-use crate::output::{Reader, counted};
+use crate::output::{StdoutState, counted};
 use crate::signals::Signals;
 use crate::{moment, progress};
 use seedlog_client::{Bookmarks, Cluster, SearchRange, SearchRequest};
@@ -15,19 +15,20 @@ use seedlog_runtime::{clock, select};
 use std::io::{self, Write as _};
 
 /// The most matches in one step.
-const RECORDS_MAX: u64 = 10_000;
-const PROGRESS: &str = "{bar:30} {human_pos}/{human_len} offsets searched, {msg} found";
+const STEP_MATCHES_MAX: u64 = 10_000;
+const PROGRESS_TEMPLATE: &str = "{bar:30} {human_pos}/{human_len} offsets searched, {msg} found";
 
-struct Search {
+struct TopicSearch {
     cluster: Cluster,
     addr: String,
     /// The next step. Its ranges are what is left to search.
     request: SearchRequest,
     partitions: u64,
-    /// The number of offsets to search in all steps. It grows if compaction overtakes the search.
+    /// The total number of offsets to search. It can grow if the topic is compacted during the search.
     offsets: u64,
     searched_offsets: u64,
     deleted_offsets: u64,
+    /// The number of offsets that were not searched because they are behind an open transaction.
     held_back_offsets: u64,
     found: u64,
     /// Whether all offsets are searched and all matches are printed.
@@ -35,21 +36,21 @@ struct Search {
 }
 
 /// Searches `topic`. However the search ends, a line on stderr says what it has covered.
-pub async fn run(args: &Consume, topic: &Cluster, stop: Stop, shape: &Shape) -> Result<(), Failure> {
-    let mut search = Search::open(args, topic).await?;
+pub async fn run(args: &ConsumeArgs, topic: &Cluster, quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
+    let mut search = TopicSearch::open(args, topic).await?;
     let mut signals = Signals::install()?;
     let ended = select! {
         () = signals.next() => Err(Failure::with_exit_code(INTERRUPTED, "interrupted before the end")),
-        ended = search.print(stop, shape) => ended,
+        ended = search.print(quota, layout) => ended,
     };
     // stderr may be the same closed pipe as stdout.
     let _ = writeln!(io::stderr(), "seedlog: {}", search.summary(&args.topic));
     ended
 }
 
-impl Search {
-    async fn open(args: &Consume, cluster: &Cluster) -> Result<Search, Failure> {
-        let addr = args.cluster.servers.shown();
+impl TopicSearch {
+    async fn open(args: &ConsumeArgs, cluster: &Cluster) -> Result<TopicSearch, Failure> {
+        let addr = args.cluster.servers.format_addrs();
         let cluster = cluster.with_bookmarks(Bookmarks::default());
         let topic = cluster.info().await.map_err(|error| Failure::call(&addr, error))?;
         let cluster = cluster.topic_id(topic.id);
@@ -60,13 +61,13 @@ impl Search {
             text: args.search.clone().unwrap_or_default(),
             ..SearchRequest::default()
         };
-        if let StartAt::Time(moment) = args.from {
+        if let StartPosition::Time(moment) = args.from {
             request.since_ms = Some(moment.unix_ms(now_ms));
         }
         let mut end_offset = None;
         match args.until {
-            Some(Until::Time(ms)) => request.until_ms = Some(ms),
-            Some(Until::Offset(offset)) => end_offset = Some(offset),
+            Some(EndPosition::Time(ms)) => request.until_ms = Some(ms),
+            Some(EndPosition::Offset(offset)) => end_offset = Some(offset),
             None => {}
         }
 
@@ -85,7 +86,7 @@ impl Search {
         }
 
         let partitions = request.ranges.len() as u64;
-        Ok(Search {
+        Ok(TopicSearch {
             cluster,
             addr,
             request,
@@ -99,17 +100,17 @@ impl Search {
         })
     }
 
-    async fn print(&mut self, mut stop: Stop, shape: &Shape) -> Result<(), Failure> {
+    async fn print(&mut self, mut quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
         let mut bar = None;
         let mut buffer = Vec::new();
         while !self.request.ranges.is_empty() {
-            if stop.is_reached() {
+            if quota.is_exhausted() {
                 return Ok(());
             }
-            let new_bar = || progress::bar(Some(self.offsets), PROGRESS).with_message(self.found.to_string());
+            let new_bar = || progress::bar(Some(self.offsets), PROGRESS_TEMPLATE).with_message(self.found.to_string());
             bar.get_or_insert_with(new_bar).set_position(self.searched_offsets);
 
-            self.request.max_records = stop.count.unwrap_or(RECORDS_MAX).min(RECORDS_MAX) as u32;
+            self.request.max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
             let step = self.cluster.search(self.request.clone()).await;
             let step = step.map_err(|error| Failure::call(&self.addr, error))?;
             self.searched_offsets += step.searched_offsets;
@@ -123,10 +124,10 @@ impl Search {
 
             // Dropping the bar erases it, so that the records do not land in its line.
             bar = None;
-            let admitted = step.records.iter().take_while(|record| stop.admits(record)).count();
+            let admitted = step.records.iter().take_while(|record| quota.admit(record)).count();
             self.found += admitted as u64;
-            let reader = shape.print(&step.records[..admitted], &mut buffer).await?;
-            if reader == Reader::Closed || admitted < step.records.len() {
+            let reader = layout.print(&step.records[..admitted], &mut buffer).await?;
+            if reader == StdoutState::Closed || admitted < step.records.len() {
                 return Ok(());
             }
         }
@@ -137,10 +138,10 @@ impl Search {
     fn summary(&self, topic: &str) -> String {
         let mut found = format!("found {}", counted(self.found, "record"));
         if let Some(ms) = self.request.since_ms {
-            found += &format!(" from {}", moment::shown(ms));
+            found += &format!(" from {}", moment::format_timestamp(ms));
         }
         if let Some(ms) = self.request.until_ms {
-            found += &format!(" until {}", moment::shown(ms));
+            found += &format!(" until {}", moment::format_timestamp(ms));
         }
 
         let partitions = counted(self.partitions, "partition");

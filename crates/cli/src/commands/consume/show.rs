@@ -1,8 +1,8 @@
-//! Prints a record: its value, a JSON object, or what a format asks for.
+//! Prints the records of `seedlog consume` as plain values, as JSON objects, or according to `--format`.
 
-use super::format::Format;
+use super::format::FormatString;
 use crate::failure::Failure;
-use crate::output::{self, Reader};
+use crate::output::{self, StdoutState};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use seedlog_client::{Header, Record};
@@ -12,24 +12,24 @@ use std::io::{self, Write};
 
 /// How records are printed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Shape {
+pub enum RecordLayout {
     /// The value and a newline.
     Line,
     /// The value alone.
     Raw,
     Json,
-    Format(Format),
+    Format(FormatString),
     /// The value of a tombstone is printed as `NULL`.
-    WithNull(Box<Shape>),
+    WithNull(Box<RecordLayout>),
 }
 
-impl Shape {
-    /// Writes to stdout on another thread, so that a full pipe does not keep the command from its signals.
-    pub async fn print(&self, records: &[Record], buffer: &mut Vec<u8>) -> Result<Reader, Failure> {
+impl RecordLayout {
+    /// Writes the records to stdout on another thread, so that signals are still handled while the pipe is full.
+    pub async fn print(&self, records: &[Record], buffer: &mut Vec<u8>) -> Result<StdoutState, Failure> {
         let mut bytes = std::mem::take(buffer);
         bytes.clear();
         for record in records {
-            output::written(self.write(&mut bytes, record))?;
+            output::check_write(self.write(&mut bytes, record))?;
         }
 
         let (written, bytes) = blocking(move || (output::bytes(&bytes), bytes)).await;
@@ -39,21 +39,21 @@ impl Shape {
 
     pub fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
         match self {
-            Shape::Raw => return out.write_all(&record.value),
-            Shape::Format(format) => return format.write(out, record),
-            Shape::WithNull(shape) if record.tombstone => {
-                return shape.write(out, &Record { value: "NULL".into(), ..record.clone() });
+            RecordLayout::Raw => return out.write_all(&record.value),
+            RecordLayout::Format(format) => return format.write(out, record),
+            RecordLayout::WithNull(layout) if record.tombstone => {
+                return layout.write(out, &Record { value: "NULL".into(), ..record.clone() });
             }
-            Shape::WithNull(shape) => return shape.write(out, record),
-            Shape::Line => out.write_all(&record.value)?,
-            Shape::Json => serde_json::to_writer(&mut *out, &Shown::of(record)).map_err(io::Error::from)?,
+            RecordLayout::WithNull(layout) => return layout.write(out, record),
+            RecordLayout::Line => out.write_all(&record.value)?,
+            RecordLayout::Json => serde_json::to_writer(&mut *out, &JsonRecord::of(record)).map_err(io::Error::from)?,
         }
         out.write_all(b"\n")
     }
 }
 
-/// Bytes as text if they are UTF-8, and else as base64.
-fn shown(bytes: &[u8]) -> (Option<&str>, Option<String>) {
+/// Returns `(Some(text), None)` if the bytes are valid UTF-8, and `(None, Some(base64))` otherwise.
+fn text_or_base64(bytes: &[u8]) -> (Option<&str>, Option<String>) {
     match str::from_utf8(bytes) {
         Ok(text) => (Some(text), None),
         Err(_) => (None, Some(STANDARD.encode(bytes))),
@@ -63,7 +63,7 @@ fn shown(bytes: &[u8]) -> (Option<&str>, Option<String>) {
 /// A record as JSON, without the fields that the record does not have. `_text` in a name means that the value is text;
 /// otherwise it is base64.
 #[derive(Serialize)]
-struct Shown<'a> {
+struct JsonRecord<'a> {
     partition: u32,
     offset: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +77,7 @@ struct Shown<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    headers: Vec<ShownHeader<'a>>,
+    headers: Vec<JsonHeader<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     timestamp_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,7 +85,7 @@ struct Shown<'a> {
 }
 
 #[derive(Serialize)]
-struct ShownHeader<'a> {
+struct JsonHeader<'a> {
     name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_text: Option<&'a str>,
@@ -93,12 +93,12 @@ struct ShownHeader<'a> {
     value: Option<String>,
 }
 
-impl Shown<'_> {
-    fn of(record: &Record) -> Shown<'_> {
-        let (value_text, value) = shown(&record.value);
-        let (key_text, key) = record.key.as_deref().map_or((None, None), shown);
+impl JsonRecord<'_> {
+    fn of(record: &Record) -> JsonRecord<'_> {
+        let (value_text, value) = text_or_base64(&record.value);
+        let (key_text, key) = record.key.as_deref().map_or((None, None), text_or_base64);
         let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
-        Shown {
+        JsonRecord {
             partition: record.partition,
             offset: record.offset,
             value_text,
@@ -107,17 +107,17 @@ impl Shown<'_> {
             append_time_ms: record.append_time_ms,
             key_text,
             key,
-            headers: record.headers.iter().map(ShownHeader::of).collect(),
+            headers: record.headers.iter().map(JsonHeader::of).collect(),
             timestamp_ms: record.timestamp_ms,
             r#type: Some(record.r#type).filter(|r#type| *r#type != 0),
         }
     }
 }
 
-impl ShownHeader<'_> {
-    fn of(header: &Header) -> ShownHeader<'_> {
-        let (value_text, value) = shown(&header.value);
-        ShownHeader { name: &header.name, value_text, value }
+impl JsonHeader<'_> {
+    fn of(header: &Header) -> JsonHeader<'_> {
+        let (value_text, value) = text_or_base64(&header.value);
+        JsonHeader { name: &header.name, value_text, value }
     }
 }
 
@@ -125,30 +125,30 @@ impl ShownHeader<'_> {
 mod tests {
     use super::*;
 
-    fn written(record: &Record, shape: &Shape) -> String {
+    fn written(record: &Record, layout: &RecordLayout) -> String {
         let mut out = Vec::new();
-        shape.write(&mut out, record).unwrap();
+        layout.write(&mut out, record).unwrap();
         String::from_utf8(out).unwrap()
     }
 
     #[test]
     fn a_value_is_a_line_or_the_bytes_as_they_are() {
         let record = Record { value: "a\tb\r".into(), key: Some("k".into()), ..Record::default() };
-        assert_eq!(written(&record, &Shape::Line), "a\tb\r\n");
-        assert_eq!(written(&record, &Shape::Raw), "a\tb\r");
+        assert_eq!(written(&record, &RecordLayout::Line), "a\tb\r\n");
+        assert_eq!(written(&record, &RecordLayout::Raw), "a\tb\r");
     }
 
     #[test]
     fn as_json_a_record_is_one_line_without_its_empty_fields() {
         let plain = Record { value: "a\n".into(), offset: 3, term: 1, append_time_ms: 5, ..Record::default() };
         assert_eq!(
-            written(&plain, &Shape::Json),
+            written(&plain, &RecordLayout::Json),
             "{\"partition\":0,\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5}\n"
         );
         let headers = vec![Header { name: "h".into(), value: "v".into() }];
         let full = Record { key: Some("k".into()), headers, timestamp_ms: Some(0), r#type: 2, ..plain };
         assert_eq!(
-            written(&full, &Shape::Json),
+            written(&full, &RecordLayout::Json),
             "{\"partition\":0,\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5,\"key_text\":\"k\",\
              \"headers\":[{\"name\":\"h\",\"value_text\":\"v\"}],\"timestamp_ms\":0,\"type\":2}\n"
         );
@@ -159,6 +159,6 @@ mod tests {
         let bytes = Record { value: vec![0xff].into(), key: Some(vec![0xfe].into()), ..Record::default() };
         let wanted =
             "{\"partition\":0,\"offset\":0,\"value\":\"/w==\",\"term\":0,\"append_time_ms\":0,\"key\":\"/g==\"}\n";
-        assert_eq!(written(&bytes, &Shape::Json), wanted);
+        assert_eq!(written(&bytes, &RecordLayout::Json), wanted);
     }
 }

@@ -1,13 +1,14 @@
-//! The records that `seedlog consume` reads: of one partition or of all, up to their ends or without an end.
+//! [`RecordSource`] supplies the records for `seedlog consume` without a group or a search. It translates `--from` into
+//! a start for each partition and chooses a suitable reader. After a failure, it tells the user how to continue.
 
-use super::in_turn::{InTurn, Part};
 use super::last::start_of_last;
-use super::local::Local;
-use super::start::StartAt;
-use super::until::Until;
+use super::local::SingleNodeReader;
+use super::sequential::{PartitionTail, SequentialReader};
+use super::start::StartPosition;
+use super::until::EndPosition;
 use crate::commands::topic;
 use crate::connect;
-use crate::failure::{Failure, origin};
+use crate::failure::{Failure, address_prefix};
 use seedlog_client::{
     ApiError, Bookmarks, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic,
     TopicTail,
@@ -17,23 +18,23 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-pub struct Source {
-    tails: Tails,
-    until: Option<Until>,
+pub struct RecordSource {
+    reader: TopicReader,
+    until: Option<EndPosition>,
     addr: String,
-    /// The topic has several partitions, or may get more. `--from` without `-p` would skip records of the others.
-    needs_partition: bool,
-    /// For each partition that has returned a record, the offset after the last one. Before its first record, a
-    /// partition has its start here if this start was counted from the end.
-    reached: BTreeMap<u32, u64>,
+    /// Whether the topic has or may get several partitions. If so, a hint on how to continue must include `-p`.
+    may_have_several_partitions: bool,
+    /// The offset at which a new command should continue each partition: the one after the last returned record. A
+    /// start relative to the end is entered from the outset, because the same flag would later mean another offset.
+    resume_offsets: BTreeMap<u32, u64>,
     _warning: Option<Task<()>>,
 }
 
-enum Tails {
-    InTurn(InTurn),
+enum TopicReader {
+    Sequential(SequentialReader),
     /// All partitions at once, also those that the topic gets later.
-    Together(Box<TopicTail>),
-    Local(Box<Local>),
+    Concurrent(Box<TopicTail>),
+    SingleNode(Box<SingleNodeReader>),
 }
 
 /// Where the command starts to read a partition.
@@ -65,7 +66,7 @@ impl PartitionStart<'_> {
     }
 }
 
-impl Source {
+impl RecordSource {
     /// `cluster` addresses the topic `name`, and `addr` names its nodes in errors.
     ///
     /// # Errors
@@ -75,13 +76,13 @@ impl Source {
         name: &str,
         addr: &str,
         partition: Option<u32>,
-        from: StartAt,
+        from: StartPosition,
         follow: bool,
-    ) -> Result<Source, Failure> {
+    ) -> Result<RecordSource, Failure> {
         let failed = |error| Failure::call(addr, error);
         let cluster = cluster.with_bookmarks(Bookmarks::default());
         // Only the topic `default` never gets more partitions.
-        let needs_partition = name != DEFAULT_TOPIC;
+        let may_have_several_partitions = name != DEFAULT_TOPIC;
 
         let topic = find_topic(&cluster, name, from, follow).await.map_err(failed)?;
         let cluster = cluster.topic_id(topic.id);
@@ -89,23 +90,32 @@ impl Source {
         let now_ms = clock::wall_ms();
         let starts = partition_starts(&cluster, addr, &topic, partition, from, now_ms).await?;
 
-        let tails = if !follow {
+        let reader = if !follow {
             read_to_ends(&cluster, addr, &starts).await?
-        } else if partition.is_none() && needs_partition {
+        } else if partition.is_none() && may_have_several_partitions {
             follow_topic(&cluster, &starts, default_start(from, now_ms)).await.map_err(failed)?
         } else {
             follow_partition(&cluster, &starts[0])
         };
 
-        let reached = match from {
-            StartAt::Latest | StartAt::Last(_) => start_offsets(&starts),
+        let resume_offsets = match from {
+            StartPosition::Latest | StartPosition::Last(_) => start_offsets(&starts),
             _ => BTreeMap::new(),
         };
         let warning = match from {
-            StartAt::Offset(asked @ 1..) if follow => Some(Task::spawn(warn_of_wait(cluster, partition, asked))),
+            StartPosition::Offset(asked @ 1..) if follow => {
+                Some(Task::spawn(warn_if_past_the_end(cluster, partition, asked)))
+            }
             _ => None,
         };
-        Ok(Source { tails, until: None, addr: addr.to_owned(), needs_partition, reached, _warning: warning })
+        Ok(RecordSource {
+            reader,
+            until: None,
+            addr: addr.to_owned(),
+            may_have_several_partitions,
+            resume_offsets,
+            _warning: warning,
+        })
     }
 
     /// The records that the node of `client`, at `addr`, has applied now. Needs no leader.
@@ -116,17 +126,17 @@ impl Source {
         client: &Client,
         addr: &str,
         partition: Option<u32>,
-        from: StartAt,
-    ) -> Result<Source, Failure> {
+        from: StartPosition,
+    ) -> Result<RecordSource, Failure> {
         let failed = |error| Failure::call(addr, error);
         let topic = client.local_info().await.map_err(failed)?;
 
         let now_ms = clock::wall_ms();
         let client = client.topic_id(topic.id);
-        let mut local = Local::new(client.clone());
+        let mut local = SingleNodeReader::new(client.clone());
         for (number, partition) in chosen_partitions(&topic, partition)? {
             let start = match from {
-                StartAt::Last(count) if topic.may_have_gaps() => {
+                StartPosition::Last(count) if topic.may_have_gaps() => {
                     let read = async |fetch| client.partition(number).fetch_page(fetch).await;
                     start_of_last(partition, count, read).await.map_err(failed)?
                 }
@@ -135,19 +145,19 @@ impl Source {
             local.add(number, partition, start);
         }
 
-        Ok(Source {
-            tails: Tails::Local(Box::new(local)),
+        Ok(RecordSource {
+            reader: TopicReader::SingleNode(Box::new(local)),
             until: None,
             addr: addr.to_owned(),
-            needs_partition: topic.name != DEFAULT_TOPIC,
-            reached: BTreeMap::new(),
+            may_have_several_partitions: topic.name != DEFAULT_TOPIC,
+            resume_offsets: BTreeMap::new(),
             _warning: None,
         })
     }
 
     /// Ends each partition at `until`. Only for a source that was opened without `follow`.
-    pub fn until(self, until: Option<Until>) -> Source {
-        Source { until, ..self }
+    pub fn until(self, until: Option<EndPosition>) -> RecordSource {
+        RecordSource { until, ..self }
     }
 
     /// Waits for the next record. `None` is the end.
@@ -156,29 +166,33 @@ impl Source {
     /// If no node responds in time, or if the next record or the topic was deleted.
     pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
         let next = loop {
-            let next = match &mut self.tails {
-                Tails::InTurn(parts) => parts.next().await,
-                Tails::Together(tail) => tail.next().await.map(Some),
-                Tails::Local(local) => local.next().await,
+            let next = match &mut self.reader {
+                TopicReader::Sequential(parts) => parts.next().await,
+                TopicReader::Concurrent(tail) => tail.next().await.map(Some),
+                TopicReader::SingleNode(local) => local.next().await,
             };
             let is_past = matches!((&next, self.until), (Ok(Some(record)), Some(until)) if until.is_reached_by(record));
-            match &mut self.tails {
-                Tails::InTurn(parts) if is_past => parts.end_partition(),
-                Tails::Local(local) if is_past => local.end_partition(),
+            match &mut self.reader {
+                TopicReader::Sequential(parts) if is_past => parts.end_partition(),
+                TopicReader::SingleNode(local) if is_past => local.end_partition(),
                 _ => break next,
             }
         };
         if let Ok(Some(record)) = &next {
-            self.reached.insert(record.partition, record.offset + 1);
+            self.resume_offsets.insert(record.partition, record.offset + 1);
         }
         next.map_err(|error| self.failure(error))
     }
 
-    /// Tells the user how to continue.
+    /// Converts a read error into a failure whose message names the flags with which to continue.
     fn failure(&self, TailError { partition, error }: TailError) -> Failure {
         let addr = &self.addr;
         let flags = |number: u32, offset: u64| {
-            if self.needs_partition { format!("`-p {number} --from {offset}`") } else { format!("`--from {offset}`") }
+            if self.may_have_several_partitions {
+                format!("`-p {number} --from {offset}`")
+            } else {
+                format!("`--from {offset}`")
+            }
         };
         if let (Some(number), Some(kept)) = (partition, error.out_of_range()) {
             let hint = match error {
@@ -191,22 +205,22 @@ impl Source {
             return Failure::new(format!("{addr}: partition {number}: {error}{hint}"));
         }
         let is_deleted = matches!(error, Error::Server(ApiError::TopicDeleted { .. }));
-        if self.reached.is_empty() || is_deleted || error.is_other_history() {
+        if self.resume_offsets.is_empty() || is_deleted || error.is_other_history() {
             return Failure::call(addr, error);
         }
 
-        let flags: Vec<String> = self.reached.iter().map(|(number, offset)| flags(*number, *offset)).collect();
+        let flags: Vec<String> = self.resume_offsets.iter().map(|(number, offset)| flags(*number, *offset)).collect();
         let hint = match &flags[..] {
             [only] => format!("{only} continues from here"),
             all => format!("one command for each partition continues from here: {}", all.join(", ")),
         };
-        Failure::new(format!("{}no more records: {error}; in the same cluster, {hint}", origin(addr, &error)))
+        Failure::new(format!("{}no more records: {error}; in the same cluster, {hint}", address_prefix(addr, &error)))
     }
 }
 
 /// Asks the leader for the topic, unless the command needs nothing from the response.
-async fn find_topic(cluster: &Cluster, name: &str, from: StartAt, follow: bool) -> Result<Topic, Error> {
-    let needs_offsets = !follow || !matches!(from, StartAt::Earliest | StartAt::Offset(_));
+async fn find_topic(cluster: &Cluster, name: &str, from: StartPosition, follow: bool) -> Result<Topic, Error> {
+    let needs_offsets = !follow || !matches!(from, StartPosition::Earliest | StartPosition::Offset(_));
     if name == DEFAULT_TOPIC && !needs_offsets {
         // The id and the partitions of `default` never change, so this tail also works without a leader.
         return Ok(Topic { name: name.to_owned(), partitions: vec![Partition::default()], ..Topic::default() });
@@ -222,13 +236,13 @@ pub async fn partition_starts<'a>(
     addr: &str,
     topic: &'a Topic,
     partition: Option<u32>,
-    from: StartAt,
+    from: StartPosition,
     now_ms: u64,
 ) -> Result<Vec<PartitionStart<'a>>, Failure> {
     let mut starts = Vec::new();
     for (number, partition) in chosen_partitions(topic, partition)? {
         let start = match from {
-            StartAt::Last(count) if topic.may_have_gaps() => {
+            StartPosition::Last(count) if topic.may_have_gaps() => {
                 let read = async |fetch| cluster.partition(number).fetch_page(fetch).await;
                 start_of_last(partition, count, read).await.map_err(|error| Failure::call(addr, error))?
             }
@@ -240,29 +254,31 @@ pub async fn partition_starts<'a>(
 }
 
 /// Reads the partitions one after another, each up to its current end.
-async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_>]) -> Result<Tails, Failure> {
+async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_>]) -> Result<TopicReader, Failure> {
     let mut parts = VecDeque::new();
     for chosen @ &PartitionStart { number, start, .. } in starts {
         let reader = cluster.partition(number);
         let Range { start: mut offset, end } = chosen.offsets()?;
         if let Start::Time(ms) = start {
-            let first = first_since(&reader, ms).await.map_err(|error| Failure::call(addr, error))?;
+            let first = first_offset_since(&reader, ms).await.map_err(|error| Failure::call(addr, error))?;
             offset = first.unwrap_or(end);
         }
 
         let tail = reader.tail(Start::Offset(offset));
-        parts.push_back(Part { number, tail, end: Some(end), seeks_earliest: start == Start::Earliest });
+        parts.push_back(PartitionTail { number, tail, end: Some(end), seeks_earliest: start == Start::Earliest });
     }
-    Ok(Tails::InTurn(InTurn::new(parts)))
+    Ok(TopicReader::Sequential(SequentialReader::new(parts)))
 }
 
 /// Follows all partitions. Those without a known offset, such as future ones, start at `default`.
-async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default: Start) -> Result<Tails, Error> {
+async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default: Start) -> Result<TopicReader, Error> {
     let mut tail = cluster.topic_tail(default);
     for &PartitionStart { number, partition, start } in starts {
         let offset = match start {
-            // The partition's turn may come much later, and only a read at an offset notices a trim.
-            Start::Time(ms) if ms <= partition.timestamp_ms_max => first_since(&cluster.partition(number), ms).await?,
+            // Resolve the time now: the first read may come much later, and only a read by offset detects a trim.
+            Start::Time(ms) if ms <= partition.timestamp_ms_max => {
+                first_offset_since(&cluster.partition(number), ms).await?
+            }
             Start::Offset(offset) => Some(offset),
             _ => None,
         };
@@ -270,13 +286,13 @@ async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default:
             tail.seek(number, offset);
         }
     }
-    Ok(Tails::Together(Box::new(tail)))
+    Ok(TopicReader::Concurrent(Box::new(tail)))
 }
 
-fn follow_partition(cluster: &Cluster, only: &PartitionStart<'_>) -> Tails {
+fn follow_partition(cluster: &Cluster, only: &PartitionStart<'_>) -> TopicReader {
     let tail = cluster.partition(only.number).tail(only.start);
-    let part = Part { number: only.number, tail, end: None, seeks_earliest: only.start == Start::Earliest };
-    Tails::InTurn(InTurn::new(VecDeque::from([part])))
+    let part = PartitionTail { number: only.number, tail, end: None, seeks_earliest: only.start == Start::Earliest };
+    TopicReader::Sequential(SequentialReader::new(VecDeque::from([part])))
 }
 
 /// The starts that are offsets, by partition.
@@ -291,39 +307,42 @@ fn start_offsets(starts: &[PartitionStart<'_>]) -> BTreeMap<u32, u64> {
 }
 
 /// Translates `--from` for a partition that may not exist yet.
-fn default_start(from: StartAt, now_ms: u64) -> Start {
+fn default_start(from: StartPosition, now_ms: u64) -> Start {
     match from {
-        StartAt::Earliest => Start::Earliest,
-        StartAt::Latest | StartAt::Last(_) => Start::Offset(0),
-        StartAt::Offset(offset) => Start::Offset(offset),
-        StartAt::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
+        StartPosition::Earliest => Start::Earliest,
+        StartPosition::Latest | StartPosition::Last(_) => Start::Offset(0),
+        StartPosition::Offset(offset) => Start::Offset(offset),
+        StartPosition::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
     }
 }
 
 /// The partition that `--partition` names, or else all, with their numbers.
 fn chosen_partitions(topic: &Topic, given: Option<u32>) -> Result<Vec<(u32, &Partition)>, Failure> {
     match given {
-        Some(_) => Ok(vec![topic::partition(topic, given)?]),
-        None => Ok(topic::numbered(topic).collect()),
+        Some(_) => Ok(vec![topic::select_partition(topic, given)?]),
+        None => Ok(topic::numbered_partitions(topic).collect()),
     }
 }
 
 /// Translates `--from` into a position in `partition`.
-fn start_in(partition: &Partition, from: StartAt, now_ms: u64) -> Start {
+fn start_in(partition: &Partition, from: StartPosition, now_ms: u64) -> Start {
     match from {
-        StartAt::Earliest => Start::Earliest,
-        StartAt::Latest => Start::Offset(partition.stable_end()),
-        StartAt::Offset(offset) => Start::Offset(offset),
-        StartAt::Last(count) => Start::Offset(partition.stable_end().saturating_sub(count).max(partition.first_offset)),
-        StartAt::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
+        StartPosition::Earliest => Start::Earliest,
+        StartPosition::Latest => Start::Offset(partition.stable_end()),
+        StartPosition::Offset(offset) => Start::Offset(offset),
+        StartPosition::Last(count) => {
+            Start::Offset(partition.stable_end().saturating_sub(count).max(partition.first_offset))
+        }
+        StartPosition::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
     }
 }
 
-/// Warns if a tail from `asked` on skips future records of `partition`, or without it of any partition. This runs
-/// beside the tail, because the question needs a leader and the tail may not.
-async fn warn_of_wait(cluster: Cluster, partition: Option<u32>, asked: u64) {
+/// Warns if the start offset `asked` is past the end of a selected partition, since records appended before that offset
+/// will be skipped. This runs as a separate task, because it needs a leader and the tail may not.
+async fn warn_if_past_the_end(cluster: Cluster, partition: Option<u32>, asked: u64) {
     let Ok(topic) = cluster.info().await else { return };
-    let mut chosen = topic::numbered(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
+    let mut chosen =
+        topic::numbered_partitions(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
     if let Some((number, short)) = chosen.find(|(_, partition)| partition.next_offset < asked) {
         tracing::warn!("{}; the command skips the records before it", past_the_end(asked, number, short.next_offset));
     }
@@ -334,7 +353,7 @@ fn past_the_end(asked: u64, partition: u32, end: u64) -> String {
 }
 
 /// The offset of the first record whose timestamp is `since_ms` or later, if there is one.
-async fn first_since(cluster: &Cluster, since_ms: i64) -> Result<Option<u64>, Error> {
+async fn first_offset_since(cluster: &Cluster, since_ms: i64) -> Result<Option<u64>, Error> {
     let fetch = Fetch { start: Start::Time(since_ms), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
     match cluster.fetch(fetch).await {
         Ok(records) => Ok(records.first().map(|record| record.offset)),

@@ -1,49 +1,51 @@
 //! Where `seedlog consume` stops in each partition.
 
-use super::start::StartAt;
+use super::start::StartPosition;
 use crate::failure::Failure;
 use crate::moment;
 use seedlog_client::Record;
 use seedlog_runtime::clock;
 use std::str::FromStr;
 
-/// The value of `--until`. The record at this place is not printed.
+/// The value of `--until`. The end is exclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Until {
+pub enum EndPosition {
     Offset(u64),
     /// Milliseconds since 1970.
     Time(i64),
 }
 
-impl FromStr for Until {
+impl FromStr for EndPosition {
     type Err = &'static str;
 
-    fn from_str(given: &str) -> Result<Until, Self::Err> {
+    fn from_str(given: &str) -> Result<EndPosition, Self::Err> {
         match given.parse() {
-            // `+10` reads like a number of records.
-            Ok(StartAt::Offset(offset)) if !given.starts_with('+') => Ok(Until::Offset(offset)),
-            Ok(StartAt::Time(moment)) => Ok(Until::Time(moment.unix_ms(clock::wall_ms()))),
+            // `+10` is rejected, because the user may mean ten records rather than offset 10.
+            Ok(StartPosition::Offset(offset)) if !given.starts_with('+') => Ok(EndPosition::Offset(offset)),
+            Ok(StartPosition::Time(moment)) => Ok(EndPosition::Time(moment.unix_ms(clock::wall_ms()))),
             _ => Err("expected an offset (0, 1, 2, ...) or a time (2026-11-24T10:00:00Z, @1764000000, -1h)"),
         }
     }
 }
 
-impl Until {
-    /// Whether the partition ends before this record.
+impl EndPosition {
+    /// Whether `record` is at or past this position.
     pub fn is_reached_by(self, record: &Record) -> bool {
         match self {
-            Until::Offset(offset) => record.offset >= offset,
-            Until::Time(ms) => record.timestamp_ms.unwrap_or(record.append_time_ms) >= ms,
+            EndPosition::Offset(offset) => record.offset >= offset,
+            EndPosition::Time(ms) => record.timestamp_ms.unwrap_or(record.append_time_ms) >= ms,
         }
     }
 
     /// Refuses a reversed range, whose empty result would look as if the topic had no such records.
-    pub fn check_after(self, from: StartAt) -> Result<(), Failure> {
+    pub fn check_after(self, from: StartPosition) -> Result<(), Failure> {
         let now_ms = clock::wall_ms();
         let [from, until] = match (from, self) {
-            (StartAt::Offset(first), Until::Offset(end)) if end < first => [first.to_string(), end.to_string()],
-            (StartAt::Time(since), Until::Time(end_ms)) if end_ms < since.unix_ms(now_ms) => {
-                [since.unix_ms(now_ms), end_ms].map(moment::shown)
+            (StartPosition::Offset(first), EndPosition::Offset(end)) if end < first => {
+                [first.to_string(), end.to_string()]
+            }
+            (StartPosition::Time(since), EndPosition::Time(end_ms)) if end_ms < since.unix_ms(now_ms) => {
+                [since.unix_ms(now_ms), end_ms].map(moment::format_timestamp)
             }
             _ => return Ok(()),
         };

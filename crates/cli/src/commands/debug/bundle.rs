@@ -1,11 +1,11 @@
 //! `seedlog debug bundle`: one text file for a bug report. The user can read the file before sending it.
 
-use crate::commands::certs::files::{self, New};
+use crate::commands::certs::files::{self, NewFile};
 use crate::commands::doctor::{self, cluster};
 use crate::commands::status;
 use crate::connect::Connection;
 use crate::failure::{Exit, Failure};
-use crate::moment::shown;
+use crate::moment::format_timestamp;
 use crate::output::{self, Output};
 use clap::{Args, ValueHint};
 use seedlog_client::Setting;
@@ -22,7 +22,7 @@ with 1 if no node returns diagnostics.
 Examples:
   seedlog debug bundle
   seedlog debug bundle report.txt --addr 127.0.0.1:8410")]
-pub struct DebugBundle {
+pub struct DebugBundleArgs {
     /// The file to create [default: seedlog-debug-TIME.txt]
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: Option<PathBuf>,
@@ -31,29 +31,29 @@ pub struct DebugBundle {
     pub connection: Connection,
 }
 
-pub async fn run(args: DebugBundle, format: Output) -> Exit {
-    let now = shown((clock::wall_ms() / 1000 * 1000) as i64);
+pub async fn run(args: DebugBundleArgs, format: Output) -> Exit {
+    let now = format_timestamp((clock::wall_ms() / 1000 * 1000) as i64);
     let path = args.file.unwrap_or_else(|| format!("seedlog-debug-{}.txt", now.replace([':', '-'], "")).into());
     crate::local_path::absolute(&path, "a local file")?;
-    if files::is_there(&path) {
+    if files::path_exists(&path) {
         return Err(Failure::new(format!("{} already exists; choose another name", path.display())));
     }
 
-    let cluster::Report { members, responses, findings } = cluster::examine(&args.connection, true).await?;
+    let cluster::ClusterReport { members, responses, findings } = cluster::examine(&args.connection, true).await?;
     let mut text = format!("seedlog {}, {now}\n", env!("SEEDLOG_VERSION"));
     let found = doctor::as_text(&findings);
     let mut add = |title: &str, content: &str| text += &format!("\n===== {title} =====\n{}\n", content.trim_end());
     add("findings", if findings.is_empty() { "none" } else { &found });
     add("status", &status::as_text(&members));
-    for doctor::found::Response { node, diagnosis, .. } in &responses {
+    for doctor::diagnosis::NodeDiagnosis { node, diagnosis, .. } in &responses {
         let setting = |Setting { name, value, source }: &Setting| format!("{name} = {value}  # {source}\n");
         add(&format!("{node}: settings"), &diagnosis.settings.iter().map(setting).collect::<String>());
         add(&format!("{node}: log"), &diagnosis.log_lines.join("\n"));
         add(&format!("{node}: metrics"), &diagnosis.metrics);
     }
 
-    // Only the user may read the log lines, until the user sends them.
-    files::write(&[New::secret(path.clone(), text)], false)?;
+    // Log lines can be sensitive, so only the owner may read the file.
+    files::write(&[NewFile::secret(path.clone(), text)], false)?;
     let path = path.display();
     if responses.is_empty() {
         return Err(Failure::new(format!("no node returned diagnostics, so {path} contains only the findings")));

@@ -1,6 +1,6 @@
 //! A node of a development cluster: a `seedlog agent` process, whose log lines are printed with the node's name.
 
-use super::place::Place;
+use super::node_spec::NodeSpec;
 use crate::failure::Failure;
 use seedlog_runtime::{blocking, spawn};
 use std::io::{self, BufRead, BufReader, Write};
@@ -9,34 +9,34 @@ use std::process::{Command, ExitStatus, Stdio};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// The number of tokio's worker threads. The default, one per processor in every node, would make the nodes slow.
-const THREADS: &str = "TOKIO_WORKER_THREADS";
+const WORKER_THREADS_VARIABLE: &str = "TOKIO_WORKER_THREADS";
 
 /// What happened to a child process.
-pub enum Event {
+pub enum ProcessEvent {
     /// The node serves and knows a leader.
     Ready,
-    /// The process with this number has closed its stdout. Call [`Child::end`].
+    /// The process with this number has closed its stdout. Call [`NodeProcess::reap`].
     Closed(usize),
 }
 
-pub struct Child {
+pub struct NodeProcess {
     process: std::process::Child,
-    ended: Option<ExitStatus>,
+    exit_status: Option<ExitStatus>,
 }
 
-impl Child {
+impl NodeProcess {
     /// Must be called from the main thread: the kernel stops a child when the thread that started it ends.
     /// `processors` is the node's share of the machine.
     pub fn start(
         number: usize,
-        place: &Place,
+        spec: &NodeSpec,
         processors: usize,
         log: Option<&str>,
-        events: UnboundedSender<Event>,
-    ) -> Result<Child, Failure> {
-        let failed = |error: io::Error| Failure::new(format!("cannot start {}: {error}", place.name));
+        events: UnboundedSender<ProcessEvent>,
+    ) -> Result<NodeProcess, Failure> {
+        let failed = |error: io::Error| Failure::new(format!("cannot start {}: {error}", spec.name));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-        // Settings of a node that runs here as a service must not reach these nodes.
+        // Do not inherit settings that are meant for another node on this machine.
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy().into_owned();
             if name.starts_with("SEEDLOG_") && name != "SEEDLOG_LOG" {
@@ -44,11 +44,11 @@ impl Child {
             }
         }
 
-        if std::env::var_os(THREADS).is_none() {
-            command.env(THREADS, processors.to_string());
+        if std::env::var_os(WORKER_THREADS_VARIABLE).is_none() {
+            command.env(WORKER_THREADS_VARIABLE, processors.to_string());
         }
 
-        command.args(place.arguments()).args(["--output", "json", "--log-format", "text"]);
+        command.args(spec.arguments()).args(["--output", "json", "--log-format", "text"]);
         command.args(["--log", log.unwrap_or("warn")]);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // In its own process group the child gets no Ctrl-C from the terminal. The parent stops it.
@@ -62,16 +62,16 @@ impl Child {
             let mut lines = BufReader::new(stdout).lines().map_while(Result::ok);
             // The node prints its first line when it is ready.
             if lines.next().is_some() {
-                let _ = events.send(Event::Ready);
+                let _ = events.send(ProcessEvent::Ready);
             }
             // Read until the process ends.
             lines.for_each(drop);
-            let _ = events.send(Event::Closed(number));
+            let _ = events.send(ProcessEvent::Closed(number));
         })));
 
-        let name = place.name.clone();
-        drop(spawn(blocking(move || pass_on(&name, BufReader::new(stderr)))));
-        Ok(Child { process, ended: None })
+        let name = spec.name.clone();
+        drop(spawn(blocking(move || forward_log_lines(&name, BufReader::new(stderr)))));
+        Ok(NodeProcess { process, exit_status: None })
     }
 
     pub fn pid(&self) -> u32 {
@@ -79,13 +79,13 @@ impl Child {
     }
 
     pub fn has_ended(&self) -> bool {
-        self.ended.is_some()
+        self.exit_status.is_some()
     }
 
-    /// The exit status of a process that has closed its stdout.
-    pub fn end(&mut self) -> io::Result<ExitStatus> {
+    /// Waits for a process that has closed its stdout, and returns its exit status.
+    pub fn reap(&mut self) -> io::Result<ExitStatus> {
         let status = self.process.wait()?;
-        self.ended = Some(status);
+        self.exit_status = Some(status);
         Ok(status)
     }
 
@@ -99,7 +99,7 @@ impl Child {
     }
 }
 
-impl Drop for Child {
+impl Drop for NodeProcess {
     /// Leaves no process behind.
     fn drop(&mut self) {
         if !self.has_ended() {
@@ -125,7 +125,7 @@ fn end_with_parent(command: &mut Command) {
 fn end_with_parent(_: &mut Command) {}
 
 /// Prints each line in one piece, with the node's name.
-fn pass_on(name: &str, mut lines: impl BufRead) {
+fn forward_log_lines(name: &str, mut lines: impl BufRead) {
     let mut line = Vec::new();
     while matches!(lines.read_until(b'\n', &mut line), Ok(1..)) {
         let text = String::from_utf8_lossy(&line);
@@ -135,7 +135,7 @@ fn pass_on(name: &str, mut lines: impl BufRead) {
 }
 
 /// How a process ended, in words.
-pub fn ending(status: ExitStatus) -> String {
+pub fn exit_status_text(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit code {code}"),
         (None, Some(signal)) => format!("signal {signal}"),

@@ -1,26 +1,27 @@
-//! `seedlog dev`: runs one node or a cluster on loopback, and prints commands to try.
+//! `seedlog dev`: runs one node or a cluster on loopback, and prints commands to try. A single node runs in this
+//! process; the nodes of a cluster are child processes (`cluster.rs`).
 
+mod certs_dir;
 mod child;
 mod cluster;
 mod demo;
 mod dir;
-mod place;
-mod secured;
+mod node_spec;
 
-use crate::commands::agent::security::{Security, flags_for};
-use crate::commands::agent::telemetry::Flags;
+use crate::commands::agent::security::{SecuritySettings, security_flags_for};
+use crate::commands::agent::telemetry::TelemetryFlags;
 use crate::commands::doctor;
 use crate::connect::RPC_PORT;
 use crate::failure::{Exit, Failure};
-use crate::foreground_node::{self, IfNotReady};
+use crate::foreground_node::{self, NotReadyPolicy};
 use crate::host_port::HostPort;
 use crate::logs::Logs;
 use crate::output::{self, Output};
 use crate::signals::Signals;
+use certs_dir::{CertsDir, NodeAddrs, curl_lines};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use dir::Dir;
-use secured::{NodeAddrs, Secured, curl_lines};
+use dir::DevDataDir;
 use seedlog_agent::{Agent, Config};
 use seedlog_log::DataDir;
 use seedlog_runtime::disk::RealDisk;
@@ -32,8 +33,8 @@ use std::time::Duration;
 
 /// The highest value of `--nodes`.
 const NODES_MAX: u16 = 5;
-/// A single node becomes the leader within a second. A long log was already read when the node started.
-const READY_MAX: Duration = Duration::from_secs(30);
+/// How long a single node may take to become ready after it has opened its log. It normally needs under a second.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -59,7 +60,7 @@ Examples:
   seedlog dev --nodes 3 --tls                 the same with TLS, access control and encrypted gossip
   seedlog dev --debug-dir debug               writes metrics and traces to files, see `seedlog debug trace`
   seedlog dev --rpc-port 0 --http-addr 127.0.0.1:0 --output json     on free ports")]
-pub struct Dev {
+pub struct DevArgs {
     /// The data directory [default: a temporary directory, deleted on exit]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
@@ -94,10 +95,10 @@ pub struct Dev {
     pub insecure: bool,
 
     #[command(flatten)]
-    pub telemetry: Flags,
+    pub telemetry: TelemetryFlags,
 }
 
-pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Exit {
+pub async fn run(args: DevArgs, format: Output, log: Option<&str>, logs: Logs) -> Exit {
     let mut signals = Signals::install()?;
     let http_addr = args.http_addr.resolve().await;
     let http_addr = http_addr.map_err(|why| Failure::new(format!("--http-addr {}: {why}", args.http_addr)))?;
@@ -108,16 +109,16 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Ex
         )));
     }
 
-    let dir = Dir::choose(args.data_dir.as_deref(), args.keep)?;
-    refuse_other_nodes(&dir.path, args.nodes).await?;
-    let secured = if args.tls { Some(Secured::choose(&dir.path)?) } else { None };
+    let dir = DevDataDir::choose(args.data_dir.as_deref(), args.keep)?;
+    check_node_count(&dir.path, args.nodes).await?;
+    let certs_dir = if args.tls { Some(CertsDir::open_or_create(&dir.path)?) } else { None };
     if args.nodes > 1 {
-        let mut places = place::places(args.nodes, args.rpc_port, http_addr, args.http_addr.name(), &dir.path)?;
-        for place in &mut places {
-            place.security = secured.as_ref().map(|secured| flags_for(&secured.dir));
-            place.telemetry = args.telemetry.arguments();
+        let mut specs = node_spec::specs(args.nodes, args.rpc_port, http_addr, args.http_addr.name(), &dir.path)?;
+        for spec in &mut specs {
+            spec.security = certs_dir.as_ref().map(|certs_dir| security_flags_for(&certs_dir.dir));
+            spec.telemetry = args.telemetry.arguments();
         }
-        return cluster::run(&places, dir, secured.as_ref(), args.demo, log, signals, format).await;
+        return cluster::run(&specs, dir, certs_dir.as_ref(), args.demo, log, signals, format).await;
     }
 
     let mut config = Config::new(dir.path.to_owned(), (Ipv4Addr::LOCALHOST, args.rpc_port).into());
@@ -125,30 +126,30 @@ pub async fn run(args: Dev, format: Output, log: Option<&str>, logs: Logs) -> Ex
     config.http_hosts = args.http_addr.name().into_iter().collect();
     config.node_name = "dev".to_owned();
 
-    let security = secured.as_ref().map(|secured| Security::in_dir(&secured.dir));
+    let security = certs_dir.as_ref().map(|certs_dir| SecuritySettings::in_dir(&certs_dir.dir));
     if let Some(security) = &security {
         security.apply(&mut config).await.map_err(Failure::usage)?;
     }
 
     let telemetry = args.telemetry.settings().start(&mut config).await.map_err(Failure::usage)?;
-    let checked = doctor::node::Node::new(&config, security.as_ref())?;
-    let running = doctor::node::Running::start(checked, Vec::new(), logs);
-    config.program = Some(running.clone());
+    let checked = doctor::node::LocalChecks::new(&config, security.as_ref())?;
+    let diagnostics = doctor::node::ProcessDiagnostics::start(checked, Vec::new(), logs);
+    config.program = Some(diagnostics.clone());
 
     let Some(agent) = foreground_node::start(config, &mut signals).await? else { return Ok(ExitCode::SUCCESS) };
     let on_ready = |agent: &Agent| {
-        print_ready(agent, &dir, secured.as_ref(), args.demo, format)?;
-        args.demo.then(|| demo::start(&[agent.rpc_addr()], secured.as_ref())).transpose()
+        print_ready(agent, &dir, certs_dir.as_ref(), args.demo, format)?;
+        args.demo.then(|| demo::start(&[agent.rpc_addr()], certs_dir.as_ref())).transpose()
     };
-    running.watch_files();
-    let serving = foreground_node::run(&agent, signals, IfNotReady::FailAfter(READY_MAX), on_ready);
-    telemetry.during(&agent, serving).await
+    diagnostics.watch_files();
+    let serving = foreground_node::run(&agent, signals, NotReadyPolicy::FailAfter(READY_TIMEOUT), on_ready);
+    telemetry.export_during(&agent, serving).await
 }
 
 fn print_ready(
     agent: &Agent,
-    dir: &Dir,
-    secured: Option<&Secured>,
+    dir: &DevDataDir,
+    certs_dir: Option<&CertsDir>,
     has_demo: bool,
     format: Output,
 ) -> Result<(), Failure> {
@@ -161,40 +162,43 @@ fn print_ready(
         });
         output::json(&ready)?;
     } else {
-        eprint!("{}", suggestions(agent, dir, secured, has_demo));
+        eprint!("{}", suggestions(agent, dir, certs_dir, has_demo));
     }
     Ok(())
 }
 
-/// Refuses a directory that was made for another number of nodes. A single node does not find the data of a cluster,
-/// and a cluster does not find the data of a single node. Too few nodes of a cluster may have no majority. A cluster
-/// may grow.
-async fn refuse_other_nodes(dir: &Path, nodes: u16) -> Result<(), Failure> {
+/// Rejects a directory that was created with an incompatible `--nodes`. A single node and a cluster use different
+/// directory layouts, and a cluster restarted with fewer nodes may lack a majority. Adding nodes is allowed.
+async fn check_node_count(dir: &Path, nodes: u16) -> Result<(), Failure> {
     let root = dir.to_owned();
-    let held = seedlog_runtime::blocking(move || {
+    let existing_count = seedlog_runtime::blocking(move || {
         // If the directory cannot be read, the node reports the error when it starts.
         let exists = |dir: &Path| DataDir::exists(&RealDisk::new(), dir).unwrap_or(false);
         let alone = exists(&root).then_some(1);
         // If the first start failed, some of the directories may be missing.
         let several = (1..=NODES_MAX).rev().find(|number| exists(&root.join(format!("node-{number}"))));
-        if nodes > 1 { alone.or(several.filter(|held| *held > nodes)) } else { several.map(|held| held.max(3)) }
+        if nodes > 1 {
+            alone.or(several.filter(|existing_count| *existing_count > nodes))
+        } else {
+            several.map(|existing_count| existing_count.max(3))
+        }
     });
-    if let Some(held) = held.await {
+    if let Some(existing_count) = existing_count.await {
         let dir = dir.display();
         return Err(Failure::usage(format!(
-            "{dir} was made with --nodes {held} and cannot be used with --nodes {nodes}: use the same number or \
+            "{dir} was made with --nodes {existing_count} and cannot be used with --nodes {nodes}: use the same number or \
              another directory"
         )));
     }
     Ok(())
 }
 
-fn suggestions(agent: &Agent, dir: &Dir, secured: Option<&Secured>, has_demo: bool) -> String {
+fn suggestions(agent: &Agent, dir: &DevDataDir, certs_dir: Option<&CertsDir>, has_demo: bool) -> String {
     let rpc = agent.rpc_addr();
     let addr = if rpc.port() == RPC_PORT { String::new() } else { format!(" --addr {rpc}") };
     let node = agent.http_addr().map(|http| NodeAddrs { rpc, http });
-    let http = node.map_or_else(String::new, |node| curl_lines(node, node, secured));
-    let page = agent.http_addr().filter(|_| secured.is_none());
+    let http = node.map_or_else(String::new, |node| curl_lines(node, node, certs_dir));
+    let page = agent.http_addr().filter(|_| certs_dir.is_none());
     let page = page.map_or_else(String::new, |http| format!("  http://{http} in a browser (web UI)\n"));
     let demo = if has_demo { demo::suggestions(&addr) } else { String::new() };
     format!(

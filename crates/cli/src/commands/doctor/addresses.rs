@@ -1,8 +1,9 @@
-//! Acts like a Kafka client: fetches the broker list from the bootstrap address, and connects to each broker.
+//! Checks that the addresses which the cluster advertises work from this machine. Like a Kafka client, it fetches the
+//! broker list from the bootstrap address, and then connects to each broker.
 
-use super::found::Located;
-use crate::commands::status::{self, Member};
-use crate::connect::{self, Found, own_of};
+use super::diagnosis::LocatedFinding;
+use crate::commands::status::{self, NodeStatus};
+use crate::connect::{self, RespondingNode, own_entry};
 use crate::host_port::HostPort;
 use futures_util::future::join_all;
 use seedlog_agent::{broker_id, finding};
@@ -15,44 +16,48 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub const UNREACHABLE: &str = "ADDRESS_UNREACHABLE";
-const WRONG: &str = "ADDRESS_WRONG";
+const WRONG_ADDRESS: &str = "ADDRESS_WRONG";
 /// How long the name server, and each request, may take.
-const RESPONSE_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What this machine finds at the address of a broker.
-enum Reached {
-    /// Why nothing responds there.
+enum ProbeOutcome {
+    /// No broker responds, for the given reason.
     Nothing(String),
-    /// The id of that cluster.
+    /// A broker of another cluster responds. Holds that cluster's id.
     OtherCluster(String),
-    /// A node of this cluster, if it says which.
+    /// A node of this cluster responds. Holds its description if it could be identified.
     Node(Option<Box<Server>>),
 }
 
 /// The result of connecting to one advertised address.
-struct Probe<'a> {
+struct AddressProbe<'a> {
     address: String,
-    member: Option<&'a Member>,
-    reached: Reached,
+    member: Option<&'a NodeStatus>,
+    outcome: ProbeOutcome,
 }
 
 /// The findings, each with the address that it is about. `given` are the nodes at `--addr`, at least one.
-pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> Vec<(String, Located)> {
+pub async fn findings(
+    given: &[RespondingNode],
+    members: &[NodeStatus],
+    dialer: &Dialer,
+) -> Vec<(String, LocatedFinding)> {
     let first = &given[0];
     // A node that is not ready closes Kafka connections, and has a finding of its own.
-    let Some(own) = own_of(&first.members).filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
-    let brokers = match metadata(&first.addr, dialer).await {
+    let Some(own) = own_entry(&first.members).filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
+    let brokers = match fetch_metadata(&first.addr, dialer).await {
         Ok(metadata) => metadata.map(|metadata| metadata.brokers).unwrap_or_default(),
         Err(why) => {
             let what = format!("{} serves gRPC, but not the Kafka protocol: {why}", first.addr);
             let advice =
                 "if a proxy is at this address, configure it to forward TCP connections instead of HTTP/2 requests";
             let finding = finding("NO_KAFKA", Certainty::Likely, what, advice);
-            return vec![(String::new(), Located { node: None, finding })];
+            return vec![(String::new(), LocatedFinding { node: None, finding })];
         }
     };
 
-    // In the container of a node, the ports that the machine publishes are not meant for this command.
+    // Inside a node's container, advertised loopback addresses refer to the host and cannot be probed.
     let is_in_container = is_local(&first.addr) && members.iter().all(|member| !is_local(&member.listed.rpc_addr));
     let mut probes = Vec::new();
     for broker in &brokers {
@@ -61,40 +66,42 @@ pub async fn findings(given: &[Found], members: &[Member], dialer: &Dialer) -> V
         if !is_published_port && member.is_none_or(may_serve) {
             probes.push(async move {
                 let address = address(broker);
-                let reached = reach(&address, &own.cluster_id, dialer).await;
-                Probe { address, member, reached }
+                let outcome = probe_address(&address, &own.cluster_id, dialer).await;
+                AddressProbe { address, member, outcome }
             });
         }
     }
     let probes = join_all(probes).await;
 
     let mut working: BTreeMap<&str, &str> = BTreeMap::new();
-    for Probe { address, reached, .. } in &probes {
-        if let Reached::Node(Some(node)) = reached {
+    for AddressProbe { address, outcome, .. } in &probes {
+        if let ProbeOutcome::Node(Some(node)) = outcome {
             working.insert(&node.id, address);
         }
     }
-    working.extend(given.iter().filter_map(|found| Some((&*own_of(&found.members)?.id, &*found.addr))));
+    working.extend(given.iter().filter_map(|found| Some((&*own_entry(&found.members)?.id, &*found.addr))));
     let advice = advice(&first.addr, members, &working);
 
-    let about = |Probe { address, member, reached }: &Probe<'_>| {
-        let (reason, certainty, fault) = match reached {
-            Reached::Nothing(why) => (UNREACHABLE, Certainty::Likely, why.clone()),
-            Reached::OtherCluster(id) => (WRONG, Certainty::Certain, format!("another cluster responds there, {id}")),
-            Reached::Node(Some(node)) if member.is_some_and(|member| member.listed.id != node.id) => {
-                (WRONG, Certainty::Certain, format!("another node responds there, {} ({})", node.name, node.id))
+    let about = |AddressProbe { address, member, outcome }: &AddressProbe<'_>| {
+        let (reason, certainty, fault) = match outcome {
+            ProbeOutcome::Nothing(why) => (UNREACHABLE, Certainty::Likely, why.clone()),
+            ProbeOutcome::OtherCluster(id) => {
+                (WRONG_ADDRESS, Certainty::Certain, format!("another cluster responds there, {id}"))
             }
-            Reached::Node(_) => return None,
+            ProbeOutcome::Node(Some(node)) if member.is_some_and(|member| member.listed.id != node.id) => {
+                (WRONG_ADDRESS, Certainty::Certain, format!("another node responds there, {} ({})", node.name, node.id))
+            }
+            ProbeOutcome::Node(_) => return None,
         };
         let what = format!("Kafka clients at {} are told to use {address}, but {fault}", first.addr);
         let finding = finding(reason, certainty, what, &*advice);
-        Some((address.clone(), Located { node: member.map(Member::shown), finding }))
+        Some((address.clone(), LocatedFinding { node: member.map(NodeStatus::name_and_id), finding }))
     };
     probes.iter().filter_map(about).collect()
 }
 
-/// `working` has the addresses that lead from here to the nodes, by the ids of the nodes.
-fn advice(given: &str, members: &[Member], working: &BTreeMap<&str, &str>) -> String {
+/// Suggests a value for `--advertise-client-addr`. `working` maps node ids to addresses that work from this machine.
+fn advice(given: &str, members: &[NodeStatus], working: &BTreeMap<&str, &str>) -> String {
     let members: Vec<&Server> = members.iter().filter(|it| it.is_member()).map(|it| &it.listed).collect();
     let entry = |node: &&Server| format!("{}={}", node.name, working.get(&*node.id).unwrap_or(&"HOST:PORT"));
     let list = members.iter().map(entry).collect::<Vec<_>>().join(",");
@@ -112,16 +119,16 @@ fn advice(given: &str, members: &[Member], working: &BTreeMap<&str, &str>) -> St
     )
 }
 
-/// `None`: the broker stands for several nodes behind one address.
-fn member_of<'a>(broker: &Broker, members: &'a [Member]) -> Option<&'a Member> {
+/// Finds the node behind a broker id. Returns `None` if the broker stands for several nodes behind one address.
+fn member_of<'a>(broker: &Broker, members: &'a [NodeStatus]) -> Option<&'a NodeStatus> {
     let is_it =
-        |member: &&Member| u64::from_str_radix(&member.listed.id, 16).is_ok_and(|id| broker_id(id) == broker.id);
+        |member: &&NodeStatus| u64::from_str_radix(&member.listed.id, 16).is_ok_and(|id| broker_id(id) == broker.id);
     members.iter().find(is_it).or(members.first().filter(|_| members.len() == 1))
 }
 
-/// A node that is down or not ready has a finding of its own.
-fn may_serve(member: &Member) -> bool {
-    match &member.own {
+/// Whether the node is worth probing. A node that is down or not ready is reported by another check.
+fn may_serve(member: &NodeStatus) -> bool {
+    match &member.self_report {
         Ok(own) => own.not_ready.is_empty(),
         Err(error) => error == status::UNREACHABLE && member.is_alive(),
     }
@@ -135,33 +142,33 @@ fn is_local(address: &str) -> bool {
     address.parse::<HostPort>().is_ok_and(|address| is_loopback(&address.host))
 }
 
-async fn reach(address: &str, cluster_id: &str, dialer: &Dialer) -> Reached {
-    if !matches!(clock::timeout(RESPONSE_MAX, resolve(address)).await, Ok(Ok(_))) {
-        return Reached::Nothing("this name does not resolve on this machine".to_owned());
+async fn probe_address(address: &str, cluster_id: &str, dialer: &Dialer) -> ProbeOutcome {
+    if !matches!(clock::timeout(RESPONSE_TIMEOUT, resolve(address)).await, Ok(Ok(_))) {
+        return ProbeOutcome::Nothing("this name does not resolve on this machine".to_owned());
     }
-    match metadata(address, dialer).await.map(|metadata| metadata?.cluster_id) {
-        Err(why) => return Reached::Nothing(format!("no broker is reachable there from this machine: {why}")),
-        Ok(Some(other)) if other != cluster_id => return Reached::OtherCluster(other),
+    match fetch_metadata(address, dialer).await.map(|metadata| metadata?.cluster_id) {
+        Err(why) => return ProbeOutcome::Nothing(format!("no broker is reachable there from this machine: {why}")),
+        Ok(Some(other)) if other != cluster_id => return ProbeOutcome::OtherCluster(other),
         Ok(_) => {}
     }
-    Reached::Node(identify(address, dialer).await.map(Box::new))
+    ProbeOutcome::Node(identify(address, dialer).await.map(Box::new))
 }
 
 /// Kafka responses do not say which broker sent them, so this asks over gRPC on the same port.
 async fn identify(address: &str, dialer: &Dialer) -> Option<Server> {
     let client = connect::client(address, dialer).ok()?;
-    let Ok(Ok(members)) = clock::timeout(RESPONSE_MAX, client.members()).await else { return None };
-    own_of(&members).cloned()
+    let Ok(Ok(members)) = clock::timeout(RESPONSE_TIMEOUT, client.members()).await else { return None };
+    own_entry(&members).cloned()
 }
 
-/// `None` if a broker is there and has no metadata, as a node without a leader.
+/// Requests Kafka metadata. Returns `None` if a broker responds but provides none, as a node without a leader does.
 ///
 /// # Errors
-/// Why no broker is there.
-async fn metadata(address: &str, dialer: &Dialer) -> Result<Option<MetadataResponse>, String> {
-    let greeted = clock::timeout(RESPONSE_MAX, Connection::open(dialer, address));
-    let greeted = greeted.await.map_err(|_| format!("no response within {RESPONSE_MAX:?}"))?;
+/// If no Kafka connection can be opened.
+async fn fetch_metadata(address: &str, dialer: &Dialer) -> Result<Option<MetadataResponse>, String> {
+    let greeted = clock::timeout(RESPONSE_TIMEOUT, Connection::open(dialer, address));
+    let greeted = greeted.await.map_err(|_| format!("no response within {RESPONSE_TIMEOUT:?}"))?;
     let mut connection = greeted.map_err(|error| error.to_string())?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    Ok(clock::timeout(RESPONSE_MAX, connection.call(&request)).await.ok().and_then(Result::ok))
+    Ok(clock::timeout(RESPONSE_TIMEOUT, connection.call(&request)).await.ok().and_then(Result::ok))
 }

@@ -1,10 +1,11 @@
-//! Certificates that have expired or soon will, and those that the other side of a connection refuses.
+//! The certificate checks of `seedlog doctor`: finds certificates that have expired, expire soon, or would be rejected
+//! by other nodes.
 
-// These lints are for the log's files. Certificates are the user's.
+// Only the log's files must be accessed through the runtime's disk. Certificates are read directly.
 #![allow(clippy::disallowed_methods)]
 
-use crate::commands::agent::security::Certificates;
-use crate::moment::shown;
+use crate::commands::agent::security::CertificateFiles;
+use crate::moment::format_timestamp;
 use seedlog_agent::finding;
 use seedlog_auth::{Acl, Action, Identity};
 use seedlog_client::{Certainty, Finding};
@@ -14,22 +15,23 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use x509_parser::pem::Pem;
 
-/// Two weeks leave time to act.
-const SOON_MS: i64 = 14 * 24 * 3600 * 1000;
+/// A certificate is reported this long before it expires.
+const EXPIRY_WARNING_MS: i64 = 14 * 24 * 3600 * 1000;
 
 /// What is wrong with the certificates of a node that others reach at `host`.
-pub fn of_node(certificates: &Certificates, host: &str) -> Vec<Finding> {
-    let Certificates { server, to_peers } = certificates;
-    let mut found = expiring([&server.own.cert, &to_peers.cert, &server.client_ca, &server.peer_ca].map(|it| &**it));
+pub fn node_findings(certificates: &CertificateFiles, host: &str) -> Vec<Finding> {
+    let CertificateFiles { server, to_peers } = certificates;
+    let mut found =
+        expiry_findings([&server.own.cert, &to_peers.cert, &server.client_ca, &server.peer_ca].map(|it| &**it));
     if found.is_empty() {
-        found.extend(refused(&server.own.cert, server.own.fault_as_server(&server.peer_ca, host)));
-        found.extend(refused(&to_peers.cert, to_peers.fault_as_client(&server.peer_ca)));
+        found.extend(refusal_finding(&server.own.cert, server.own.fault_as_server(&server.peer_ca, host)));
+        found.extend(refusal_finding(&to_peers.cert, to_peers.fault_as_client(&server.peer_ca)));
     }
     found
 }
 
 /// A finding if the policy does not let the node with the certificate `cert` take part in a cluster.
-pub fn without_peer_rule(cert: &Path, acl: &Acl) -> Option<Finding> {
+pub fn missing_peer_rule_finding(cert: &Path, acl: &Acl) -> Option<Finding> {
     let content = std::fs::read(cert).ok()?;
     let mut pems = Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)).flatten();
     let identity = Identity::of_certificate(&pems.find(|pem| pem.label == "CERTIFICATE")?.contents).ok()?;
@@ -44,7 +46,7 @@ pub fn without_peer_rule(cert: &Path, acl: &Acl) -> Option<Finding> {
 /// The reason of a finding about a certificate that other nodes would not accept.
 pub const REFUSED: &str = "CERTIFICATE_REFUSED";
 
-fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Finding> {
+fn refusal_finding(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Finding> {
     let cert = cert.display();
     match fault {
         Ok(None) => None,
@@ -54,29 +56,29 @@ fn refused(cert: &Path, fault: Result<Option<String>, BadTlsFile>) -> Option<Fin
             format!("other nodes refuse a node that uses this file: the certificate {cert} {fault}"),
             "create a new one with `seedlog certs issue --node`, with the node's host names and the nodes' CA",
         )),
-        Err(error) => Some(unusable(error)),
+        Err(error) => Some(unusable_finding(error)),
     }
 }
 
-fn unusable(why: impl std::fmt::Display) -> Finding {
+fn unusable_finding(why: impl std::fmt::Display) -> Finding {
     let advice = "correct the file; a running node keeps using the previous version";
     finding("CERTIFICATE_UNUSABLE", Certainty::Certain, why.to_string(), advice)
 }
 
 /// The certificates among `files` that have expired or soon will.
-pub fn expiring<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Finding> {
+pub fn expiry_findings<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Finding> {
     let now = clock::wall_ms() as i64;
     let files: BTreeSet<&Path> = files.into_iter().collect();
-    let one = |file: &Path| match expiry(file) {
-        Err(why) => Some(unusable(format!("{}: {why}", file.display()))),
-        Ok(ms) if ms > now + SOON_MS => None,
+    let one = |file: &Path| match earliest_expiry_ms(file) {
+        Err(why) => Some(unusable_finding(format!("{}: {why}", file.display()))),
+        Ok(ms) if ms > now + EXPIRY_WARNING_MS => None,
         Ok(ms) => {
             let (reason, ends) =
                 if ms <= now { ("CERTIFICATE_EXPIRED", "expired") } else { ("CERTIFICATE_EXPIRES", "expires") };
             Some(finding(
                 reason,
                 Certainty::Certain,
-                format!("the certificate {} {ends} at {}", file.display(), shown(ms)),
+                format!("the certificate {} {ends} at {}", file.display(), format_timestamp(ms)),
                 "replace the file: `seedlog certs issue DIR NAME --force` renews it (see --valid-for), and nodes need \
                  no restart",
             ))
@@ -85,8 +87,8 @@ pub fn expiring<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Finding> {
     files.into_iter().filter_map(one).collect()
 }
 
-/// When the first certificate of a file expires, in milliseconds since 1970.
-fn expiry(file: &Path) -> Result<i64, String> {
+/// The earliest expiry time among the certificates in a file, in milliseconds since 1970.
+fn earliest_expiry_ms(file: &Path) -> Result<i64, String> {
     let content = std::fs::read(file).map_err(|error| error.to_string())?;
     let mut first = None;
     for pem in Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)) {

@@ -1,9 +1,10 @@
-//! Asks all nodes of a cluster what is wrong, and adds what only a client of all of them can see.
+//! Examines a running cluster for `seedlog doctor` and `seedlog debug bundle`. It collects each node's own diagnosis,
+//! and adds what no single node can detect: unreachable nodes, wrong advertised addresses, and differences among nodes.
 
-use super::found::{Located, Response};
+use super::diagnosis::{LocatedFinding, NodeDiagnosis};
 use super::{addresses, certificates, compare};
-use crate::commands::status::{self, Member};
-use crate::connect::{self, Connection, Found};
+use crate::commands::status::{self, NodeStatus};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Failure, USAGE};
 use futures_util::future::{join, join_all};
 use seedlog_agent::finding;
@@ -12,23 +13,23 @@ use seedlog_runtime::clock;
 use tonic::Code;
 
 #[derive(Debug, Default)]
-pub struct Report {
-    pub members: Vec<Member>,
-    pub responses: Vec<Response>,
-    pub findings: Vec<Located>,
+pub struct ClusterReport {
+    pub members: Vec<NodeStatus>,
+    pub responses: Vec<NodeDiagnosis>,
+    pub findings: Vec<LocatedFinding>,
 }
 
-/// `with_details` is for a bug report.
+/// Runs all checks on the cluster. `with_details` also fetches log lines and metrics, for a bug report.
 ///
 /// # Errors
 /// If an argument is wrong, or this client may not administer the nodes. Nodes need not respond.
-pub async fn examine(connection: &Connection, with_details: bool) -> Result<Report, Failure> {
+pub async fn examine(connection: &Connection, with_details: bool) -> Result<ClusterReport, Failure> {
     let dialer = connection.credentials.dialer()?;
-    let mut report = Report::default();
+    let mut report = ClusterReport::default();
     let own = connection.credentials.tls_cert.iter().chain(&connection.credentials.tls_ca).map(|path| &**path);
-    report.add(certificates::expiring(own));
+    report.add(certificates::expiry_findings(own));
 
-    let given = match connect::responding(connection).await {
+    let given = match connect::responding_nodes(connection).await {
         Ok(found) => {
             let advice =
                 "list only the nodes of one cluster; a node joins another cluster only with an empty data directory";
@@ -44,34 +45,38 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Repo
     };
 
     let first = &given[0];
-    report.members = status::all(first.members.clone(), &dialer).await;
-    report.members.sort_by_key(Member::shown);
+    report.members = status::discover_nodes(first.members.clone(), &dialer).await;
+    report.members.sort_by_key(NodeStatus::name_and_id);
     // Behind a load balancer, only the first connection leads to a known node.
     let is_balanced = status::have_one_address(&report.members);
-    let responding = report.members.iter().filter(|it| it.own.is_ok() && (!is_balanced || is_first(it, first)));
-    let diagnoses = join_all(responding.map(|member| ask(member, first, &dialer, is_balanced, with_details)));
+    let responding = report.members.iter().filter(|it| it.self_report.is_ok() && (!is_balanced || is_first(it, first)));
+    let diagnoses =
+        join_all(responding.map(|member| request_diagnosis(member, first, &dialer, is_balanced, with_details)));
     let address_checks = addresses::findings(&given, &report.members, &dialer);
-    let (diagnoses, misleading) = join(diagnoses, address_checks).await;
+    let (diagnoses, address_findings) = join(diagnoses, address_checks).await;
     for diagnosis in diagnoses {
         let (found, response) = diagnosis?;
         report.findings.extend(found);
         report.responses.extend(response);
     }
 
-    report.findings.extend(report.members.iter().filter(|it| !(is_balanced && it.is_alive())).filter_map(silent));
-    // An address that fails for both protocols is one finding.
-    let is_repeated = |member: &&Member| misleading.iter().any(|(address, _)| *address == member.listed.rpc_addr);
-    let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.shown())).collect();
+    report
+        .findings
+        .extend(report.members.iter().filter(|it| !(is_balanced && it.is_alive())).filter_map(no_response_finding));
+    // If an address fails for both gRPC and Kafka, keep only the Kafka finding.
+    let is_repeated =
+        |member: &&NodeStatus| address_findings.iter().any(|(address, _)| *address == member.listed.rpc_addr);
+    let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.name_and_id())).collect();
     report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
-    report.findings.extend(misleading.into_iter().map(|(_, located)| located));
+    report.findings.extend(address_findings.into_iter().map(|(_, located)| located));
 
     for (nth, response) in report.responses.iter().enumerate() {
         for finding in &response.diagnosis.findings {
             if !finding.reason.starts_with("GROUP_") {
-                report.findings.push(Located { node: Some(response.node.clone()), finding: finding.clone() });
+                report.findings.push(LocatedFinding { node: Some(response.node.clone()), finding: finding.clone() });
             } else if nth == 0 {
                 // All nodes report the same findings about groups.
-                report.findings.push(Located { node: None, finding: finding.clone() });
+                report.findings.push(LocatedFinding { node: None, finding: finding.clone() });
             }
         }
     }
@@ -99,24 +104,25 @@ fn connection_failed(failure: &Failure) -> Finding {
     }
 }
 
-impl Report {
+impl ClusterReport {
     /// Adds findings about the whole cluster or about this client.
     fn add(&mut self, found: impl IntoIterator<Item = Finding>) {
-        self.findings.extend(found.into_iter().map(|finding| Located { node: None, finding }));
+        self.findings.extend(found.into_iter().map(|finding| LocatedFinding { node: None, finding }));
     }
 }
 
-/// Asks a node at the address that it tells its clients. The first node may respond only at another one.
-async fn ask(
-    member: &Member,
-    first: &Found,
+/// Requests a node's diagnosis at its advertised address. If that is unreachable and the node is `first`, retries at
+/// the address that the user gave. Returns a finding about any failure, and the diagnosis if there is one.
+async fn request_diagnosis(
+    member: &NodeStatus,
+    first: &RespondingNode,
     dialer: &Dialer,
     is_balanced: bool,
     with_details: bool,
-) -> Result<(Option<Located>, Option<Response>), Failure> {
-    let node = member.shown();
+) -> Result<(Option<LocatedFinding>, Option<NodeDiagnosis>), Failure> {
+    let node = member.name_and_id();
     let advertised = &member.listed.rpc_addr;
-    let about = |finding| Some(Located { node: Some(node.clone()), finding });
+    let about = |finding| Some(LocatedFinding { node: Some(node.clone()), finding });
     let mut found = None;
     let mut began = clock::now();
     let client = connect::client(advertised, dialer).map_err(Failure::new)?;
@@ -142,8 +148,8 @@ async fn ask(
     match response {
         Ok(diagnosis) => {
             // The node reads its clock between the request and the response.
-            let ahead_ms = diagnosis.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
-            Ok((found, Some(Response { node, diagnosis, ahead_ms, error_ms: took_ms / 2 + 1 })))
+            let clock_ahead_ms = diagnosis.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
+            Ok((found, Some(NodeDiagnosis { node, diagnosis, clock_ahead_ms, clock_error_ms: took_ms / 2 + 1 })))
         }
         Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
         Err(error) => {
@@ -154,7 +160,7 @@ async fn ask(
     }
 }
 
-fn is_first(member: &Member, first: &Found) -> bool {
+fn is_first(member: &NodeStatus, first: &RespondingNode) -> bool {
     first.members.servers.iter().any(|server| server.id == member.listed.id && connect::is_own(server))
 }
 
@@ -162,9 +168,9 @@ fn is_unreachable(error: &Error) -> bool {
     matches!(error, Error::Status { code: Code::Unavailable, .. } | Error::Deadline { .. })
 }
 
-/// Why a node does not respond.
-fn silent(member: &Member) -> Option<Located> {
-    let error = member.own.as_ref().err()?;
+/// Explains why a node did not report its status. Returns `None` if it did, or if it has left the cluster.
+fn no_response_finding(member: &NodeStatus) -> Option<LocatedFinding> {
+    let error = member.self_report.as_ref().err()?;
     let addr = &member.listed.rpc_addr;
     let finding = if error != status::UNREACHABLE {
         finding(
@@ -193,5 +199,5 @@ fn silent(member: &Member) -> Option<Located> {
              comes back, run `seedlog cluster remove` or `seedlog cluster replace`",
         )
     };
-    Some(Located { node: Some(member.shown()), finding })
+    Some(LocatedFinding { node: Some(member.name_and_id()), finding })
 }

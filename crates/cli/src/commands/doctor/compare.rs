@@ -1,50 +1,53 @@
-//! Compares the nodes' clocks, versions, settings and cluster ids.
+//! The checks of `seedlog doctor` that compare nodes: their clocks, versions, settings, gossip state and cluster ids.
 
-use super::found::{Located, Response};
-use crate::commands::status::{Member, access_findings, has_two_voters};
+use super::diagnosis::{LocatedFinding, NodeDiagnosis};
+use crate::commands::status::{NodeStatus, access_findings, has_two_voters};
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Clocks that a program synchronises differ by milliseconds.
-const CLOCKS_APART_MS: i64 = 1000;
+/// The largest tolerated difference between two clocks. With NTP, they differ only by milliseconds.
+const CLOCK_SKEW_MS_MAX: i64 = 1000;
 
-pub fn findings(members: &[Member], responses: &[Response]) -> Vec<Located> {
-    let mut found = clocks(responses);
-    found.extend(members.iter().filter_map(|member| foreign(member, members)));
-    let cluster_wide =
-        access_findings(members).into_iter().chain(settings(responses)).chain(versions(members)).chain(voters(members));
-    found.extend(cluster_wide.map(|finding| Located { node: None, finding }));
-    found.extend(members.iter().filter_map(silent_gossip));
+pub fn findings(members: &[NodeStatus], responses: &[NodeDiagnosis]) -> Vec<LocatedFinding> {
+    let mut found = clock_findings(responses);
+    found.extend(members.iter().filter_map(|member| other_cluster_finding(member, members)));
+    let cluster_wide = access_findings(members)
+        .into_iter()
+        .chain(setting_findings(responses))
+        .chain(version_finding(members))
+        .chain(two_voters_finding(members));
+    found.extend(cluster_wide.map(|finding| LocatedFinding { node: None, finding }));
+    found.extend(members.iter().filter_map(silent_gossip_finding));
     found
 }
 
 /// Compares each clock with the median, since most clocks are right.
-fn clocks(responses: &[Response]) -> Vec<Located> {
-    let mut sorted: Vec<&Response> = responses.iter().collect();
-    sorted.sort_by_key(|response| response.ahead_ms);
-    let Some(middle) = sorted.get(sorted.len() / 2) else { return Vec::new() };
-    let wrong = |response: &&Response| {
-        let apart = response.ahead_ms - middle.ahead_ms;
-        if apart.abs() <= CLOCKS_APART_MS + response.error_ms + middle.error_ms {
+fn clock_findings(responses: &[NodeDiagnosis]) -> Vec<LocatedFinding> {
+    let mut sorted: Vec<&NodeDiagnosis> = responses.iter().collect();
+    sorted.sort_by_key(|response| response.clock_ahead_ms);
+    let Some(median) = sorted.get(sorted.len() / 2) else { return Vec::new() };
+    let wrong = |response: &&NodeDiagnosis| {
+        let skew_ms = response.clock_ahead_ms - median.clock_ahead_ms;
+        if skew_ms.abs() <= CLOCK_SKEW_MS_MAX + response.clock_error_ms + median.clock_error_ms {
             return None;
         }
-        let by = Duration::from_secs(apart.unsigned_abs() / 1000);
-        let direction = if apart > 0 { "ahead of" } else { "behind" };
-        let middle = &middle.node;
+        let by = Duration::from_secs(skew_ms.unsigned_abs() / 1000);
+        let direction = if skew_ms > 0 { "ahead of" } else { "behind" };
+        let median = &median.node;
         let finding = finding(
             "CLOCK_DIFFERS",
             Certainty::Certain,
-            format!("the clock is {by:?} {direction} the clock of {middle}"),
+            format!("the clock is {by:?} {direction} the clock of {median}"),
             "set the clocks of both machines, and run an NTP service such as chrony on all of them",
         );
-        Some(Located { node: Some(response.node.clone()), finding })
+        Some(LocatedFinding { node: Some(response.node.clone()), finding })
     };
     sorted.iter().filter_map(wrong).collect()
 }
 
-fn settings(responses: &[Response]) -> Vec<Finding> {
+fn setting_findings(responses: &[NodeDiagnosis]) -> Vec<Finding> {
     let differing = |name: &str| {
         let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for response in responses {
@@ -58,36 +61,43 @@ fn settings(responses: &[Response]) -> Vec<Finding> {
         let advice = "set the same value on all nodes";
         (values.len() > 1).then(|| finding("SETTINGS_DIFFER", Certainty::Likely, what, advice))
     };
-    crate::commands::agent::ALL.iter().filter(|it| it.is_same).filter_map(|it| differing(&it.name)).collect()
+    crate::commands::agent::ALL_SETTINGS
+        .iter()
+        .filter(|it| it.is_cluster_wide)
+        .filter_map(|it| differing(&it.name))
+        .collect()
 }
 
-fn versions(members: &[Member]) -> Option<Finding> {
+fn version_finding(members: &[NodeStatus]) -> Option<Finding> {
     let versions: BTreeSet<&str> =
-        members.iter().filter_map(|member| member.own.as_ref().ok()).map(|own| &*own.version).collect();
+        members.iter().filter_map(|member| member.self_report.as_ref().ok()).map(|own| &*own.version).collect();
     let listed = Vec::from_iter(versions.iter().copied()).join(", ");
     let what = format!("the nodes have different versions: {listed}");
     let advice = "finish the upgrade: upgrade the remaining nodes, one at a time";
     (versions.len() > 1).then(|| finding("VERSIONS_DIFFER", Certainty::Possible, what, advice))
 }
 
-fn voters(members: &[Member]) -> Option<Finding> {
+fn two_voters_finding(members: &[NodeStatus]) -> Option<Finding> {
     let what = "the cluster has two voters, so it accepts no records when one of them fails";
     let advice = "add a third node with --start-join-addrs";
     has_two_voters(members).then(|| finding("TWO_VOTERS", Certainty::Certain, what, advice))
 }
 
-/// A member that serves, and that the gossip of the leader does not hear.
-fn silent_gossip(member: &Member) -> Option<Located> {
+/// Reports a node that is ready although gossip does not consider it alive.
+fn silent_gossip_finding(member: &NodeStatus) -> Option<LocatedFinding> {
     let gossip = member.listed.gossip.as_ref().filter(|_| member.is_ready() && !member.is_alive())?;
     let what = format!("the node is ready, but gossip cannot reach it at {}", gossip.addr);
     let advice = "open this UDP port between the nodes, and give all of them the same gossip key";
-    Some(Located { node: Some(member.shown()), finding: finding("GOSSIP_SILENT", Certainty::Likely, what, advice) })
+    Some(LocatedFinding {
+        node: Some(member.name_and_id()),
+        finding: finding("GOSSIP_SILENT", Certainty::Likely, what, advice),
+    })
 }
 
 /// A node of another cluster that gossips with this one.
-fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
+fn other_cluster_finding(member: &NodeStatus, members: &[NodeStatus]) -> Option<LocatedFinding> {
     let own = members.iter().find(|member| member.is_member()).map(|member| &member.listed.cluster_id)?;
-    let Member { listed, .. } = member;
+    let NodeStatus { listed, .. } = member;
     let is_alive = member.is_alive();
     let is_foreign = !member.is_member() && is_alive && !listed.cluster_id.is_empty() && listed.cluster_id != *own;
     let finding = finding(
@@ -99,7 +109,7 @@ fn foreign(member: &Member, members: &[Member]) -> Option<Located> {
          join. If both clusters are wanted, give each its own gossip key: this is the only way to separate their \
          gossip",
     );
-    is_foreign.then(|| Located { node: Some(member.shown()), finding })
+    is_foreign.then(|| LocatedFinding { node: Some(member.name_and_id()), finding })
 }
 
 #[cfg(test)]
@@ -113,18 +123,18 @@ mod tests {
         let mut member = status::tests::cluster().remove(0);
         for (liveness, is_found) in [(Liveness::Alive, false), (Liveness::Dead, true)] {
             member.listed.gossip = Some(Gossip { liveness: liveness.into(), ..Gossip::default() });
-            assert_eq!(silent_gossip(&member).is_some(), is_found);
+            assert_eq!(silent_gossip_finding(&member).is_some(), is_found);
         }
     }
 
-    fn response(node: &str, ahead_ms: i64, heartbeat: &str) -> Response {
+    fn response(node: &str, clock_ahead_ms: i64, heartbeat: &str) -> NodeDiagnosis {
         let setting = Setting { name: "heartbeat-ms".into(), value: heartbeat.into(), ..Setting::default() };
         let diagnosis = DiagnoseResponse { settings: vec![setting], ..DiagnoseResponse::default() };
-        Response { node: node.to_owned(), diagnosis, ahead_ms, error_ms: 10 }
+        NodeDiagnosis { node: node.to_owned(), diagnosis, clock_ahead_ms, clock_error_ms: 10 }
     }
 
-    fn lines(found: impl IntoIterator<Item = Located>) -> Vec<String> {
-        let line = |found: Located| format!("{}: {}", found.node.unwrap_or_default(), found.finding.what);
+    fn lines(found: impl IntoIterator<Item = LocatedFinding>) -> Vec<String> {
+        let line = |found: LocatedFinding| format!("{}: {}", found.node.unwrap_or_default(), found.finding.what);
         found.into_iter().map(line).collect()
     }
 
@@ -132,7 +142,7 @@ mod tests {
     fn the_clock_that_differs_from_most_is_named() {
         let clocks = |ahead: [i64; 3]| {
             let responses = [("a", ahead[0]), ("b", ahead[1]), ("c", ahead[2])];
-            lines(clocks(&responses.map(|(node, ahead)| response(node, ahead, "150"))))
+            lines(clock_findings(&responses.map(|(node, ahead)| response(node, ahead, "150"))))
         };
         assert_eq!(clocks([0, 500, 1000]), Vec::<String>::new());
         // This client's clock does not matter.
@@ -143,20 +153,20 @@ mod tests {
 
     #[test]
     fn a_setting_that_differs_is_shown_with_its_values() {
-        let found = settings(&[response("a", 0, "150"), response("b", 0, "300"), response("c", 0, "150")]);
+        let found = setting_findings(&[response("a", 0, "150"), response("b", 0, "300"), response("c", 0, "150")]);
         assert_eq!(found.len(), 1);
         assert!(found[0].what.ends_with("heartbeat-ms: 150 on a, c; 300 on b"), "{found:?}");
-        assert!(settings(&[response("a", 0, "150"), response("b", 0, "150")]).is_empty());
+        assert!(setting_findings(&[response("a", 0, "150"), response("b", 0, "150")]).is_empty());
     }
 
     #[test]
     fn a_node_of_another_cluster_is_named_and_two_voters_are_too_few() {
         let mut members = status::tests::cluster();
-        assert!(members.iter().all(|member| foreign(member, &members).is_none()));
-        assert!(voters(&members).is_some());
+        assert!(members.iter().all(|member| other_cluster_finding(member, &members).is_none()));
+        assert!(two_voters_finding(&members).is_some());
         members[0].listed.cluster_id = "c1".to_owned();
         members[4].listed.cluster_id = "c2".to_owned();
-        let found = lines(members.iter().filter_map(|member| foreign(member, &members)));
+        let found = lines(members.iter().filter_map(|member| other_cluster_finding(member, &members)));
         assert_eq!(found, ["node-5 (5): the node belongs to the cluster c2, and gossips with the nodes of c1"]);
     }
 }

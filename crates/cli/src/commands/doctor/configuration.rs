@@ -1,7 +1,7 @@
 //! Checks a configuration and this machine without a running node.
 
 use super::machine;
-use super::node::Node;
+use super::node::LocalChecks;
 use crate::commands::agent::Settings;
 use crate::failure::Failure;
 use clap::ArgMatches;
@@ -15,7 +15,8 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The first wrong setting hides the others, as for `seedlog agent`.
+/// Checks the settings, the data directory, the ports and the disk's latency. Like `seedlog agent`, this reports only
+/// the first invalid setting.
 pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
     let wrong = |why| [vec![wrong_setting(why)], machine::findings(false)].concat();
     let settings = match Settings::read(given) {
@@ -28,18 +29,18 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
         Err(error) => return wrong(error.into()),
     };
 
-    let mut found = unknown_names(&config).await;
+    let mut found = check_join_addrs(&config).await;
     let opened = check_data_dir(&config, Arc::new(RealDisk::new())).await;
     let heartbeat = config.heartbeat;
     let has_peers = !config.join.is_empty();
     let (checked, dir) = blocking(move || {
-        let (mut checked, dir) = of_files_and_ports(&config, opened);
+        let (mut checked, dir) = check_files_and_ports(&config, opened);
         if let Some(debug_dir) = settings.telemetry().debug_dir {
-            let (_, finding) = unwritable(&RealDisk::new(), &debug_dir.value);
+            let (_, finding) = check_writable(&RealDisk::new(), &debug_dir.value);
             checked.extend(finding);
         }
         config.data_dir = dir.clone();
-        match Node::new(&config, Some(&settings.security())) {
+        match LocalChecks::new(&config, Some(&settings.security())) {
             Ok(node) => checked.extend(node.findings(config.reserve_bytes, None)),
             Err(why) => checked.push(wrong_setting(why)),
         }
@@ -53,7 +54,7 @@ pub async fn findings(given: &ArgMatches) -> Vec<Finding> {
 
     let latency = SyncLatency::measure(Arc::new(RealDisk::new()), &dir, heartbeat).await;
     if has_peers
-        && let Some(least) = latency.heartbeat_least()
+        && let Some(least) = latency.recommended_heartbeat()
         && let Some(sync) = latency.sync
     {
         found.push(finding(
@@ -71,7 +72,7 @@ fn wrong_setting(why: Failure) -> Finding {
     finding("WRONG_SETTING", Certainty::Certain, why.to_string(), advice)
 }
 
-async fn unknown_names(config: &Config) -> Vec<Finding> {
+async fn check_join_addrs(config: &Config) -> Vec<Finding> {
     let mut found = Vec::new();
     for address in &config.join {
         if let Err(error) = seedlog_runtime::resolve(address).await {
@@ -83,9 +84,10 @@ async fn unknown_names(config: &Config) -> Vec<Finding> {
     found
 }
 
-/// Also returns the directory in which the data directory is or will be.
-fn of_files_and_ports(config: &Config, opened: Result<(), StartError>) -> (Vec<Finding>, PathBuf) {
-    let (dir, unwritable) = unwritable(&RealDisk::new(), &config.data_dir);
+/// Checks that the data directory and the ports are usable. Also returns the data directory or, if it does not exist
+/// yet, its nearest existing ancestor.
+fn check_files_and_ports(config: &Config, opened: Result<(), StartError>) -> (Vec<Finding>, PathBuf) {
+    let (dir, unwritable) = check_writable(&RealDisk::new(), &config.data_dir);
     let of_files = match (unwritable, opened) {
         (Some(unwritable), _) => Some(unwritable),
         (None, Ok(())) => None,
@@ -96,35 +98,35 @@ fn of_files_and_ports(config: &Config, opened: Result<(), StartError>) -> (Vec<F
         (None, Err(error @ StartError::NothingToJoin { .. })) => {
             Some(finding("NOTHING_TO_JOIN", Certainty::Certain, error.to_string(), "set one of these settings"))
         }
-        (None, Err(error)) => Some(unusable(error.to_string())),
+        (None, Err(error)) => Some(unusable_dir_finding(error.to_string())),
     };
-    (of_files.into_iter().chain(taken_ports(config)).collect(), dir)
+    (of_files.into_iter().chain(check_ports(config)).collect(), dir)
 }
 
-fn unusable(why: String) -> Finding {
+fn unusable_dir_finding(why: String) -> Finding {
     let advice = "give the node a directory that its user can write to; if it is damaged, use an empty directory in \
                   a cluster, and restore a backup on a single node";
     finding("DIRECTORY_UNUSABLE", Certainty::Certain, why, advice)
 }
 
-/// The directory in which `dir` is or will be, and a finding if the user cannot write there.
-fn unwritable(disk: &RealDisk, dir: &Path) -> (PathBuf, Option<Finding>) {
+/// Returns `dir` or its nearest existing ancestor, and a finding if that directory is not writable.
+fn check_writable(disk: &RealDisk, dir: &Path) -> (PathBuf, Option<Finding>) {
     let exists = |dir: &&Path| disk.exists(dir).unwrap_or(false);
     let dir = dir.ancestors().find(exists).unwrap_or(Path::new("/")).to_owned();
-    let error = writes(disk, &dir).err();
-    let found = error.map(|error| unusable(format!("cannot write to {}: {error}", dir.display())));
+    let error = write_test_file(disk, &dir).err();
+    let found = error.map(|error| unusable_dir_finding(format!("cannot write to {}: {error}", dir.display())));
     (dir, found)
 }
 
-fn writes(disk: &RealDisk, dir: &Path) -> io::Result<()> {
+fn write_test_file(disk: &RealDisk, dir: &Path) -> io::Result<()> {
     let path = dir.join(format!("doctor-{}.tmp", std::process::id()));
     let written = disk.open(&path, OpenMode::CreateNew).and_then(|file| file.write_all_at(b"doctor", 0));
     disk.remove_if_exists(&path)?;
     written
 }
 
-fn taken_ports(config: &Config) -> Vec<Finding> {
-    // They stay open until all are tried, so that two settings with the same port are found, too.
+fn check_ports(config: &Config) -> Vec<Finding> {
+    // Keep the listeners open until the end, in order to detect two settings that use the same port.
     let mut open = Vec::new();
     let mut listen = |addr| TcpListener::bind(addr).map(|listener| open.push(listener));
     let mut errors = Vec::new();

@@ -1,4 +1,5 @@
-//! [`SmallFiles`]: watches the files that a running node never reads, and that its next start needs.
+//! [`StartupFileWatcher`] periodically checks the files that a node needs in order to start, such as `identity` and its
+//! certificates. A running node can work without them, so damage would otherwise go unnoticed until a restart.
 
 use seedlog_agent::check_small_files;
 use seedlog_log::OpenError;
@@ -8,19 +9,19 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-const EVERY: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 type FileCheck = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// The damage that the last check has found.
+/// Holds a description of the damage that the latest check found, if any.
 #[derive(Debug, Default)]
-pub struct SmallFiles(Mutex<Option<String>>);
+pub struct StartupFileWatcher(Mutex<Option<String>>);
 
-impl SmallFiles {
+impl StartupFileWatcher {
     /// Checks the data directory `dir` of a started node until this value is dropped. `unusable_file` checks the files
     /// of its configuration, and may block.
-    pub fn watch(self: &Arc<SmallFiles>, dir: &Path, unusable_file: FileCheck) {
-        drop(seedlog_runtime::spawn(check(Arc::downgrade(self), dir.to_owned(), unusable_file)));
+    pub fn watch(self: &Arc<StartupFileWatcher>, dir: &Path, unusable_file: FileCheck) {
+        drop(seedlog_runtime::spawn(check_periodically(Arc::downgrade(self), dir.to_owned(), unusable_file)));
     }
 
     pub fn damage(&self) -> Option<String> {
@@ -28,7 +29,7 @@ impl SmallFiles {
     }
 }
 
-async fn check(files: Weak<SmallFiles>, dir: PathBuf, unusable_file: FileCheck) {
+async fn check_periodically(files: Weak<StartupFileWatcher>, dir: PathBuf, unusable_file: FileCheck) {
     loop {
         let dir = dir.clone();
         let checked = blocking(move || check_small_files(Arc::new(RealDisk), &dir)).await;
@@ -50,6 +51,6 @@ async fn check(files: Weak<SmallFiles>, dir: PathBuf, unusable_file: FileCheck) 
             tracing::error!("{damage}; see `seedlog doctor`");
         }
         drop(files);
-        clock::sleep(EVERY).await;
+        clock::sleep(CHECK_INTERVAL).await;
     }
 }

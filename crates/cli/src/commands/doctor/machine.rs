@@ -1,15 +1,15 @@
 //! Checks the machine's resource limits and clock synchronisation.
 
-// These lints are for the log's files. The kernel tells its limits in files, too.
+// Only the log's files must be accessed through the runtime's disk. The kernel's limits are read directly from /proc.
 #![allow(clippy::disallowed_methods)]
 
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
 use seedlog_runtime::disk::open_files_max;
 
-/// A quarter is for the log, the rest for connections.
+/// The lowest acceptable limit on open files. A node uses a quarter of them for the log and the rest for connections.
 const OPEN_FILES_MIN: u64 = 4096;
-/// Memory-mapped indexes, the stacks of threads, and libraries: a few hundred on a busy node.
+/// The lowest acceptable limit on memory mappings. A busy node needs a few hundred for indexes, stacks and libraries.
 const MAPS_MIN: u64 = 4096;
 const MAPS_FILE: &str = "/proc/sys/vm/max_map_count";
 

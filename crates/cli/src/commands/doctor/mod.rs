@@ -1,12 +1,13 @@
-//! `seedlog doctor`: what is wrong with a cluster, or with the configuration of a node that does not run.
+//! `seedlog doctor`: diagnoses a running cluster (`cluster.rs`) or the configuration of a stopped node
+//! (`configuration.rs`). Each problem is reported as a [`Finding`] with a reason code, a certainty and advice.
 
 mod addresses;
 mod certificates;
 pub mod cluster;
 mod compare;
 mod configuration;
+pub mod diagnosis;
 mod files;
-pub mod found;
 mod machine;
 pub mod node;
 mod space;
@@ -17,8 +18,8 @@ use crate::failure::{Exit, FINDINGS};
 use crate::output::{self, Output};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args};
-use cluster::Report;
-use found::Located;
+use cluster::ClusterReport;
+use diagnosis::LocatedFinding;
 use seedlog_client::Finding;
 use serde_json::{Value, json};
 use std::process::ExitCode;
@@ -42,34 +43,34 @@ Examples:
   seedlog doctor --data-dir /var/lib/seedlog --bootstrap";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP, args = flags().map(without_settings))]
-pub struct Doctor {
+#[command(after_help = AFTER_HELP, args = flags().map(hide_setting_flag))]
+pub struct DoctorArgs {
     #[command(flatten)]
     pub connection: Connection,
 }
 
-/// The help of `seedlog agent` describes the settings.
-fn without_settings(arg: Arg) -> Arg {
+/// Hides the flag of a node setting, because the help of `seedlog agent` already describes it.
+fn hide_setting_flag(arg: Arg) -> Arg {
     if arg.get_id() == "config-file" { arg.alias("config") } else { arg.hide(true) }
 }
 
-pub async fn run(args: Doctor, given: &ArgMatches, format: Output) -> Exit {
+pub async fn run(args: DoctorArgs, given: &ArgMatches, format: Output) -> Exit {
     let given = given.subcommand_matches("doctor").expect("the subcommand is `doctor`");
     let is_given = |flag: Arg| given.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine);
     let (findings, checked) = if flags().any(is_given) {
         let found = configuration::findings(given).await;
-        let found = found.into_iter().map(|finding| Located { node: None, finding });
+        let found = found.into_iter().map(|finding| LocatedFinding { node: None, finding });
         (found.collect(), "the configuration and this machine, not the records (see `seedlog node verify`)".to_owned())
     } else {
-        let Report { findings, responses, .. } = cluster::examine(&args.connection, false).await?;
+        let ClusterReport { findings, responses, .. } = cluster::examine(&args.connection, false).await?;
         let asked: Vec<&str> = responses.iter().map(|response| &*response.node).collect();
         (findings, asked.join(", "))
     };
 
-    let shown: Vec<Value> = findings.iter().map(as_json).collect();
+    let json_output: Vec<Value> = findings.iter().map(as_json).collect();
     let text =
         if findings.is_empty() { format!("no problems found; checked: {checked}\n") } else { as_text(&findings) };
-    let done = output::result(format, &json!({ "findings": shown }), &text)?;
+    let done = output::result(format, &json!({ "findings": json_output }), &text)?;
     Ok(if findings.is_empty() { done } else { ExitCode::from(FINDINGS) })
 }
 
@@ -77,8 +78,8 @@ fn certainty(finding: &Finding) -> String {
     finding.certainty().as_str_name().trim_start_matches("CERTAINTY_").to_lowercase()
 }
 
-pub fn as_text(findings: &[Located]) -> String {
-    let one = |Located { node, finding }: &Located| {
+pub fn as_text(findings: &[LocatedFinding]) -> String {
+    let one = |LocatedFinding { node, finding }: &LocatedFinding| {
         let certainty = certainty(finding);
         let Finding { reason, what, advice, .. } = finding;
         let node = node.as_ref().map_or_else(String::new, |node| format!("{node}: "));
@@ -87,7 +88,7 @@ pub fn as_text(findings: &[Located]) -> String {
     findings.iter().map(one).collect::<Vec<_>>().join("\n")
 }
 
-fn as_json(Located { node, finding }: &Located) -> Value {
+fn as_json(LocatedFinding { node, finding }: &LocatedFinding) -> Value {
     let Finding { reason, what, advice, .. } = finding;
     json!({ "node": node, "reason": reason, "certainty": certainty(finding), "what": what, "advice": advice })
 }

@@ -1,13 +1,16 @@
-//! Local checks for a node that runs, or is about to run, on this machine.
+//! Checks of a node's machine, disk space and certificates.
+//!
+//! `seedlog doctor` runs [`LocalChecks`] itself when it examines a configuration. A running node runs them through
+//! [`ProcessDiagnostics`] when a client requests its diagnosis.
 
-use super::files::SmallFiles;
-use super::space::{self, History};
+use super::files::StartupFileWatcher;
+use super::space::{self, FreeSpaceHistory};
 use super::{certificates, machine};
-use crate::commands::agent::security::{Certificates, Security};
+use crate::commands::agent::security::{CertificateFiles, SecuritySettings};
 use crate::failure::Failure;
 use crate::logs::Logs;
 use crate::size::Size;
-use seedlog_agent::{Config, FILE_DAMAGED, Program, check_small_files, finding};
+use seedlog_agent::{Config, FILE_DAMAGED, HostProgram, check_small_files, finding};
 use seedlog_auth::Acl;
 use seedlog_client::{Certainty, Finding, Setting};
 use seedlog_runtime::disk::{RealDisk, file_bytes_max};
@@ -15,23 +18,23 @@ use seedlog_runtime::watched_files;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The parts of a node's configuration that can be wrong on this machine.
+/// Checks a node's configuration against this machine, and holds the settings needed for that.
 #[derive(Debug)]
-pub struct Node {
+pub struct LocalChecks {
     data_dir: PathBuf,
-    certificates: Option<Certificates>,
-    /// The policy, if the node's settings name other nodes. A single node needs no rule for nodes.
+    certificates: Option<CertificateFiles>,
+    /// The access policy, if the settings name other nodes. A single node needs no `peer` rule.
     cluster_acl: Option<Acl>,
     /// Where other nodes reach this one.
     host: String,
     /// Whether other nodes can run on other machines.
-    is_open: bool,
+    is_network_reachable: bool,
 }
 
-impl Node {
+impl LocalChecks {
     /// # Errors
     /// If a TLS setting is missing, or if this process may not write a whole segment.
-    pub fn new(config: &Config, security: Option<&Security>) -> Result<Node, Failure> {
+    pub fn new(config: &Config, security: Option<&SecuritySettings>) -> Result<LocalChecks, Failure> {
         let segment = config.log.segment_bytes_max;
         if let Some(max) = file_bytes_max().ok().filter(|max| *max < segment) {
             return Err(Failure::new(format!(
@@ -42,34 +45,35 @@ impl Node {
             )));
         }
 
-        Ok(Node {
+        Ok(LocalChecks {
             data_dir: config.data_dir.clone(),
-            certificates: security.map(Security::certificates).transpose()?.flatten(),
+            certificates: security.map(SecuritySettings::certificates).transpose()?.flatten(),
             cluster_acl: config.acl.clone().filter(|_| !config.join.is_empty() || config.bootstrap_expect.len() > 1),
             host: config.rpc_host(),
-            is_open: !config.rpc_addr.ip().to_canonical().is_loopback(),
+            is_network_reachable: !config.rpc_addr.ip().to_canonical().is_loopback(),
         })
     }
 
     /// What is wrong with a changed file of the configuration, if the running node still uses its old version. Blocks.
     fn unusable_file(&self) -> Option<String> {
-        if let Some(rejected) = watched_files::rejected().pop() {
+        if let Some(rejected) = watched_files::rejection_reasons().pop() {
             return Some(rejected);
         }
         let files = self.certificates.as_ref().filter(|_| self.cluster_acl.is_some())?;
         let refused =
-            certificates::of_node(files, &self.host).into_iter().find(|it| it.reason == certificates::REFUSED);
+            certificates::node_findings(files, &self.host).into_iter().find(|it| it.reason == certificates::REFUSED);
         refused.map(|finding| finding.what)
     }
 
-    /// Blocks. `history` is there if the node runs.
-    pub fn findings(&self, reserve_bytes: u64, history: Option<&History>) -> Vec<Finding> {
-        let certificates = self.certificates.iter().flat_map(|files| certificates::of_node(files, &self.host));
+    /// Runs all checks, with blocking I/O. `history` is available only in a running node.
+    pub fn findings(&self, reserve_bytes: u64, history: Option<&FreeSpaceHistory>) -> Vec<Finding> {
+        let certificates = self.certificates.iter().flat_map(|files| certificates::node_findings(files, &self.host));
         let policy = self.certificates.iter().zip(&self.cluster_acl);
-        let policy = policy.filter_map(|(files, acl)| certificates::without_peer_rule(&files.to_peers.cert, acl));
+        let policy =
+            policy.filter_map(|(files, acl)| certificates::missing_peer_rule_finding(&files.to_peers.cert, acl));
         let space = space::findings(&self.data_dir, reserve_bytes, history);
         let readable = crate::permissions::open_to_others(&self.data_dir);
-        machine::findings(self.is_open)
+        machine::findings(self.is_network_reachable)
             .into_iter()
             .chain(space)
             .chain(readable)
@@ -79,30 +83,30 @@ impl Node {
     }
 }
 
-/// What this program adds to the diagnosis of the node that it runs.
+/// Gives a running node the diagnostics that only the surrounding process has: settings, log lines and local checks.
 #[derive(Debug)]
-pub struct Running {
-    node: Arc<Node>,
+pub struct ProcessDiagnostics {
+    node: Arc<LocalChecks>,
     settings: Vec<Setting>,
     logs: Logs,
-    history: Arc<History>,
-    small_files: Arc<SmallFiles>,
+    history: Arc<FreeSpaceHistory>,
+    file_watcher: Arc<StartupFileWatcher>,
 }
 
-impl Running {
-    pub fn start(node: Node, settings: Vec<Setting>, logs: Logs) -> Arc<Running> {
-        let history = History::start(&node.data_dir);
-        Arc::new(Running { node: Arc::new(node), settings, logs, history, small_files: Arc::default() })
+impl ProcessDiagnostics {
+    pub fn start(node: LocalChecks, settings: Vec<Setting>, logs: Logs) -> Arc<ProcessDiagnostics> {
+        let history = FreeSpaceHistory::start(&node.data_dir);
+        Arc::new(ProcessDiagnostics { node: Arc::new(node), settings, logs, history, file_watcher: Arc::default() })
     }
 
-    /// Call this when the node has started: the files of a new node do not exist before.
+    /// Starts the periodic file check. Call this after the node has started, since a new node has no files until then.
     pub fn watch_files(&self) {
         let node = self.node.clone();
-        self.small_files.watch(&self.node.data_dir, Arc::new(move || node.unusable_file()));
+        self.file_watcher.watch(&self.node.data_dir, Arc::new(move || node.unusable_file()));
     }
 }
 
-impl Program for Running {
+impl HostProgram for ProcessDiagnostics {
     fn set_log_levels(&self, levels: &[String]) -> Result<String, String> {
         self.logs.set_levels(levels)
     }
@@ -116,7 +120,7 @@ impl Program for Running {
     }
 
     fn findings(&self, reserve_bytes: u64) -> Vec<Finding> {
-        let rejected = watched_files::rejected().into_iter().map(|why| {
+        let rejected = watched_files::rejection_reasons().into_iter().map(|why| {
             let what = format!("the node rejected a changed file, and still uses the previous version: {why}");
             finding("FILE_REJECTED", Certainty::Certain, what, "correct the file before the node starts again")
         });
@@ -129,6 +133,6 @@ impl Program for Running {
     }
 
     fn damaged_file(&self) -> Option<String> {
-        self.small_files.damage()
+        self.file_watcher.damage()
     }
 }

@@ -1,4 +1,4 @@
-//! The free disk space, compared with what was used in the last hour.
+//! Reports a disk that is full, or that will fill up within a day at the rate of the last hour.
 
 use crate::size::Size;
 use seedlog_agent::finding;
@@ -10,44 +10,44 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-const EVERY: Duration = Duration::from_secs(60);
-const SAMPLES: usize = 60;
-/// A disk that lasts a day leaves time to act.
-const HOURS_MIN: u64 = 24;
-/// A shorter time says little about an hour.
-const MINUTES_MIN: u64 = 10;
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
+const SAMPLES_MAX: usize = 60;
+/// A disk is reported if it is predicted to be full in fewer hours than this.
+const HOURS_LEFT_MIN: u64 = 24;
+/// A prediction requires samples from at least this many minutes.
+const SAMPLED_MINUTES_MIN: u64 = 10;
 /// A node refuses a request that would not leave the reserve free. This is the largest request.
 const REQUEST_BYTES_MAX: u64 = 8 << 20;
 
-/// The free bytes of each minute of the last hour.
+/// The free disk space in bytes, sampled once a minute over the last hour, oldest first.
 #[derive(Debug, Default)]
-pub struct History(Mutex<VecDeque<u64>>);
+pub struct FreeSpaceHistory(Mutex<VecDeque<u64>>);
 
-impl History {
+impl FreeSpaceHistory {
     /// Measures until the result is dropped.
-    pub fn start(dir: &Path) -> Arc<History> {
-        let history = Arc::new(History::default());
-        drop(seedlog_runtime::spawn(sample(Arc::downgrade(&history), dir.to_owned())));
+    pub fn start(dir: &Path) -> Arc<FreeSpaceHistory> {
+        let history = Arc::new(FreeSpaceHistory::default());
+        drop(seedlog_runtime::spawn(sample_periodically(Arc::downgrade(&history), dir.to_owned())));
         history
     }
 
     fn push(&self, free: u64) {
         let mut samples = self.0.lock();
         samples.push_back(free);
-        if samples.len() > SAMPLES {
+        if samples.len() > SAMPLES_MAX {
             samples.pop_front();
         }
     }
 
-    /// The free bytes some minutes ago, and how many minutes. `None` if the node has just started.
+    /// Returns the oldest sample and its age in minutes, or `None` if there are too few samples.
     fn oldest(&self) -> Option<(u64, u64)> {
         let samples = self.0.lock();
         let minutes = samples.len() as u64;
-        samples.front().map(|free| (*free, minutes)).filter(|_| minutes >= MINUTES_MIN)
+        samples.front().map(|free| (*free, minutes)).filter(|_| minutes >= SAMPLED_MINUTES_MIN)
     }
 }
 
-async fn sample(history: Weak<History>, dir: std::path::PathBuf) {
+async fn sample_periodically(history: Weak<FreeSpaceHistory>, dir: std::path::PathBuf) {
     loop {
         let measured = dir.clone();
         let free = seedlog_runtime::blocking(move || free_bytes(&measured)).await;
@@ -56,39 +56,39 @@ async fn sample(history: Weak<History>, dir: std::path::PathBuf) {
             history.push(free);
         }
         drop(history);
-        clock::sleep(EVERY).await;
+        clock::sleep(SAMPLE_INTERVAL).await;
     }
 }
 
-/// The free space as the node counts it: with the space that it holds.
+/// The free space including the node's reserve file, which is how the node itself counts it.
 fn free_bytes(dir: &Path) -> std::io::Result<u64> {
     Ok(RealDisk::new().free_bytes(dir)?.saturating_add(reserved_bytes(&RealDisk::new(), dir)))
 }
 
-/// Blocks.
-pub fn findings(dir: &Path, reserve: u64, history: Option<&History>) -> Option<Finding> {
+/// Checks the free space of the disk that holds `dir`, with blocking I/O.
+pub fn findings(dir: &Path, reserve: u64, history: Option<&FreeSpaceHistory>) -> Option<Finding> {
     // A file system that does not report its free space counts as unlimited.
     let free = free_bytes(dir).ok()?;
-    judge(free, reserve, history.and_then(History::oldest))
+    space_finding(free, reserve, history.and_then(FreeSpaceHistory::oldest))
 }
 
-/// `before` is the free space some minutes ago, and how many minutes.
-fn judge(free: u64, reserve: u64, before: Option<(u64, u64)>) -> Option<Finding> {
+/// Decides whether the free space warrants a finding. `before` is an earlier sample and its age in minutes.
+fn space_finding(free: u64, reserve: u64, before: Option<(u64, u64)>) -> Option<Finding> {
     const ADVICE: &str = "free some space, use a larger disk, or limit the large topics: see `seedlog topic list` and \
                           `seedlog topic set`";
-    let shown = |bytes: u64| Size(bytes >> 20 << 20);
+    let whole_mib = |bytes: u64| Size(bytes >> 20 << 20);
     if free < reserve + REQUEST_BYTES_MAX {
-        let free = shown(free);
-        let reserve = shown(reserve);
+        let free = whole_mib(free);
+        let reserve = whole_mib(reserve);
         let what = format!("the disk is full: {free} are free, and {reserve} must stay free (reserve-bytes)");
         return Some(finding("DISK_FULL", Certainty::Certain, what, ADVICE));
     }
 
     let (before, minutes) = before?;
     let used = before.saturating_sub(free);
-    let hours = ((free - reserve) * minutes / 60).checked_div(used).filter(|hours| *hours < HOURS_MIN)?;
-    let free = shown(free);
-    let used = shown(used);
+    let hours = ((free - reserve) * minutes / 60).checked_div(used).filter(|hours| *hours < HOURS_LEFT_MIN)?;
+    let free = whole_mib(free);
+    let used = whole_mib(used);
     let what = format!(
         "the disk will be full in about {hours} hours: {free} are free, and the last {minutes} minutes have used {used}"
     );
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_disk_that_will_be_full_within_a_day_is_reported() {
-        let reason = |free, before| judge(free, GIB, before).map(|found| (found.reason, found.what));
+        let reason = |free, before| space_finding(free, GIB, before).map(|found| (found.reason, found.what));
         assert_eq!(reason(10 * GIB, None), None);
         assert_eq!(reason(10 * GIB, Some((10 * GIB, 60))), None);
         assert_eq!(reason(10 * GIB, Some((5 * GIB, 60))), None, "space was freed");
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn the_history_has_one_hour() {
-        let history = History::default();
+        let history = FreeSpaceHistory::default();
         assert_eq!(history.oldest(), None);
         (0..9).for_each(|free| history.push(free));
         assert_eq!(history.oldest(), None);

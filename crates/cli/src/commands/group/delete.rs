@@ -1,7 +1,7 @@
-//! `seedlog group delete`.
+//! `seedlog group delete`: deletes a consumer group that has no members, or only its committed offsets for one topic.
 
 use super::show;
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use crate::question::confirm_current;
@@ -15,13 +15,13 @@ use --yes in scripts.
 Examples:
   seedlog group delete workers
   seedlog group delete workers -t orders --yes")]
-pub struct Delete {
+pub struct DeleteArgs {
     /// Consumer group name
-    #[arg(value_parser = super::name)]
+    #[arg(value_parser = super::parse_name)]
     name: String,
 
     /// Delete only the offsets of this topic
-    #[arg(long, short, value_name = "NAME", value_parser = crate::commands::topic::name)]
+    #[arg(long, short, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
     topic: Option<String>,
 
     /// Skip the confirmation prompt
@@ -32,8 +32,8 @@ pub struct Delete {
     connection: Connection,
 }
 
-pub async fn run(args: Delete, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
+pub async fn run(args: DeleteArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let describe = async || {
         let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
         if !group.members.is_empty() {

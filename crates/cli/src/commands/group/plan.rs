@@ -6,7 +6,7 @@ use seedlog_client::{CommitOffsetsRequest, GroupPartition, PartitionOffset, Topi
 use serde_json::{Value, json};
 
 /// The new offsets of a group.
-pub struct Plan {
+pub struct SeekPlan {
     pub topics: Vec<TopicPlan>,
 }
 
@@ -16,27 +16,27 @@ pub struct TopicPlan {
     pub id: u32,
     /// Some offsets may have no record, so a difference of offsets is only an upper bound for a number of records.
     pub may_have_gaps: bool,
-    pub moves: Vec<Move>,
+    pub moves: Vec<OffsetMove>,
 }
 
 /// The new offset in one partition.
-pub struct Move {
+pub struct OffsetMove {
     pub old: GroupPartition,
     pub offset: u64,
 }
 
-impl Move {
+impl OffsetMove {
     /// The old offset, limited to the records that exist. Without one, each consumer decides where the group starts.
-    fn origin(&self) -> Option<u64> {
+    fn clamped_old_offset(&self) -> Option<u64> {
         Some(self.old.offset?.max(self.old.first_offset).min(self.old.next_offset))
     }
 
-    fn skipped(&self) -> Option<u64> {
-        Some(self.offset.saturating_sub(self.origin()?))
+    fn skipped_count(&self) -> Option<u64> {
+        Some(self.offset.saturating_sub(self.clamped_old_offset()?))
     }
 
-    fn repeated(&self) -> Option<u64> {
-        Some(self.origin()?.saturating_sub(self.offset))
+    fn repeated_count(&self) -> Option<u64> {
+        Some(self.clamped_old_offset()?.saturating_sub(self.offset))
     }
 
     fn new_lag(&self) -> u64 {
@@ -44,8 +44,8 @@ impl Move {
     }
 }
 
-impl Plan {
-    fn moves(&self) -> impl Iterator<Item = (&TopicPlan, &Move)> {
+impl SeekPlan {
+    fn moves(&self) -> impl Iterator<Item = (&TopicPlan, &OffsetMove)> {
         self.topics.iter().flat_map(|topic| topic.moves.iter().map(move |it| (topic, it)))
     }
 
@@ -56,8 +56,11 @@ impl Plan {
 
     /// The request that carries out the plan.
     pub fn request(&self, group: &str) -> CommitOffsetsRequest {
-        let partition =
-            |it: &Move| PartitionOffset { partition: it.old.partition, offset: it.offset, metadata: String::new() };
+        let partition = |it: &OffsetMove| PartitionOffset {
+            partition: it.old.partition,
+            offset: it.offset,
+            metadata: String::new(),
+        };
         let topic = |it: &TopicPlan| TopicOffsets {
             topic: it.name.clone(),
             topic_id: Some(it.id),
@@ -76,15 +79,15 @@ impl Plan {
                 it.old.partition.to_string(),
                 or_dash(it.old.offset),
                 it.offset.to_string(),
-                or_dash(it.skipped()),
-                or_dash(it.repeated()),
+                or_dash(it.skipped_count()),
+                or_dash(it.repeated_count()),
                 it.new_lag().to_string(),
             ]
         });
         table(["TOPIC", "PARTITION", "OLD OFFSET", "NEW OFFSET", "SKIPPED", "REPEATED", "NEW LAG"], rows)
     }
 
-    /// The rows of [`Plan::table`].
+    /// The rows of [`SeekPlan::table`].
     pub fn json(&self) -> Value {
         let rows = self.moves().map(|(topic, it)| {
             json!({
@@ -92,8 +95,8 @@ impl Plan {
                 "partition": it.old.partition,
                 "old_offset": it.old.offset,
                 "offset": it.offset,
-                "skipped": it.skipped(),
-                "repeated": it.repeated(),
+                "skipped": it.skipped_count(),
+                "repeated": it.repeated_count(),
                 "lag": it.new_lag(),
             })
         });
@@ -102,8 +105,8 @@ impl Plan {
 
     /// The words that follow "the group will", such as "skip 1 record".
     pub fn effect(&self) -> String {
-        let skipped: u64 = self.moves().filter_map(|(_, it)| it.skipped()).sum();
-        let repeated: u64 = self.moves().filter_map(|(_, it)| it.repeated()).sum();
+        let skipped: u64 = self.moves().filter_map(|(_, it)| it.skipped_count()).sum();
+        let repeated: u64 = self.moves().filter_map(|(_, it)| it.repeated_count()).sum();
         let uncommitted = self.moves().filter(|(_, it)| it.old.offset.is_none()).count() as u64;
         let bound = if self.topics.iter().any(|topic| topic.may_have_gaps) { "at most " } else { "" };
 

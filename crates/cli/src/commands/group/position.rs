@@ -1,6 +1,6 @@
-//! The value of `seedlog group seek --to`.
+//! Parses the value of `seedlog group seek --to`, and resolves it to an offset in each partition.
 
-use crate::commands::consume::StartAt;
+use crate::commands::consume::StartPosition;
 use crate::moment::Moment;
 use seedlog_client::{Client, Error, Fetch, GroupPartition, Start};
 use std::str::FromStr;
@@ -8,26 +8,26 @@ use std::time::Duration;
 
 /// A place in a partition that does not depend on the group's offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Position {
+pub enum SeekPosition {
     Start,
     End,
     Offset(u64),
     Time(Moment),
 }
 
-impl FromStr for Position {
+impl FromStr for SeekPosition {
     type Err = String;
 
-    fn from_str(given: &str) -> Result<Position, String> {
+    fn from_str(given: &str) -> Result<SeekPosition, String> {
         match given.parse() {
-            Ok(StartAt::Earliest) => Ok(Position::Start),
-            Ok(StartAt::Latest) => Ok(Position::End),
-            Ok(StartAt::Time(moment)) => Ok(Position::Time(moment)),
-            Ok(StartAt::Offset(number)) if given.starts_with('+') => Err(format!(
+            Ok(StartPosition::Earliest) => Ok(SeekPosition::Start),
+            Ok(StartPosition::Latest) => Ok(SeekPosition::End),
+            Ok(StartPosition::Time(moment)) => Ok(SeekPosition::Time(moment)),
+            Ok(StartPosition::Offset(number)) if given.starts_with('+') => Err(format!(
                 "this is ambiguous; use `--shift-by {number}` to skip ahead, or `--to {number}` for offset {number}"
             )),
-            Ok(StartAt::Offset(offset)) => Ok(Position::Offset(offset)),
-            Ok(StartAt::Last(count)) => Err(format!(
+            Ok(StartPosition::Offset(offset)) => Ok(SeekPosition::Offset(offset)),
+            Ok(StartPosition::Last(count)) => Err(format!(
                 "this is ambiguous; use `--shift-by -{count}` to go back from the committed offset, or `--to end \
                  --shift-by -{count}` to go back from the end"
             )),
@@ -38,15 +38,15 @@ impl FromStr for Position {
     }
 }
 
-impl Position {
+impl SeekPosition {
     /// The offset of this position in a partition of `topic`. A time after all records is the end.
     pub async fn offset_in(self, partition: &GroupPartition, topic: &Client, now_ms: u64) -> Result<u64, Error> {
         let end = partition.stable_end();
         let start = match self {
-            Position::Start => return Ok(partition.first_offset),
-            Position::End => return Ok(end),
-            Position::Offset(offset) => return Ok(offset),
-            Position::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
+            SeekPosition::Start => return Ok(partition.first_offset),
+            SeekPosition::End => return Ok(end),
+            SeekPosition::Offset(offset) => return Ok(offset),
+            SeekPosition::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
         };
 
         let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };

@@ -1,9 +1,10 @@
-//! `seedlog group seek`: computes new offsets, shows them, asks, and commits them.
+//! `seedlog group seek`: resets the committed offsets of a consumer group. It computes the new offsets, shows them for
+//! confirmation, and commits them in one request.
 
-use super::plan::{Move, Plan, TopicPlan};
-use super::position::Position;
+use super::plan::{OffsetMove, SeekPlan, TopicPlan};
+use super::position::SeekPosition;
 use super::show;
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use crate::question::confirm_action;
@@ -32,21 +33,21 @@ Examples:
   seedlog group seek workers --to end --shift-by -10      the last ten offsets of each partition
   seedlog group seek audit --to end -t orders --yes       a new group, for new records only")]
 #[command(group = ArgGroup::new("target").required(true).multiple(true).args(["to", "shift_by"]))]
-pub struct Seek {
+pub struct SeekArgs {
     /// Consumer group name
-    #[arg(value_parser = super::name)]
+    #[arg(value_parser = super::parse_name)]
     name: String,
 
     /// Position to reset to: `start`, `end`, an offset, or a time
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
-    to: Option<Position>,
+    to: Option<SeekPosition>,
 
     /// Move by N offsets from the committed offset, or from --to; a negative N goes back
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     shift_by: Option<i64>,
 
     /// Only this topic [default: all topics with committed offsets]
-    #[arg(long, short, value_name = "NAME", value_parser = crate::commands::topic::name)]
+    #[arg(long, short, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
     topic: Option<String>,
 
     /// Only this partition [default: all]
@@ -65,9 +66,9 @@ pub struct Seek {
     connection: Connection,
 }
 
-pub async fn run(args: Seek, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
-    let plan = plan(&args, &client, &addr).await?;
+pub async fn run(args: SeekArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.connection, None).await?;
+    let plan = plan_seek(&args, &client, &addr).await?;
     let table = plan.table();
     let effect = plan.effect();
     let json = json!({ "offsets": plan.json(), "dry_run": args.dry_run });
@@ -89,7 +90,7 @@ pub async fn run(args: Seek, format: Output) -> Exit {
     output::change(format, &json, &text)
 }
 
-async fn plan(args: &Seek, client: &Client, addr: &str) -> Result<Plan, Failure> {
+async fn plan_seek(args: &SeekArgs, client: &Client, addr: &str) -> Result<SeekPlan, Failure> {
     let now_ms = clock::wall_ms();
     let mut topics = Vec::new();
     for name in topics_to_seek(args, client, addr).await? {
@@ -101,11 +102,11 @@ async fn plan(args: &Seek, client: &Client, addr: &str) -> Result<Plan, Failure>
         let what = format!("the group {:?} has no committed offset to shift in the selected partitions", args.name);
         return Err(Failure::usage(format!("nothing was changed: {what}; set one with --to")));
     }
-    Ok(Plan { topics })
+    Ok(SeekPlan { topics })
 }
 
 /// Computes the new offsets in the topic that `client` addresses.
-async fn plan_topic(args: &Seek, client: &Client, addr: &str, now_ms: u64) -> Result<TopicPlan, Failure> {
+async fn plan_topic(args: &SeekArgs, client: &Client, addr: &str, now_ms: u64) -> Result<TopicPlan, Failure> {
     let failed = |error| Failure::call(addr, error);
     let mut topic = client.committed(&args.name).await.map_err(failed)?;
     let client = client.topic_id(topic.id);
@@ -133,7 +134,7 @@ async fn plan_topic(args: &Seek, client: &Client, addr: &str, now_ms: u64) -> Re
 
         let shifted = base.max(old.first_offset).saturating_add_signed(args.shift_by.unwrap_or(0));
         let offset = shifted.max(old.first_offset).min(old.next_offset);
-        moves.push(Move { old, offset });
+        moves.push(OffsetMove { old, offset });
     }
 
     let may_have_gaps = client.info().await.map_err(failed)?.may_have_gaps();
@@ -141,7 +142,7 @@ async fn plan_topic(args: &Seek, client: &Client, addr: &str, now_ms: u64) -> Re
 }
 
 /// The topic given with `--topic`, or else all topics for which the group has committed offsets.
-async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<String>, Failure> {
+async fn topics_to_seek(args: &SeekArgs, client: &Client, addr: &str) -> Result<Vec<String>, Failure> {
     if let Some(name) = &args.topic {
         return Ok(vec![name.clone()]);
     }
@@ -154,7 +155,7 @@ async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<
     }
 
     let names: Vec<String> = group.topics.into_iter().map(|topic| topic.name).collect();
-    let needs_single_topic = args.partition.is_some() || matches!(args.to, Some(Position::Offset(_)));
+    let needs_single_topic = args.partition.is_some() || matches!(args.to, Some(SeekPosition::Offset(_)));
     if names.is_empty() || (names.len() > 1 && needs_single_topic) {
         let topics = if names.is_empty() { "no topic".to_owned() } else { counted(names.len() as u64, "topic") };
         let message = format!("the group {:?} has offsets for {topics}: choose one with --topic", args.name);
@@ -163,7 +164,8 @@ async fn topics_to_seek(args: &Seek, client: &Client, addr: &str) -> Result<Vec<
     Ok(names)
 }
 
-/// Spares the user a pointless question. The group may not exist yet, and the leader has the last word at the commit.
+/// Fails before the confirmation prompt if the group has members. Errors of the call are ignored, because the group may
+/// not exist yet, and the leader checks again at the commit.
 async fn check_no_members(group: &str, client: &Client) -> Result<(), Failure> {
     let count = client.describe_group(group).await.map_or(0, |group| group.members.len());
     if count > 0 {
@@ -175,12 +177,12 @@ async fn check_no_members(group: &str, client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
-/// After a commit during the question, the plan would skip or repeat other records than the user has agreed to.
-async fn check_not_moved(plan: &Plan, group: &str, client: &Client, addr: &str) -> Result<(), Failure> {
+/// Fails if the group's offsets changed during the confirmation prompt, because the preview is then out of date.
+async fn check_not_moved(plan: &SeekPlan, group: &str, client: &Client, addr: &str) -> Result<(), Failure> {
     for topic in &plan.topics {
         let client = client.topic(&topic.name).topic_id(topic.id);
         let current = client.committed(group).await.map_err(|error| Failure::call(addr, error))?;
-        for Move { old, .. } in &topic.moves {
+        for OffsetMove { old, .. } in &topic.moves {
             let offset = current.partitions.get(old.partition as usize).and_then(|it| it.offset);
             if offset != old.offset {
                 return Err(Failure::new(format!(

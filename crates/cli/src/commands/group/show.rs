@@ -1,6 +1,6 @@
-//! `seedlog group list` and `seedlog group describe`.
+//! `seedlog group list` and `seedlog group describe`: print the members, committed offsets and lag of consumer groups.
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use crate::table::{or_dash, table};
@@ -25,9 +25,9 @@ record will get. The generation increases with each rebalance.
 Examples:
   seedlog group describe workers
   seedlog group describe workers --output json | jq .lag")]
-pub struct Describe {
+pub struct DescribeArgs {
     /// Consumer group name
-    #[arg(value_parser = super::name)]
+    #[arg(value_parser = super::parse_name)]
     name: String,
 
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub struct Describe {
 }
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&connection, None).await?;
+    let RespondingNode { addr, client, .. } = connect::started_node(&connection, None).await?;
     let groups = client.list_groups().await.map_err(|error| Failure::call(&addr, error))?;
     if format == Output::Json {
         return output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), "");
@@ -50,8 +50,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     output::result(format, &(), &rows)
 }
 
-pub async fn describe(args: Describe, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&args.connection, None).await?;
+pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
     output::result(format, &as_json(&group), &as_text(&group))
 }
@@ -60,7 +60,7 @@ fn as_text(group: &Group) -> String {
     let facts = [
         ("state", format!("{}, {}", state(group), counted(group.members.len() as u64, "member"))),
         ("generation", group.generation.to_string()),
-        ("strategy", shown(&group.strategy)),
+        ("strategy", sanitized_cell(&group.strategy)),
         ("lag", lag_text(group)),
     ];
 
@@ -68,7 +68,12 @@ fn as_text(group: &Group) -> String {
     if !group.members.is_empty() {
         let row = |member: &GroupMember| {
             let count = partitions(group).filter(|(_, it)| it.member_id == member.id).count();
-            [shown(&member.id), shown(&member.host), shown(&member.instance_id), count.to_string()]
+            [
+                sanitized_cell(&member.id),
+                sanitized_cell(&member.host),
+                sanitized_cell(&member.instance_id),
+                count.to_string(),
+            ]
         };
         let rows = table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row));
         text += &format!("\n{rows}");
@@ -77,7 +82,7 @@ fn as_text(group: &Group) -> String {
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
         let partition = it.partition.to_string();
         let end = it.next_offset.to_string();
-        [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), shown(&it.member_id)]
+        [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), sanitized_cell(&it.member_id)]
     };
     let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row));
     text += &format!("\n{rows}");
@@ -95,8 +100,8 @@ fn as_text(group: &Group) -> String {
     }
 }
 
-/// A client has chosen this text, so it may have control characters.
-fn shown(text: &str) -> String {
+/// Formats client-supplied text for a table: control characters become `?`, and empty text becomes `-`.
+fn sanitized_cell(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { text.replace(char::is_control, "?") }
 }
 

@@ -1,4 +1,5 @@
-//! `seedlog k8s-hook`: tells Metacontroller which services the pods of a StatefulSet need.
+//! `seedlog k8s-hook`: a webhook that gives each pod of a StatefulSet its own Kubernetes Service. Metacontroller, a
+//! Kubernetes add-on, posts the StatefulSet to this HTTP server and creates the Services listed in the response.
 
 mod services;
 
@@ -20,7 +21,7 @@ use tokio::sync::Mutex;
 
 /// Kubernetes itself limits an object to 1.5 MiB. A request has the StatefulSet and its services.
 const BODY_BYTES_MAX: usize = 8 << 20;
-const READ_TIME_MAX: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -35,17 +36,17 @@ annotation is a service as JSON, in which {pod} stands for the name of a pod.
 Examples:
   seedlog k8s-hook --listen 0.0.0.0:8080
   curl -d @request.json http://127.0.0.1:8080/sync      what Metacontroller would get")]
-pub struct Hook {
+pub struct HookArgs {
     /// Address to listen on
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "HOST:PORT")]
     pub listen: String,
 }
 
-pub async fn run(args: Hook) -> Exit {
+pub async fn run(args: HookArgs) -> Exit {
     let mut signals = Signals::install()?;
-    let cannot = |error| Failure::new(format!("cannot listen on {}: {error}", args.listen));
-    let listener = TcpListener::bind(&args.listen).await.map_err(cannot)?;
-    let addr = listener.local_addr().map_err(cannot)?;
+    let cannot_listen = |error| Failure::new(format!("cannot listen on {}: {error}", args.listen));
+    let listener = TcpListener::bind(&args.listen).await.map_err(cannot_listen)?;
+    let addr = listener.local_addr().map_err(cannot_listen)?;
     tracing::info!("serving Metacontroller hooks on {addr}");
     let router = Router::new()
         .route("/sync", post(|body| serve(body, services::sync)))
@@ -57,22 +58,23 @@ pub async fn run(args: Hook) -> Exit {
 
 type Handler = fn(&Value) -> Result<Value, services::BadRequest>;
 
-/// Reads one request at a time, so that the hook needs the memory of one.
+/// Handles a request. Only one is read and processed at a time, which bounds the memory use.
 async fn serve(body: Body, hook: Handler) -> Response {
-    static TURN: Mutex<()> = Mutex::const_new(());
+    static REQUEST_LOCK: Mutex<()> = Mutex::const_new(());
     let read = async {
-        let turn = TURN.lock().await;
-        let body = read(body).await;
-        (turn, body)
+        let guard = REQUEST_LOCK.lock().await;
+        let body = read_body(body).await;
+        (guard, body)
     };
-    match clock::timeout(READ_TIME_MAX, read).await {
-        Ok((_turn, body)) => body.map(|body| respond(&body, hook)).into_response(),
-        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_TIME_MAX:?}\n")).into_response(),
+    match clock::timeout(READ_TIMEOUT, read).await {
+        Ok((_guard, body)) => body.map(|body| respond(&body, hook)).into_response(),
+        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, format!("no body within {READ_TIMEOUT:?}\n")).into_response(),
     }
 }
 
-/// Copies each chunk. axum's extractors keep all chunks, and a chunk of one byte can hold a whole read buffer.
-async fn read(body: Body) -> Result<Vec<u8>, (StatusCode, String)> {
+/// Copies the body into one buffer. axum's extractors would retain every chunk instead, and even a one-byte chunk can
+/// keep a whole read buffer allocated.
+async fn read_body(body: Body) -> Result<Vec<u8>, (StatusCode, String)> {
     let mut chunks = body.into_data_stream();
     let mut whole = Vec::new();
     while let Some(chunk) = chunks.next().await {
@@ -87,7 +89,7 @@ async fn read(body: Body) -> Result<Vec<u8>, (StatusCode, String)> {
 
 /// Metacontroller reports the text of a refusal as an event of the StatefulSet.
 fn respond(body: &[u8], hook: Handler) -> Response {
-    let response = services::check_values(body, 1).and_then(|()| hook(&serde_json::from_slice(body)?));
+    let response = services::check_value_count(body, 1).and_then(|()| hook(&serde_json::from_slice(body)?));
     match response {
         Ok(response) => ([(header::CONTENT_TYPE, "application/json")], response.to_string()).into_response(),
         Err(refused) => {

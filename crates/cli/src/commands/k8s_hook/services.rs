@@ -1,18 +1,21 @@
-//! The responses to the two hooks. They depend on the request alone.
+//! Computes the responses to Metacontroller's `sync` and `finalize` hooks, as pure functions of the request.
+//!
+//! An annotation on the StatefulSet holds a Service template, which `sync` instantiates for each pod. The limits below
+//! keep a bad request from exhausting the memory.
 
 use serde_json::{Value, json};
 
-/// The annotation with the service of a pod as JSON.
+/// The annotation that holds the Service template, as JSON.
 const ANNOTATION: &str = "seedlog/service-per-pod";
 /// Stands for the name of the pod.
-const POD: &str = "{pod}";
-/// More pods than any cluster has: a wrong number must not use up the memory.
+const POD_PLACEHOLDER: &str = "{pod}";
+/// The maximum replica count, far above the size of any real cluster.
 const PODS_MAX: u64 = 1000;
-/// Kubernetes allows no longer name. Refusals repeat the name.
+/// Kubernetes' limit on the length of a name. It also bounds the error messages that quote the name.
 const NAME_BYTES_MAX: usize = 253;
-/// The services of all pods together, as JSON.
+/// The maximum total size of the generated Services, as JSON.
 const SERVICES_BYTES_MAX: u64 = 1 << 20;
-/// The JSON values of a request or a response. Each takes up to 700 bytes of memory.
+/// The maximum number of JSON values in a request or response. Each takes up to 700 bytes of memory when parsed.
 const VALUES_MAX: u64 = 30_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -25,18 +28,20 @@ pub enum BadRequest {
     LongName { bytes: usize },
     #[error("the name has the character {0:?}, and Kubernetes allows only letters, digits, '-' and '.'")]
     NameCharacter(char),
-    #[error("the annotation {ANNOTATION} of {name} must be a Service as JSON, with {POD} in its name: {why}")]
+    #[error(
+        "the annotation {ANNOTATION} of {name} must be a Service as JSON, with {POD_PLACEHOLDER} in its name: {why}"
+    )]
     Annotation { name: String, why: String },
     #[error("{name} has {pods} pods, and at most {PODS_MAX} get services")]
-    TooMany { name: String, pods: u64 },
+    TooManyPods { name: String, pods: u64 },
     #[error("the services would have about {bytes} bytes, the limit is {SERVICES_BYTES_MAX}")]
     TooLarge { bytes: u64 },
     #[error("the JSON has about {values} values, the limit is {VALUES_MAX}")]
     TooManyValues { values: u64 },
 }
 
-/// Estimates the values in `copies` copies of the text, before it is parsed.
-pub fn check_values(json: &[u8], copies: u64) -> Result<(), BadRequest> {
+/// Estimates the number of JSON values in `copies` copies of the text without parsing it, and enforces the limit.
+pub fn check_value_count(json: &[u8], copies: u64) -> Result<(), BadRequest> {
     let values = copies * json.iter().filter(|byte| b"{[,".contains(byte)).count() as u64;
     if values > VALUES_MAX { Err(BadRequest::TooManyValues { values }) } else { Ok(()) }
 }
@@ -49,7 +54,7 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
         return Err(BadRequest::LongName { bytes: name.len() });
     }
 
-    // The name becomes a part of JSON text, where other characters could add values that nobody has counted.
+    // The name is inserted into JSON text unescaped, so other characters could inject values and evade the limit.
     if let Some(other) = name.chars().find(|it| !(it.is_ascii_alphanumeric() || "-.".contains(*it))) {
         return Err(BadRequest::NameCharacter(other));
     }
@@ -59,34 +64,34 @@ pub fn sync(request: &Value) -> Result<Value, BadRequest> {
     let number = |value: &Value, default| value.as_u64().unwrap_or(default);
     let pods = number(&object["spec"]["replicas"], 1);
     if pods > PODS_MAX {
-        return Err(BadRequest::TooMany { name: name.to_owned(), pods });
+        return Err(BadRequest::TooManyPods { name: name.to_owned(), pods });
     }
 
-    let bytes = pods.max(1) * (template.len() + template.matches(POD).count() * name.len()) as u64;
+    let bytes = pods.max(1) * (template.len() + template.matches(POD_PLACEHOLDER).count() * name.len()) as u64;
     if bytes > SERVICES_BYTES_MAX {
         return Err(BadRequest::TooLarge { bytes });
     }
 
-    check_values(template.as_bytes(), pods.max(1))?;
-    check(template).map_err(|why| BadRequest::Annotation { name: name.to_owned(), why })?;
+    check_value_count(template.as_bytes(), pods.max(1))?;
+    check_template(template).map_err(|why| BadRequest::Annotation { name: name.to_owned(), why })?;
     // Kubernetes has 32 bits for this number.
     let first = number(&object["spec"]["ordinals"]["start"], 0).min(u32::MAX.into());
-    let services =
-        (0..pods).map(|pod| serde_json::from_str(&template.replace(POD, &format!("{name}-{}", first + pod))));
+    let services = (0..pods)
+        .map(|pod| serde_json::from_str(&template.replace(POD_PLACEHOLDER, &format!("{name}-{}", first + pod))));
     Ok(json!({ "attachments": services.collect::<Result<Vec<Value>, _>>()? }))
 }
 
-fn check(template: &str) -> Result<(), String> {
+fn check_template(template: &str) -> Result<(), String> {
     let service: Value = serde_json::from_str(template).map_err(|error| error.to_string())?;
     let is_service = service["apiVersion"] == "v1" && service["kind"] == "Service";
     match service["metadata"]["name"].as_str() {
         _ if !is_service => Err("it is another object".to_owned()),
-        Some(name) if name.contains(POD) => Ok(()),
+        Some(name) if name.contains(POD_PLACEHOLDER) => Ok(()),
         _ => Err("all pods would get the same service".to_owned()),
     }
 }
 
-/// No services, and whether the last one is gone.
+/// Tells Metacontroller to delete all Services, and reports `finalized` once none is left.
 pub fn finalize(request: &Value) -> Result<Value, BadRequest> {
     let left = request["attachments"]["Service.v1"].as_object();
     let left = left.ok_or(BadRequest::Missing("attachments of the kind Service.v1"))?;
@@ -169,7 +174,7 @@ mod tests {
         let mut long_name = request(1000);
         let mut long_service = request(1000);
         long_name["object"]["metadata"]["name"] = json!("n".repeat(NAME_BYTES_MAX));
-        long_name["object"]["metadata"]["annotations"][ANNOTATION] = json!(POD.repeat(5));
+        long_name["object"]["metadata"]["annotations"][ANNOTATION] = json!(POD_PLACEHOLDER.repeat(5));
         long_service["object"]["metadata"]["annotations"][ANNOTATION] = json!(" ".repeat(2000));
         for request in [long_name, long_service] {
             assert!(matches!(sync(&request), Err(BadRequest::TooLarge { .. })));
@@ -179,7 +184,7 @@ mod tests {
 
     #[test]
     fn very_many_small_values_are_refused_before_they_are_parsed() {
-        let refused = check_values(&b"{},".repeat(20), 1000).unwrap_err();
+        let refused = check_value_count(&b"{},".repeat(20), 1000).unwrap_err();
         assert!(refused.to_string().contains("40000 values, the limit is 30000"));
     }
 }

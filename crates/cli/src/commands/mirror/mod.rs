@@ -1,4 +1,5 @@
-//! `seedlog mirror`: runs the client library's mirror, with a progress line, log lines and a summary.
+//! `seedlog mirror`: copies topics and group offsets from one cluster to another. The client library does the copying;
+//! this command adds the flags, progress output, logging and metrics.
 
 mod metrics;
 
@@ -23,12 +24,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a call may take with all its tries. Then the mirror logs the error and tries again.
-const CALL_MAX: Duration = Duration::from_secs(10);
-/// How often the progress line is drawn. Without a terminal, a line is logged instead, every `LOGGED_EVERY`.
-const DRAWN_EVERY: Duration = Duration::from_millis(500);
-const LOGGED_EVERY: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often the progress line is drawn. Without a terminal, a line is logged instead, every `PROGRESS_LOG_INTERVAL`.
+const PROGRESS_DRAW_INTERVAL: Duration = Duration::from_millis(500);
+const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The same error is not logged again within this time.
-const TROUBLE_EVERY: Duration = Duration::from_secs(10);
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 const SOURCE_LOGIN: LoginFlags = LoginFlags {
     user: "--from-user",
@@ -58,7 +59,7 @@ Examples:
   seedlog mirror --from eu-1:8400 --addr us-1:8400 --exclude 'test-*' --skip-trimmed='*-repartition'
   seedlog mirror --from old:8400 --addr new:8400 --once        copies the existing records, then exits
   seedlog mirror --from old:8400 --addr new:8400 --status --output json | jq .lag")]
-pub struct Mirror {
+pub struct MirrorArgs {
     /// Comma-separated addresses of source nodes; one reachable node is enough
     #[arg(long, value_name = "HOST:PORT,..", required = true, value_delimiter = ',', value_parser = server_addr)]
     pub from: Vec<String>,
@@ -82,11 +83,11 @@ pub struct Mirror {
     pub from_password_file: Option<PathBuf>,
 
     /// Comma-separated topics to mirror [default: all, including topics created later]
-    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::commands::topic::name)]
+    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::commands::topic::parse_name)]
     pub topics: Vec<String>,
 
     /// Comma-separated patterns of topics to leave out
-    #[arg(long, value_name = "PATTERN,..", value_delimiter = ',', value_parser = pattern)]
+    #[arg(long, value_name = "PATTERN,..", value_delimiter = ',', value_parser = parse_pattern)]
     pub exclude: Vec<String>,
 
     /// Print the mirror's lag and failed topics without copying anything
@@ -99,7 +100,7 @@ pub struct Mirror {
 
     /// Skip records that the source deleted before they were copied, in these topics or in all. This deletes the older
     /// records of their partition at the destination
-    #[arg(long, value_name = "PATTERN,..", value_delimiter = ',', value_parser = pattern, num_args = 0..=1,
+    #[arg(long, value_name = "PATTERN,..", value_delimiter = ',', value_parser = parse_pattern, num_args = 0..=1,
           default_missing_value = "*")]
     pub skip_trimmed: Vec<String>,
 
@@ -116,8 +117,8 @@ pub struct Mirror {
     pub metrics_addr: Option<String>,
 }
 
-/// A regular expression would silently match no topic.
-fn pattern(text: &str) -> Result<String, String> {
+/// Validates a wildcard pattern. Regular expressions are rejected, because they would silently match no topic.
+fn parse_pattern(text: &str) -> Result<String, String> {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || "._-*?".contains(character);
     if text.is_empty() || text.starts_with(".*") || !text.chars().all(is_allowed) {
         return Err("expected a topic name, in which * stands for any text and ? for one character".to_owned());
@@ -125,14 +126,14 @@ fn pattern(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Does not wait for the cluster. `flag` has given its addresses.
-fn cluster(connection: &Connection, flag: &str) -> Result<Cluster, Failure> {
+/// Creates a client without waiting for the cluster. `flag` names the source of the addresses in error messages.
+fn cluster_client(connection: &Connection, flag: &str) -> Result<Cluster, Failure> {
     let dialer = connection.credentials.dialer()?;
-    let options = ClusterOptions { dialer, call_timeout: CALL_MAX, ..ClusterOptions::default() };
+    let options = ClusterOptions { dialer, call_timeout: CALL_TIMEOUT, ..ClusterOptions::default() };
     Cluster::connect_with(&connection.addr, options).map_err(|error| Failure::usage(format!("{flag}: {error}")))
 }
 
-pub async fn run(args: Mirror, format: Output) -> Exit {
+pub async fn run(args: MirrorArgs, format: Output) -> Exit {
     let source_login = SOURCE_LOGIN.read(args.from_user.as_deref(), args.from_password_file.as_deref())?;
     let from = Connection { addr: args.from.clone(), credentials: args.credentials.with_login(source_login) };
     let to = Connection { addr: args.addr.clone(), credentials: args.credentials.clone() };
@@ -150,12 +151,12 @@ fn not_a_node(flag: &str, broker: &str) -> Failure {
     ))
 }
 
-async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: Output) -> Exit {
-    let source = cluster(from, "--from")?;
-    let destination = cluster(to, "--addr")?;
+async fn run_between(from: &Connection, to: &Connection, args: MirrorArgs, format: Output) -> Exit {
+    let source = cluster_client(from, "--from")?;
+    let destination = cluster_client(to, "--addr")?;
     for connection in [from, to].into_iter().filter(|connection| connection.addr.len() > 1) {
         // The mirror waits for a cluster that does not respond yet.
-        let found = connect::responding(connection).await.unwrap_or_default();
+        let found = connect::responding_nodes(connection).await.unwrap_or_default();
         connect::check_one_cluster(&found)?;
     }
 
@@ -170,16 +171,16 @@ async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: O
 
     let mirror = Arc::new(mirror::Mirror::new(source, destination, options.clone()));
     if args.status {
-        let status = mirror.status().await.map_err(failed)?;
-        let shown = output::result(format, &status_json(&status), &status_text(&status))?;
+        let status = mirror.status().await.map_err(to_failure)?;
+        let exit_code = output::result(format, &status_json(&status), &status_text(&status))?;
         return match status.failed_topics.into_values().next() {
-            Some(first) => Err(failed(first)),
-            None => Ok(shown),
+            Some(first) => Err(to_failure(first)),
+            None => Ok(exit_code),
         };
     }
     if !options.skip_trimmed.is_empty() && !args.yes {
         let deleted = async || {
-            let status = mirror.status().await.map_err(failed)?;
+            let status = mirror.status().await.map_err(to_failure)?;
             Ok(Some(deleted_by_skipping(&status, &options)))
         };
         confirm_current(deleted).await?;
@@ -191,15 +192,15 @@ async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: O
     };
     let mut signals = Signals::install()?;
     let bar = crate::progress::bar(None, "{spinner} {msg}");
-    let mut log = log();
+    let mut log = event_logger();
     let mut refused_groups = Vec::new();
-    let on_news = |news: MirrorEvent| {
+    let on_event = |event: MirrorEvent| {
         if args.once
-            && let MirrorEvent::OffsetsRefused { group, .. } = &news
+            && let MirrorEvent::OffsetsRefused { group, .. } = &event
         {
             refused_groups.push(group.clone());
         }
-        log(news);
+        log(event);
     };
     let ended = seedlog_runtime::select! {
         () = signals.next() => if args.once {
@@ -207,7 +208,7 @@ async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: O
         } else {
             Ok(())
         },
-        ended = mirror.run(on_news) => ended.map_err(failed),
+        ended = mirror.run(on_event) => ended.map_err(to_failure),
         never = show_progress(&bar, &mirror) => never,
     };
     bar.finish_and_clear();
@@ -223,6 +224,7 @@ async fn run_between(from: &Connection, to: &Connection, args: Mirror, format: O
     summary
 }
 
+/// Describes what `--skip-trimmed` would delete at the destination, for the confirmation prompt.
 fn deleted_by_skipping(status: &MirrorStatus, options: &MirrorOptions) -> String {
     let behind = status.partitions.iter().filter(|it| it.trimmed().is_some() && options.skips_trimmed(&it.topic));
     let count = behind.map(|partition| partition.destination.end - partition.destination.start).sum();
@@ -230,7 +232,7 @@ fn deleted_by_skipping(status: &MirrorStatus, options: &MirrorOptions) -> String
     format!("{records} of the destination now, and all records of each partition that falls behind a trim later")
 }
 
-fn failed(error: MirrorError) -> Failure {
+fn to_failure(error: MirrorError) -> Failure {
     Failure::new(with_hint(&error))
 }
 
@@ -269,13 +271,13 @@ fn with_hint(error: &MirrorError) -> String {
     format!("{error}{hint}")
 }
 
-/// Logs the mirror's news; the same error only every `TROUBLE_EVERY`.
-fn log() -> impl FnMut(MirrorEvent) + Send {
-    let mut last: Option<(MirrorError, Instant)> = None;
+/// Returns a callback that logs the mirror's events. A recurring warning is logged once per `WARNING_INTERVAL`.
+fn event_logger() -> impl FnMut(MirrorEvent) + Send {
+    let mut last_error: Option<(MirrorError, Instant)> = None;
     let mut is_announced = false;
     let mut waited_at: Option<Instant> = None;
     let mut offsets_failed_at: Option<Instant> = None;
-    move |news| match news {
+    move |event| match event {
         MirrorEvent::Began(status) => {
             let MirrorStatus { source_id, destination_id, partitions, .. } = &status;
             let partitions = counted(partitions.len() as u64, "partition");
@@ -286,7 +288,7 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
             }
         }
         MirrorEvent::HeldBack(PartitionStatus { topic, partition, source, .. }) => {
-            if waited_at.is_none_or(|at| at.elapsed() >= TROUBLE_EVERY) {
+            if waited_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
                 waited_at = Some(clock::now());
                 let hint = "see `seedlog transaction list` at the source";
                 tracing::warn!(topic, partition, "waiting for an open transaction at offset {}; {hint}", source.end);
@@ -306,7 +308,7 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
             tracing::warn!(group, "cannot copy the committed offsets: {error}")
         }
         MirrorEvent::OffsetsFailed { error } => {
-            if offsets_failed_at.is_none_or(|at| at.elapsed() >= TROUBLE_EVERY) {
+            if offsets_failed_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
                 offsets_failed_at = Some(clock::now());
                 tracing::warn!("cannot copy the group offsets: {error}");
             }
@@ -317,10 +319,10 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
         MirrorEvent::TopicRecovered { topic } => tracing::info!(topic, "this topic no longer fails"),
         MirrorEvent::Trouble { error } => {
             let now = clock::now();
-            let is_new = last.as_ref().is_none_or(|(known, at)| *known != error || *at + TROUBLE_EVERY <= now);
+            let is_new = last_error.as_ref().is_none_or(|(known, at)| *known != error || *at + WARNING_INTERVAL <= now);
             if is_new {
                 tracing::warn!("{error}; trying again");
-                last = Some((error, now));
+                last_error = Some((error, now));
                 is_announced = false;
             }
         }
@@ -331,11 +333,11 @@ fn log() -> impl FnMut(MirrorEvent) + Send {
 async fn show_progress<T>(bar: &ProgressBar, mirror: &mirror::Mirror) -> T {
     let mut logged = clock::now();
     loop {
-        clock::sleep(DRAWN_EVERY).await;
+        clock::sleep(PROGRESS_DRAW_INTERVAL).await;
         let progress = mirror.progress();
         bar.set_message(progress_text(&progress));
         bar.tick();
-        if bar.is_hidden() && clock::now() >= logged + LOGGED_EVERY {
+        if bar.is_hidden() && clock::now() >= logged + PROGRESS_LOG_INTERVAL {
             logged = clock::now();
             tracing::info!(lag = progress.lag, copied = progress.copied, "mirroring{}", failures_text(&progress));
         }

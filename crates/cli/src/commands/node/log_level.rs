@@ -1,7 +1,7 @@
 //! `seedlog node log-level`: shows or changes what running nodes write to their logs.
 
 use crate::commands::status;
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
@@ -17,7 +17,7 @@ Examples:
   seedlog node log-level                                     shows the levels
   seedlog node log-level seedlog_raft=debug --all
   seedlog node log-level warn seedlog_gossip=info audit=warn")]
-pub struct LogLevel {
+pub struct LogLevelArgs {
     /// MODULE=LEVEL, or LEVEL for all modules without a level of their own [default: show the levels]
     #[arg(value_name = "MODULE=LEVEL", value_delimiter = ',')]
     pub levels: Vec<String>,
@@ -30,44 +30,44 @@ pub struct LogLevel {
     pub connection: Connection,
 }
 
-pub async fn run(args: LogLevel, format: Output) -> Exit {
-    let LogLevel { levels, all, connection } = args;
+pub async fn run(args: LogLevelArgs, format: Output) -> Exit {
+    let LogLevelArgs { levels, all, connection } = args;
     if !all && !levels.is_empty() && connection.addr.len() > 1 {
         let count = connection.addr.len();
         return Err(Failure::usage(format!("--addr lists {count} nodes: specify the one to change, or use --all")));
     }
 
-    let Found { addr, client, members } = connect::node(&connection).await?;
-    let mut asked = vec![(addr.clone(), client)];
+    let RespondingNode { addr, client, members } = connect::node(&connection).await?;
+    let mut targets = vec![(addr.clone(), client)];
     if all {
         let dialer = connection.credentials.dialer()?;
-        let cluster_id = connect::own_of(&members).map(|own| own.cluster_id.clone());
-        let members = status::all(members, &dialer).await;
+        let cluster_id = connect::own_entry(&members).map(|own| own.cluster_id.clone());
+        let members = status::discover_nodes(members, &dialer).await;
         if status::have_one_address(&members) {
             let what = "all nodes are behind one address, so the command cannot reach them individually";
             return Err(Failure::new(format!("nothing was changed: {what}; run it inside the nodes' network")));
         }
-        asked = Vec::new();
+        targets = Vec::new();
         for member in members.iter().filter(|member| member.is_member()) {
             let addr = &member.listed.rpc_addr;
             let client = connect::client(addr, &dialer).map_err(Failure::new)?;
-            asked.push((addr.clone(), client.of_cluster(cluster_id.as_deref())));
+            targets.push((addr.clone(), client.of_cluster(cluster_id.as_deref())));
         }
     }
 
-    let responses = join_all(asked.iter().map(|(_, client)| client.set_log_levels(&levels))).await;
-    let mut shown = Vec::<Value>::new();
+    let responses = join_all(targets.iter().map(|(_, client)| client.set_log_levels(&levels))).await;
+    let mut json_output = Vec::<Value>::new();
     let mut text = String::new();
     let mut failures = Vec::new();
-    for ((addr, _), response) in asked.iter().zip(responses) {
+    for ((addr, _), response) in targets.iter().zip(responses) {
         match response {
             Ok(filter) => {
-                shown.push(json!({ "rpc_addr": addr, "filter": filter }));
+                json_output.push(json!({ "rpc_addr": addr, "filter": filter }));
                 text += &format!("{addr}  {filter}\n");
             }
             Err(error) => failures.push(Failure::call(addr, error).to_string()),
         }
     }
-    let done = output::result(format, &shown, &text)?;
+    let done = output::result(format, &json_output, &text)?;
     if failures.is_empty() { Ok(done) } else { Err(Failure::new(failures.join("\n  "))) }
 }

@@ -15,8 +15,8 @@ Examples:
   seedlog node ping --addr 10.0.0.1:8400";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
-    let asked = clock::now();
+    let started_at = clock::now();
     let addr = connect::node(&connection).await?.addr;
-    let ms = asked.elapsed().as_secs_f64() * 1e3;
+    let ms = started_at.elapsed().as_secs_f64() * 1e3;
     output::result(format, &json!({ "addr": addr, "ms": ms }), &format!("{addr} responded in {ms:.1} ms\n"))
 }

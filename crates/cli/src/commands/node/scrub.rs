@@ -1,6 +1,6 @@
 //! `seedlog node scrub`: lets a running node check its whole log and repair the damage.
 
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{DAMAGED, Exit, Failure};
 use crate::output::{self, Output};
 use seedlog_client::ScrubResponse;
@@ -19,7 +19,7 @@ Examples:
   seedlog node scrub --output json | jq .damaged_segments";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::node(&connection).await?;
+    let RespondingNode { addr, client, .. } = connect::node(&connection).await?;
     if connection.addr.len() > 1 {
         eprintln!("seedlog: checking only the node at {addr}");
     }
@@ -28,10 +28,13 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     // The size on disk includes preallocated space, so the bar may end a little early.
     let length = client.list_topics().await.map_err(failed)?.bytes;
     let bar = crate::progress::bar(Some(length), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {msg}");
-    let scrubbed = client.scrub(|seen| {
-        bar.set_position(seen.bytes);
-        if seen.damaged_segments > 0 {
-            bar.set_message(format!("{} segments damaged, {} repaired", seen.damaged_segments, seen.repaired_segments));
+    let scrubbed = client.scrub(|progress| {
+        bar.set_position(progress.bytes);
+        if progress.damaged_segments > 0 {
+            bar.set_message(format!(
+                "{} segments damaged, {} repaired",
+                progress.damaged_segments, progress.repaired_segments
+            ));
         }
     });
 

@@ -6,7 +6,7 @@ use crate::output::{self, Output};
 use crate::stopped;
 use clap::Args;
 use seedlog_agent::{StoppedNode, check_small_files};
-use seedlog_log::{Comparison, DataDir, Difference, OpenError, Report};
+use seedlog_log::{Comparison, DataDir, Difference, OpenError, VerifyReport};
 use seedlog_runtime::disk::{Disk, Lock, RealDisk};
 use seedlog_state::entry::EntryId;
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ Exit codes: 0 no damage, 1 damage found, 2 not checked (DIR is not a data direct
 Examples:
   seedlog node verify /var/lib/seedlog
   seedlog node verify ./copy --output json | jq .damage")]
-pub struct Verify {
+pub struct VerifyArgs {
     /// Data directory of a stopped node
     pub dir: PathBuf,
     /// Also check that the log matches the one in another node's data directory; may be repeated
@@ -31,7 +31,7 @@ pub struct Verify {
     pub compare: Vec<PathBuf>,
 }
 
-pub fn run(args: Verify, format: Output) -> Exit {
+pub fn run(args: VerifyArgs, format: Output) -> Exit {
     let root = std::path::absolute(&args.dir).map_err(|error| not_checked(&args.dir, error))?;
     let mut report = check(&root)?;
     if report.is_sound()
@@ -45,10 +45,10 @@ pub fn run(args: Verify, format: Output) -> Exit {
     let mut text = as_text(&report, is_tail_lost);
     text.extend(compared.iter().map(compared_text));
 
-    let mut shown = as_json(&report);
-    shown["tail_lost"] = is_tail_lost.into();
-    shown["compared"] = compared.iter().map(compared_json).collect();
-    let done = output::result(format, &shown, &text)?;
+    let mut json_output = as_json(&report);
+    json_output["tail_lost"] = is_tail_lost.into();
+    json_output["compared"] = compared.iter().map(compared_json).collect();
+    let done = output::result(format, &json_output, &text)?;
     let is_sound = report.is_sound() && compared.iter().all(|other| other.comparison.is_same());
     Ok(if is_sound { done } else { ExitCode::from(DAMAGED) })
 }
@@ -58,13 +58,13 @@ fn not_checked(dir: &Path, why: impl Display) -> Failure {
 }
 
 /// The result of one `--compare`.
-struct Compared {
+struct DirComparison {
     dir: PathBuf,
     comparison: Comparison,
 }
 
 /// Compares the entries of the two logs.
-fn compare(root: &Path, other: PathBuf) -> Result<Compared, Failure> {
+fn compare(root: &Path, other: PathBuf) -> Result<DirComparison, Failure> {
     let disk = RealDisk::new();
     let _own_lock = lock(&disk, root)?;
     let _other_lock = lock(&disk, &other)?;
@@ -82,25 +82,29 @@ fn compare(root: &Path, other: PathBuf) -> Result<Compared, Failure> {
     let disk: Arc<dyn Disk> = Arc::new(disk);
     let comparison = seedlog_log::compare(&disk, &DataDir::raft_dir_of(root), &DataDir::raft_dir_of(&other));
     let comparison = comparison.map_err(|error| not_checked(&other, error))?;
-    Ok(Compared { dir: other, comparison })
+    Ok(DirComparison { dir: other, comparison })
 }
 
 fn lock(disk: &RealDisk, root: &Path) -> Result<Box<dyn Lock>, Failure> {
     stopped::lock(disk, root).map_err(|why| not_checked(root, why))
 }
 
-fn compared_text(Compared { dir, comparison }: &Compared) -> String {
+fn compared_text(DirComparison { dir, comparison }: &DirComparison) -> String {
     let dir = dir.display();
     let Comparison { compared, differs, .. } = comparison;
-    let shown = |id: Option<EntryId>| id.map_or("missing".to_owned(), |id| id.to_string());
+    let entry_text = |id: Option<EntryId>| id.map_or("missing".to_owned(), |id| id.to_string());
     let differs = differs.map(|Difference { index, one, other }| {
-        format!("from index {index} on, where this log has entry {} and the other has {}", shown(one), shown(other))
+        format!(
+            "from index {index} on, where this log has entry {} and the other has {}",
+            entry_text(one),
+            entry_text(other)
+        )
     });
     let [one, other] = comparison.last;
     let newer = match one.cmp(&other) {
         Ordering::Equal => String::new(),
-        Ordering::Greater => format!("; this log is newer, with entry {} after {}", shown(one), shown(other)),
-        Ordering::Less => format!("; {dir} is newer, with entry {} after {}", shown(other), shown(one)),
+        Ordering::Greater => format!("; this log is newer, with entry {} after {}", entry_text(one), entry_text(other)),
+        Ordering::Less => format!("; {dir} is newer, with entry {} after {}", entry_text(other), entry_text(one)),
     };
     match differs {
         None => format!("same entries as {dir}: {}..{}{newer}\n", compared.start, compared.end),
@@ -111,7 +115,7 @@ fn compared_text(Compared { dir, comparison }: &Compared) -> String {
     }
 }
 
-fn compared_json(Compared { dir, comparison }: &Compared) -> Value {
+fn compared_json(DirComparison { dir, comparison }: &DirComparison) -> Value {
     let id = |id: Option<EntryId>| id.map(|id| json!({ "term": id.term, "index": id.index }));
     json!({
         "dir": dir.display().to_string(),
@@ -129,13 +133,14 @@ fn compared_json(Compared { dir, comparison }: &Compared) -> Value {
     })
 }
 
-fn check(root: &Path) -> Result<Report, Failure> {
+fn check(root: &Path) -> Result<VerifyReport, Failure> {
     let disk = RealDisk::new();
     let _lock = lock(&disk, root)?;
     seedlog_log::verify_data_dir(&disk, root).map_err(|error| not_checked(root, error))
 }
 
-/// Whether the node has noted that its log lacks entries at its end. The report names the files that cannot be read.
+/// Whether the node has recorded that it lost the end of its log. Read errors are ignored here, because the report
+/// already lists unreadable files.
 fn is_tail_lost(root: &Path) -> bool {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
     let identity = DataDir::read_identity(&*disk, root).ok().flatten();
@@ -143,7 +148,7 @@ fn is_tail_lost(root: &Path) -> bool {
 }
 
 /// Says which old records the log lacks.
-pub fn lacking(end: &seedlog_log::LogEnd) -> Option<String> {
+pub fn missing_records_text(end: &seedlog_log::LogEnd) -> Option<String> {
     let topics: Vec<_> = end.lacking.iter().map(|(topic, records)| format!("{records} of {topic:?}")).collect();
     (!topics.is_empty()).then(|| {
         format!(
@@ -154,7 +159,7 @@ pub fn lacking(end: &seedlog_log::LogEnd) -> Option<String> {
     })
 }
 
-fn as_text(report: &Report, is_tail_lost: bool) -> String {
+fn as_text(report: &VerifyReport, is_tail_lost: bool) -> String {
     let mut out = String::new();
     for segment in &report.segments {
         let _ = writeln!(
@@ -175,7 +180,7 @@ fn as_text(report: &Report, is_tail_lost: bool) -> String {
              unless another program truncated the file: {torn}"
         );
     }
-    if let Some(lacking) = report.end.as_ref().and_then(lacking) {
+    if let Some(lacking) = report.end.as_ref().and_then(missing_records_text) {
         let _ = writeln!(out, "INCOMPLETE: {lacking}");
     }
     if is_tail_lost {
@@ -200,7 +205,7 @@ fn as_text(report: &Report, is_tail_lost: bool) -> String {
     out
 }
 
-fn as_json(report: &Report) -> Value {
+fn as_json(report: &VerifyReport) -> Value {
     let path = |path: &PathBuf| path.display().to_string();
     json!({
         "sound": report.is_sound(),

@@ -1,6 +1,6 @@
 //! Reads the input file or stdin in chunks, on a thread that may block.
 
-// These lints are for the log's files. The input may be any file, also a pipe or a terminal.
+// Only the log's files must be accessed through the runtime's disk. The input may be any file, a pipe or a terminal.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
 use bytes::Bytes;
@@ -11,26 +11,26 @@ use std::path::Path;
 
 const CHUNK_BYTES: usize = 256 << 10;
 
-pub struct Input {
+pub struct InputReader {
     reader: Box<dyn Read + Send>,
     /// The size of a regular file.
     pub bytes: Option<u64>,
     chunk_bytes: usize,
 }
 
-impl Input {
+impl InputReader {
     /// Each read asks `reader` for `chunk_bytes`.
-    pub fn new(reader: impl Read + Send + 'static, bytes: Option<u64>, chunk_bytes: usize) -> Input {
-        Input { reader: Box::new(reader), bytes, chunk_bytes }
+    pub fn new(reader: impl Read + Send + 'static, bytes: Option<u64>, chunk_bytes: usize) -> InputReader {
+        InputReader { reader: Box::new(reader), bytes, chunk_bytes }
     }
 
-    /// `-` is stdin.
+    /// Opens the file at `path`, or stdin if the path is `-`.
     ///
     /// # Errors
     /// If the file cannot be opened, or is a directory.
-    pub fn open(path: &Path) -> io::Result<Input> {
+    pub fn open(path: &Path) -> io::Result<InputReader> {
         let is_stdin = path.as_os_str() == "-";
-        // `io::stdin` takes a file that is not open for reading for an empty one.
+        // Use the descriptor directly: `io::stdin` would report empty input if it is not open for reading.
         let file = if is_stdin { File::from(io::stdin().as_fd().try_clone_to_owned()?) } else { File::open(path)? };
         let metadata = file.metadata()?;
         if metadata.is_dir() {
@@ -38,15 +38,15 @@ impl Input {
         }
 
         let bytes = metadata.is_file().then_some(metadata.len());
-        let reader = WholeFile { file, bytes: bytes.unwrap_or(0) };
+        let reader = TruncationCheckedFile { file, bytes: bytes.unwrap_or(0) };
         // Stdin may not be positioned at the start of its file.
         let input_bytes = if is_stdin { None } else { bytes };
-        Ok(Input::new(reader, input_bytes, CHUNK_BYTES))
+        Ok(InputReader::new(reader, input_bytes, CHUNK_BYTES))
     }
 
-    /// Input that has ended.
-    pub fn none() -> Input {
-        Input::new(io::empty(), None, CHUNK_BYTES)
+    /// Returns an empty input.
+    pub fn none() -> InputReader {
+        InputReader::new(io::empty(), None, CHUNK_BYTES)
     }
 
     /// Reads the next chunk, as soon as there is any input. `None` is the end. Dropping the future ends the input.
@@ -70,12 +70,12 @@ impl Input {
 }
 
 /// Fails at the end of a file that has become shorter than `bytes`, as after log rotation.
-struct WholeFile {
+struct TruncationCheckedFile {
     file: File,
     bytes: u64,
 }
 
-impl Read for WholeFile {
+impl Read for TruncationCheckedFile {
     fn read(&mut self, chunk: &mut [u8]) -> io::Result<usize> {
         match self.file.read(chunk)? {
             0 if self.file.metadata()?.len() < self.bytes => Err(io::Error::other(format!(
@@ -95,7 +95,7 @@ mod tests {
     async fn a_file_that_is_cut_during_the_read_is_an_error() {
         let file = tempfile::NamedTempFile::new().unwrap();
         file.as_file().set_len(2 * CHUNK_BYTES as u64).unwrap();
-        let mut input = Input::open(file.path()).unwrap();
+        let mut input = InputReader::open(file.path()).unwrap();
         input.next().await.unwrap().unwrap();
         file.as_file().set_len(0).unwrap();
         assert!(input.next().await.unwrap_err().to_string().contains("has truncated it"));

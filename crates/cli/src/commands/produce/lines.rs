@@ -1,43 +1,43 @@
-//! Splits the input into lines.
+//! Splits the input of `seedlog produce` into lines, and bounds the memory that an unfinished line can use.
 
 use bytes::{Bytes, BytesMut};
 
-/// A line is kept in memory until its end. No node accepts a longer record.
+/// The most bytes that are buffered for an unfinished line. No node accepts a larger record.
 pub const LINE_BYTES_MAX: usize = 8 << 20;
 
 /// A line is too long for a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("line {number} has more than {max} bytes")]
-pub struct TooLong {
+pub struct LineTooLong {
     pub number: u64,
     pub max: usize,
 }
 
 /// Takes the input in chunks, which may end anywhere, and returns lines.
 #[derive(Debug, Default)]
-pub struct Lines {
+pub struct LineSplitter {
     /// The start of a line whose end is in a later chunk.
     partial: BytesMut,
     /// The number of complete lines, skipped ones included.
     complete: u64,
     /// The rest of the current line is skipped.
-    skips: bool,
+    is_skipping: bool,
 }
 
-impl Lines {
+impl LineSplitter {
     /// Skips the line that was too long, up to its newline.
     pub fn skip(&mut self) {
         self.partial.clear();
-        self.skips = true;
+        self.is_skipping = true;
     }
 
     /// Returns the lines that `chunk` completes, without their newlines, and an error if the next line is too long.
-    pub fn push(&mut self, mut chunk: Bytes) -> (Vec<Bytes>, Option<TooLong>) {
+    pub fn push(&mut self, mut chunk: Bytes) -> (Vec<Bytes>, Option<LineTooLong>) {
         let mut lines = Vec::new();
-        if self.skips {
+        if self.is_skipping {
             let Some(at) = chunk.iter().position(|byte| *byte == b'\n') else { return (lines, None) };
             chunk = chunk.slice(at + 1..);
-            self.skips = false;
+            self.is_skipping = false;
             self.complete += 1;
         }
 
@@ -55,7 +55,7 @@ impl Lines {
         self.partial.extend_from_slice(&chunk);
         let number = self.complete + 1;
         let too_long = self.partial.len() > LINE_BYTES_MAX;
-        (lines, too_long.then_some(TooLong { number, max: LINE_BYTES_MAX }))
+        (lines, too_long.then_some(LineTooLong { number, max: LINE_BYTES_MAX }))
     }
 
     /// The number of the next line.
@@ -75,7 +75,7 @@ mod tests {
 
     /// What `input` becomes when it arrives in chunks of `chunk_bytes`.
     fn lines(input: &[u8], chunk_bytes: usize) -> Vec<Bytes> {
-        let mut lines = Lines::default();
+        let mut lines = LineSplitter::default();
         let mut all = Vec::new();
         for chunk in input.chunks(chunk_bytes) {
             let (complete, too_long) = lines.push(Bytes::copy_from_slice(chunk));
@@ -105,18 +105,18 @@ mod tests {
 
     #[test]
     fn a_line_that_is_complete_does_not_wait_for_the_next() {
-        let mut lines = Lines::default();
+        let mut lines = LineSplitter::default();
         assert_eq!(lines.push(Bytes::from("one\ntw")).0, ["one"]);
         assert_eq!(lines.push(Bytes::from("o\n")).0, ["two"]);
     }
 
     #[test]
     fn a_line_that_is_too_long_is_refused_by_number_after_the_lines_before_it() {
-        let mut lines = Lines::default();
+        let mut lines = LineSplitter::default();
         lines.push(Bytes::from("one\n"));
         let (complete, too_long) = lines.push(Bytes::from("two\n".to_owned() + &*"x".repeat(LINE_BYTES_MAX + 1)));
         assert_eq!(complete, ["two"]);
-        assert_eq!(too_long, Some(TooLong { number: 3, max: LINE_BYTES_MAX }));
+        assert_eq!(too_long, Some(LineTooLong { number: 3, max: LINE_BYTES_MAX }));
         lines.skip();
         assert_eq!(lines.push(Bytes::from("still the third line")), (vec![], None));
         assert_eq!(lines.push(Bytes::from("\nfour\nfi")), (vec![Bytes::from("four")], None));

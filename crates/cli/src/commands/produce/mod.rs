@@ -18,20 +18,20 @@ use crate::signals::Signals;
 use bytes::Bytes;
 use clap::{Args, ValueHint};
 use indicatif::ProgressBar;
-use input::Input;
-use record::Template;
-use resume::Progress;
+use input::InputReader;
+use record::RecordTemplate;
+use resume::ResumeTracker;
 use seedlog_client::{
     ApiError, Bookmarks, Cluster, DEFAULT_TOPIC, DescribeTopicResponse, Error, Outcome, ProducerOptions, TraceContext,
 };
-use send::{Sender, Sent, Unsettled, send};
+use send::{PendingRecords, RecordSender, SentRecord, send};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use summary::{Summary, Why};
+use summary::{ProduceSummary, StopReason};
 use tokio::sync::mpsc;
 
 /// The memory for lines whose outcome is not known yet, approximately.
@@ -66,13 +66,13 @@ Examples:
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400
   seedlog produce -t visits --resume access.log        a second run appends only new lines
   seedlog produce --expect-offset 0 genesis            only into an empty topic")]
-pub struct Produce {
+pub struct ProduceArgs {
     /// The file to read; `-` is stdin
     #[arg(default_value = "-", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
 
     /// Topic to produce to; created with one partition on the first write, if the cluster allows it
-    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::commands::topic::name)]
+    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
     pub topic: String,
 
     /// Send all records to this partition [default: see below]
@@ -143,44 +143,44 @@ pub struct Produce {
     pub trace: OwnTrace,
 }
 
-impl Produce {
+impl ProduceArgs {
     /// Whether the `partition` field of a line applies.
     fn lines_choose_partitions(&self) -> bool {
         self.json && !self.repartition && self.partition.is_none()
     }
 }
 
-pub async fn run(args: Produce, format: Output) -> Exit {
-    args.trace.around("seedlog produce", async |span| produce(&args, span, format).await).await
+pub async fn run(args: ProduceArgs, format: Output) -> Exit {
+    args.trace.run_in_span("seedlog produce", async |span| produce(&args, span, format).await).await
 }
 
-async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> Exit {
-    let template = Template::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
+async fn produce(args: &ProduceArgs, span: Option<TraceContext>, format: Output) -> Exit {
+    let template = RecordTemplate::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
     let template = template.with_tombstones(args.tombstones);
-    let mut resumed = None;
+    let mut tracker = None;
     let input = if args.resume {
         let flags = record_flags(args);
-        let (progress, input) = Progress::open(args.file.clone(), args.partition, args.accept_copy, flags).await?;
-        resumed = Some(progress);
+        let (opened, input) = ResumeTracker::open(args.file.clone(), args.partition, args.accept_copy, flags).await?;
+        tracker = Some(opened);
         input
     } else if args.messages.is_empty() {
-        open(args)?
+        open_input(args)?
     } else if args.file.as_os_str() == "-" {
-        Input::none()
+        InputReader::none()
     } else {
         let file = args.file.display();
         return Err(Failure::usage(format!("--message cannot be used with the file {file}{}", topic_hint(args))));
     };
 
-    // Ctrl-C must still be able to end a password prompt.
+    // Prompt for a password now, before the signal handlers are installed, so that Ctrl-C can abort the prompt.
     args.cluster.servers.credentials.dialer()?;
 
     // From here on the command always prints a summary.
     let mut signals = Signals::install()?;
-    let mut summary = Summary { resumes: args.resume, ..Summary::default() };
+    let mut summary = ProduceSummary { resumes: args.resume, ..ProduceSummary::default() };
     let found = seedlog_runtime::select! {
-        () = signals.next() => Err(summary::failure(&Why::Interrupted, &summary, false)),
-        found = find_destination(args, resumed.as_mut()) => found,
+        () = signals.next() => Err(summary::failure(&StopReason::Interrupted, &summary, false)),
+        found = find_destination(args, tracker.as_mut()) => found,
     };
 
     let Destination { cluster, options, limits, partitions, has_several_partitions } = match found {
@@ -201,7 +201,7 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
 
     let skipped = Arc::new(AtomicU64::new(0));
     let messages = args.messages.iter().map(|message| Bytes::copy_from_slice(message.as_bytes())).collect();
-    let sender = Sender {
+    let sender = RecordSender {
         producer,
         template,
         messages,
@@ -209,30 +209,33 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
         limits,
         partitions: args.lines_choose_partitions().then_some(partitions),
         compression: args.compression,
-        skips: args.continue_on_error,
+        skips_invalid_lines: args.continue_on_error,
         skipped: skipped.clone(),
     };
 
-    let Ended { why, sent_all } = pump(input, sender, resumed.as_mut(), signals, &mut summary, &progress).await;
+    let SendOutcome { stop_reason, sent_all } =
+        send_and_count(input, sender, tracker.as_mut(), signals, &mut summary, &progress).await;
     progress.finish_and_clear();
     if !args.resume {
-        // Only retries within this run can count as repeated. The user does not need their number.
+        // Without --resume, duplicates come only from this run's own retries, which are not worth reporting.
         summary.repeated = 0;
     }
 
     summary.print(format)?;
-    if let Some(progress) = resumed {
-        progress.finish(&cluster, summary.acked).await?;
+    if let Some(tracker) = tracker {
+        tracker.finish(&cluster, summary.acked).await?;
     }
-    if let Some(why) = why {
-        let why = match why {
+    if let Some(stop_reason) = stop_reason {
+        let stop_reason = match stop_reason {
             // The node counts the key and the headers, too.
-            Why::Response(Error::Server(ApiError::RecordTooLarge { max, .. })) if args.whole => Why::TooLarge { max },
-            why => why,
+            StopReason::Response(Error::Server(ApiError::RecordTooLarge { max, .. })) if args.whole => {
+                StopReason::TooLarge { max }
+            }
+            stop_reason => stop_reason,
         };
         // All lines may have been sent before the end of the input was read.
         let sent_all = sent_all || args.whole || input_bytes == Some(summary.input_bytes);
-        return Err(summary::failure(&why, &summary, sent_all));
+        return Err(summary::failure(&stop_reason, &summary, sent_all));
     }
 
     match skipped.load(Ordering::Relaxed) {
@@ -241,42 +244,42 @@ async fn produce(args: &Produce, span: Option<TraceContext>, format: Output) -> 
     }
 }
 
-/// Opens the file, and helps those who gave a topic or a message instead.
-fn open(args: &Produce) -> Result<Input, Failure> {
+/// Opens the input file. The error includes a hint if the argument looks like a topic or a message.
+fn open_input(args: &ProduceArgs) -> Result<InputReader, Failure> {
     let file = &args.file;
-    let shown = file.display();
+    let file_name = file.display();
     if file.as_os_str() == "-" && io::stdin().is_terminal() {
         eprintln!("seedlog: each line that you type is a record; Ctrl-D ends the input");
     }
 
-    Input::open(file).map_err(|error| {
+    InputReader::open(file).map_err(|error| {
         let is_path = file.components().count() > 1 || file.extension().is_some();
         let hint = match error.kind() {
             io::ErrorKind::NotFound if !is_path => {
-                format!("{}; to append this text: seedlog produce -m {:?}", topic_hint(args), shown.to_string())
+                format!("{}; to append this text: seedlog produce -m {:?}", topic_hint(args), file_name.to_string())
             }
             io::ErrorKind::NotFound | io::ErrorKind::IsADirectory => topic_hint(args),
             _ => String::new(),
         };
-        Failure::new(format!("cannot open {shown}: {error}{hint}"))
+        Failure::new(format!("cannot open {file_name}: {error}{hint}"))
     })
 }
 
 /// The end of an error message, if the user may have meant a topic and not a file.
-fn topic_hint(args: &Produce) -> String {
-    match crate::commands::topic::name(&args.file.to_string_lossy()) {
+fn topic_hint(args: &ProduceArgs) -> String {
+    match crate::commands::topic::parse_name(&args.file.to_string_lossy()) {
         Ok(name) if args.topic == DEFAULT_TOPIC => format!("; if this is a topic: seedlog produce -t {name}"),
         _ => String::new(),
     }
 }
 
 /// The flags that decide which record a line becomes and where it goes.
-fn record_flags(args: &Produce) -> Vec<String> {
+fn record_flags(args: &ProduceArgs) -> Vec<String> {
     let flags = [
         Some(format!("--topic {}", args.topic)),
         args.partition.map(|number| format!("--partition {number}")),
         args.json.then(|| "--json".to_owned()),
-        // The states of earlier versions, which ignored the `partition` field, match only --repartition.
+        // Earlier versions ignored the `partition` field, so their state files must match only with --repartition.
         args.lines_choose_partitions().then(|| "(without --repartition)".to_owned()),
         args.key.as_ref().map(|key| format!("--key {key}")),
         args.key_delimiter.as_ref().map(|text| format!("--key-delimiter {text}")),
@@ -295,11 +298,11 @@ struct Destination {
     has_several_partitions: bool,
 }
 
-async fn find_destination(args: &Produce, resumed: Option<&mut Progress>) -> Result<Destination, Failure> {
+async fn find_destination(args: &ProduceArgs, tracker: Option<&mut ResumeTracker>) -> Result<Destination, Failure> {
     let (cluster, delivery_timeout) = connect::cluster(&args.cluster).await?;
     // With --resume, the position, the acknowledgements and the saved bookmark must come from one history.
     let cluster = cluster.topic(&args.topic).with_bookmarks(Bookmarks::default());
-    let addr = args.cluster.servers.shown();
+    let addr = args.cluster.servers.format_addrs();
     let mut options = ProducerOptions {
         delivery_timeout,
         compression: args.compression,
@@ -318,16 +321,16 @@ async fn find_destination(args: &Produce, resumed: Option<&mut Progress>) -> Res
         };
         described.map_err(|error| Failure::call(&addr, error))
     };
-    let described = match resumed {
+    let described = match tracker {
         None => describe().await?,
-        Some(progress) => {
+        Some(tracker) => {
             // Only the first run may create the topic.
-            if !progress.has_begun() {
+            if !tracker.has_begun() {
                 describe().await?;
             }
-            let (described, resume) = progress.locate(&cluster, &addr).await?;
+            let (described, resume) = tracker.locate(&cluster, &addr).await?;
             options.resume = Some(resume);
-            options.expected_offset = args.expect_offset.map(|first| first.saturating_add(progress.lines_in_the_log()));
+            options.expected_offset = args.expect_offset.map(|first| first.saturating_add(tracker.lines_in_the_log()));
             described
         }
     };
@@ -335,11 +338,12 @@ async fn find_destination(args: &Produce, resumed: Option<&mut Progress>) -> Res
     let topic = described.topic.clone().unwrap_or_default();
     let mut cluster = cluster.topic_id(topic.id);
     if args.partition.is_some() || args.expect_offset.is_some() {
-        let (number, _) = crate::commands::topic::partition(&topic, args.partition)?;
+        let (number, _) = crate::commands::topic::select_partition(&topic, args.partition)?;
         cluster = cluster.partition(number);
     }
 
-    // When a node refuses a line, other partitions may have later lines already.
+    // Check sizes before sending where a rejection by the node would come too late: for example, other partitions may
+    // have accepted later lines by then.
     let has_several_partitions = topic.partitions.len() > 1;
     let checks_size = has_several_partitions || args.resume || args.continue_on_error;
     let limits = checks_size.then_some(described);
@@ -347,7 +351,7 @@ async fn find_destination(args: &Produce, resumed: Option<&mut Progress>) -> Res
     Ok(Destination { cluster, options, limits, partitions, has_several_partitions })
 }
 
-/// Says so if this creates the topic, because the name may be a typo.
+/// Describes the topic, creating it if necessary. Reports a creation on stderr, because the name may be a typo.
 async fn describe_or_create(cluster: &Cluster, name: &str) -> Result<DescribeTopicResponse, Error> {
     let before = if name == DEFAULT_TOPIC { None } else { cluster.describe().await.err() };
     let similar = match before {
@@ -362,87 +366,91 @@ async fn describe_or_create(cluster: &Cluster, name: &str) -> Result<DescribeTop
 }
 
 /// How sending ended.
-struct Ended {
+struct SendOutcome {
     /// Why the command stopped early, if it did.
-    why: Option<Why>,
+    stop_reason: Option<StopReason>,
     /// Whether the whole input was sent.
     sent_all: bool,
 }
 
 /// Sends the input and counts the outcome of each record.
-async fn pump(
-    input: Input,
-    sender: Sender,
-    resumed: Option<&mut Progress>,
+async fn send_and_count(
+    input: InputReader,
+    sender: RecordSender,
+    tracker: Option<&mut ResumeTracker>,
     mut signals: Signals,
-    summary: &mut Summary,
+    summary: &mut ProduceSummary,
     progress: &ProgressBar,
-) -> Ended {
-    let (sent, unsettled) = mpsc::unbounded_channel();
-    let mut unsettled = Unsettled::new(unsettled, resumed.is_some());
-    let sending = send(input, sender, resumed, sent);
-    let settling = settle(&mut unsettled, summary, progress);
-    let Ended { mut why, mut sent_all } = until_first_failure(sending, settling, &mut signals).await;
+) -> SendOutcome {
+    let (sent, pending) = mpsc::unbounded_channel();
+    let mut pending = PendingRecords::new(pending, tracker.is_some());
+    let sending = send(input, sender, tracker, sent);
+    let counting = count_outcomes(&mut pending, summary, progress);
+    let SendOutcome { mut stop_reason, mut sent_all } = until_first_failure(sending, counting, &mut signals).await;
 
-    if matches!(why, Some(Why::Interrupted)) && unsettled.has_more() {
+    if matches!(stop_reason, Some(StopReason::Interrupted)) && pending.has_more() {
         eprintln!("stopping: waiting for in-flight records to be acknowledged (a second signal stops immediately)");
     }
 
     // With several partitions, acknowledged lines can follow refused ones, so each refused line must count.
     let refuses_the_rest = !summary.has_several_partitions
-        && matches!(&why, Some(Why::Response(Error::Server(refused))) if refused.is_final_for_the_producer());
+        && matches!(&stop_reason, Some(StopReason::Response(Error::Server(refused))) if refused.is_final_for_the_producer());
     loop {
-        let settled = seedlog_runtime::select! {
-            settled = unsettled.next() => settled,
+        let outcome = seedlog_runtime::select! {
+            outcome = pending.next() => outcome,
             // A further signal: do not wait for responses that may take long.
             () = signals.next() => break,
         };
-        let Some((settled, place)) = settled else { break };
+        let Some((outcome, input_line)) = outcome else { break };
         // When the log refuses this producer, the later lines count as not sent.
-        if refuses_the_rest && settled.as_ref().is_err_and(|error| error.outcome() == Outcome::NotWritten) {
+        if refuses_the_rest && outcome.as_ref().is_err_and(|error| error.outcome() == Outcome::NotWritten) {
             sent_all = false;
             continue;
         }
-        if let Some(failed) = summary.count(settled, place, progress) {
-            why = why.or(Some(Why::Response(failed)));
+        if let Some(failed) = summary.count(outcome, input_line, progress) {
+            stop_reason = stop_reason.or(Some(StopReason::Response(failed)));
         }
     }
 
     // Records remain here only if a signal ended the loop.
-    for Sent { place, .. } in unsettled.rest() {
-        summary.count_unknown(place);
+    for SentRecord { input_line, .. } in pending.rest() {
+        summary.count_unknown(input_line);
     }
-    Ended { why, sent_all }
+    SendOutcome { stop_reason, sent_all }
 }
 
 /// Sends records and counts their outcomes concurrently, until all are acknowledged, one fails, or a signal arrives.
 async fn until_first_failure(
-    sending: impl Future<Output = Result<(), Why>>,
-    settling: impl Future<Output = Option<Error>>,
+    sending: impl Future<Output = Result<(), StopReason>>,
+    counting: impl Future<Output = Option<Error>>,
     signals: &mut Signals,
-) -> Ended {
-    let mut settling = pin!(settling);
+) -> SendOutcome {
+    let mut counting = pin!(counting);
     // An early return drops `sending`, possibly during a read of stdin. Those lines are not sent, but the producer
     // still sends the lines that it has accepted.
     let sent = seedlog_runtime::select! {
-        failed = &mut settling => return Ended { why: failed.map(Why::Response), sent_all: false },
-        () = signals.next() => return Ended { why: Some(Why::Interrupted), sent_all: false },
+        failed = &mut counting => return SendOutcome { stop_reason: failed.map(StopReason::Response), sent_all: false },
+        () = signals.next() => return SendOutcome { stop_reason: Some(StopReason::Interrupted), sent_all: false },
         sent = sending => sent,
     };
     let sent_all = sent.is_ok();
 
     let failed = seedlog_runtime::select! {
-        failed = settling => failed.map(Why::Response),
-        () = signals.next() => Some(Why::Interrupted),
+        failed = counting => failed.map(StopReason::Response),
+        () = signals.next() => Some(StopReason::Interrupted),
     };
     // A failed record precedes the line at which sending stopped, so the user must continue from that record.
-    Ended { why: failed.or(sent.err()), sent_all }
+    SendOutcome { stop_reason: failed.or(sent.err()), sent_all }
 }
 
 /// Counts the outcomes until a record fails or all records are in the log.
-async fn settle(unsettled: &mut Unsettled, summary: &mut Summary, progress: &ProgressBar) -> Option<Error> {
-    while let Some((settled, place)) = unsettled.next().await {
-        if let Some(failed) = summary.count(settled, place, progress) {
+async fn count_outcomes(
+    pending: &mut PendingRecords,
+    summary: &mut ProduceSummary,
+    progress: &ProgressBar,
+) -> Option<Error> {
+    while let Some((outcome, input_line)) = pending.next().await {
+        if let Some(failed) = summary.count(outcome, input_line, progress) {
             return Some(failed);
         }
     }

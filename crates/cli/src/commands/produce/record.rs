@@ -1,4 +1,5 @@
-//! Makes a record of a line: the line is the record's value, or a whole record in JSON.
+//! Converts an input line of `seedlog produce` into a record. A line is a value, a key and a value separated by a
+//! delimiter, or a whole record in JSON.
 
 use crate::escapes;
 use crate::failure::Failure;
@@ -11,7 +12,7 @@ use serde::Deserialize;
 
 /// What all records of the input have in common.
 #[derive(Debug, Clone, Default)]
-pub struct Template {
+pub struct RecordTemplate {
     /// Each line is a record as `consume --output json` prints it.
     json: bool,
     /// Each line has its key before the first occurrence of this text.
@@ -22,9 +23,9 @@ pub struct Template {
     tombstones: bool,
 }
 
-/// What a line stands for.
+/// The record that an input line describes.
 #[derive(Debug, PartialEq)]
-pub struct Parsed {
+pub struct ParsedLine {
     pub record: Record,
     /// The partition that the line names.
     pub partition: Option<u32>,
@@ -38,7 +39,7 @@ pub struct BadRecord {
     pub why: String,
 }
 
-impl Template {
+impl RecordTemplate {
     /// # Errors
     /// If a header is not NAME=VALUE.
     pub fn new(
@@ -46,7 +47,7 @@ impl Template {
         key_delimiter: Option<&str>,
         key: Option<&str>,
         headers: &[String],
-    ) -> Result<Template, Failure> {
+    ) -> Result<RecordTemplate, Failure> {
         if key_delimiter == Some("") {
             return Err(Failure::usage("--key-delimiter is empty; for example: --key-delimiter :"));
         }
@@ -62,7 +63,7 @@ impl Template {
         };
         let headers = headers.iter().map(header).collect::<Result<_, _>>()?;
         let key_delimiter = key_delimiter.map(escapes::unescaped);
-        Ok(Template {
+        Ok(RecordTemplate {
             json,
             key_delimiter,
             key: key.map(|key| Bytes::copy_from_slice(key.as_bytes())),
@@ -72,30 +73,30 @@ impl Template {
     }
 
     /// With `tombstones`, a line with an empty value becomes a tombstone.
-    pub fn with_tombstones(self, tombstones: bool) -> Template {
-        Template { tombstones, ..self }
+    pub fn with_tombstones(self, tombstones: bool) -> RecordTemplate {
+        RecordTemplate { tombstones, ..self }
     }
 
     /// Makes a record of `input`, which is line `number`.
     ///
     /// # Errors
     /// If the input should be JSON and is not a record.
-    pub fn record(&self, input: &Bytes, number: u64) -> Result<Parsed, BadRecord> {
+    pub fn record(&self, input: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
         if self.json {
             return self.json_record(input, number);
         }
         // A byte order mark would move the first key to another partition. A value keeps all its bytes.
         let line = if number == 1 { input.slice_ref(without_bom(input)) } else { input.clone() };
-        let (key, value) = self.cut(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
+        let (key, value) = self.split_key(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
         let tombstone = self.tombstones && value.is_empty();
         let record = Record { value, key, tombstone, headers: self.headers.clone(), ..Record::default() };
-        Ok(Parsed { record, partition: None })
+        Ok(ParsedLine { record, partition: None })
     }
 
-    fn json_record(&self, input: &Bytes, number: u64) -> Result<Parsed, BadRecord> {
+    fn json_record(&self, input: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
         let bad = |why: String| BadRecord { number, why };
-        let given: Given = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
-        // A field is base64, and the field with `_text` in its name is text.
+        let given: JsonRecord = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
+        // Bytes are given either as base64 in the field `NAME`, or as plain text in `NAME_text`.
         let decoded = |name: &str, base64: Option<&str>, text: Option<&str>| match (base64, text) {
             (Some(_), Some(_)) => Err(bad(format!("it has {name} and {name}_text: set one of them"))),
             (None, text) => Ok(text.map(|text| Bytes::copy_from_slice(text.as_bytes()))),
@@ -122,25 +123,26 @@ impl Template {
         let value = needed("value_text", value)?;
         let timestamp_ms = given.timestamp_ms;
         let record = Record { value, key, tombstone, headers, timestamp_ms, r#type: given.r#type, ..Record::default() };
-        Ok(Parsed { record, partition: given.partition })
+        Ok(ParsedLine { record, partition: given.partition })
     }
 
     /// The key and the value of a line. `None` if the line has no delimiter.
-    fn cut(&self, line: &Bytes) -> Option<(Option<Bytes>, Bytes)> {
+    fn split_key(&self, line: &Bytes) -> Option<(Option<Bytes>, Bytes)> {
         let delimiter = self.key_delimiter.as_deref()?;
         let at = line.windows(delimiter.len()).position(|part| part == delimiter)?;
         Some((Some(line.slice(..at)), line.slice(at + delimiter.len()..)))
     }
 }
 
+/// Distinguishes a field that is `null`, which becomes `Some(None)`, from a missing one.
 fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(field).map(Some)
 }
 
-/// The fields that only a node sets are accepted and ignored, so that `produce` takes the output of `consume`.
+/// An input line of `--json`. Fields that only a node sets are ignored, so that the output of `consume` is valid input.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Given {
+struct JsonRecord {
     /// Null makes a tombstone.
     #[serde(default, deserialize_with = "present")]
     value: Option<Option<String>>,
@@ -148,7 +150,7 @@ struct Given {
     key: Option<String>,
     key_text: Option<String>,
     #[serde(default)]
-    headers: Vec<GivenHeader>,
+    headers: Vec<JsonHeader>,
     timestamp_ms: Option<i64>,
     partition: Option<u32>,
     #[serde(default)]
@@ -163,7 +165,7 @@ struct Given {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct GivenHeader {
+struct JsonHeader {
     name: String,
     value: Option<String>,
     value_text: Option<String>,
@@ -179,31 +181,31 @@ mod tests {
 
     #[test]
     fn a_line_is_a_value_and_the_flags_add_the_other_fields() {
-        let template = Template::new(false, None, Some("k"), &["a=1=2".to_owned(), "b=".to_owned()]).unwrap();
+        let template = RecordTemplate::new(false, None, Some("k"), &["a=1=2".to_owned(), "b=".to_owned()]).unwrap();
         let record = template.record(&"{}".into(), 1).unwrap().record;
         let headers = vec![header("a", "1=2"), header("b", "")];
         assert_eq!(record, Record { value: "{}".into(), key: Some("k".into()), headers, ..Record::default() });
         for given in ["a", "=1", ""] {
-            let refused = Template::new(false, None, None, &[given.to_owned()]).unwrap_err().to_string();
+            let refused = RecordTemplate::new(false, None, None, &[given.to_owned()]).unwrap_err().to_string();
             assert!(refused.starts_with(&format!("--header {given:?}: expected NAME=VALUE")), "{refused}");
         }
     }
 
     #[test]
     fn a_key_ends_at_the_first_delimiter() {
-        let template = Template::new(false, Some("::"), Some("k"), &[]).unwrap();
+        let template = RecordTemplate::new(false, Some("::"), Some("k"), &[]).unwrap();
         for (line, key, value) in
             [("a::b::c", "a", "b::c"), ("::", "", ""), ("\u{feff}a::b", "a", "b"), ("a:b", "k", "a:b")]
         {
             let record = template.record(&line.into(), 1).unwrap().record;
             assert_eq!((record.key.unwrap(), record.value), (key.into(), value.into()), "{line}");
         }
-        assert!(Template::new(false, Some(""), None, &[]).is_err());
+        assert!(RecordTemplate::new(false, Some(""), None, &[]).is_err());
     }
 
     #[test]
     fn a_json_line_is_a_whole_record_and_goes_before_the_flags() {
-        let template = Template::new(true, None, Some("k"), &["a=1".to_owned()]).unwrap();
+        let template = RecordTemplate::new(true, None, Some("k"), &["a=1".to_owned()]).unwrap();
         let line = r#"{"offset":3,"value":"YQo=","term":1,"append_time_ms":5,"key":"aw==","headers":[{"name":"h","value":"dg=="}],"timestamp_ms":0,"type":2,"partition":2}"#;
         let headers = vec![header("a", "1"), header("h", "v")];
         let wanted = Record {
@@ -214,7 +216,7 @@ mod tests {
             r#type: 2,
             ..Record::default()
         };
-        assert_eq!(template.record(&line.into(), 1), Ok(Parsed { record: wanted, partition: Some(2) }));
+        assert_eq!(template.record(&line.into(), 1), Ok(ParsedLine { record: wanted, partition: Some(2) }));
         let short = template.record(&r#"{"value":""}"#.into(), 1).unwrap().record;
         assert_eq!((short.key.unwrap(), short.headers.len(), short.timestamp_ms), ("k".into(), 1, None));
         let text = r#"{"value_text":"ü","key_text":"a","headers":[{"name":"h","value_text":"v"}]}"#;
@@ -227,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_json_line_that_is_no_record_is_named_by_number() {
-        let template = Template::new(true, None, None, &[]).unwrap();
+        let template = RecordTemplate::new(true, None, None, &[]).unwrap();
         for (line, wanted) in [
             ("hi", "line 7 is not a record: expected value at line 1 column 1"),
             ("", "line 7 is not a record: EOF"),

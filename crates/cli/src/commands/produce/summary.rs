@@ -1,6 +1,6 @@
 //! Counts the outcomes of the records of `seedlog produce`, and reports them to the user.
 
-use super::lines::TooLong;
+use super::lines::LineTooLong;
 use crate::failure::{FAILED, Failure, INTERRUPTED, UNKNOWN_OUTCOME};
 use crate::output::{self, Output};
 use indicatif::ProgressBar;
@@ -11,24 +11,24 @@ use std::io;
 
 /// The records of the input, counted by their outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-pub struct Summary {
-    /// In the log, on the disks of a majority. `first_offset` and `last_offset` are those of the records that this run
-    /// sent, if they all went to one partition.
+pub struct ProduceSummary {
+    /// The number of acknowledged records.
     pub acked: u64,
+    /// The first and last offset of the records that this run sent, if they all went to one partition.
     pub first_offset: Option<u64>,
     pub last_offset: Option<u64>,
-    /// The partitions of these records.
+    /// The partitions in which this run's records were acknowledged.
     pub partitions: BTreeSet<u32>,
     /// Acknowledged records that an earlier run with `--resume` had already appended.
     pub repeated: u64,
-    /// Refused: certainly not in the log.
+    /// The number of rejected records, which were certainly not written.
     pub not_written: u64,
-    /// Sent without a response: maybe in the log.
+    /// The number of records that got no response, and may or may not be in the log.
     pub unknown: u64,
     /// The size of all these records in the input.
     #[serde(skip)]
     pub input_bytes: u64,
-    /// The line of the last of them. Lines before it may have been skipped.
+    /// The line number of the last counted record. It exceeds the record count if lines were skipped.
     #[serde(skip)]
     pub last_line: u64,
     /// The first line that was sent and not acknowledged.
@@ -42,13 +42,13 @@ pub struct Summary {
     pub resumes: bool,
 }
 
-impl Summary {
-    pub fn count_unknown(&mut self, place: Place) {
+impl ProduceSummary {
+    pub fn count_unknown(&mut self, input_line: InputLine) {
         self.unknown += 1;
-        self.passed(place);
+        self.advance_past(input_line);
     }
 
-    fn passed(&mut self, Place { line, bytes }: Place) {
+    fn advance_past(&mut self, InputLine { line, bytes }: InputLine) {
         self.input_bytes += bytes;
         self.last_line = line;
     }
@@ -56,12 +56,12 @@ impl Summary {
     /// Counts a record. Returns the error if the record was not acknowledged.
     pub fn count(
         &mut self,
-        settled: Result<Option<Delivered>, Error>,
-        place: Place,
+        outcome: Result<Option<Delivered>, Error>,
+        input_line: InputLine,
         progress: &ProgressBar,
     ) -> Option<Error> {
-        self.passed(place);
-        let error = match settled {
+        self.advance_past(input_line);
+        let error = match outcome {
             Ok(delivered) => {
                 self.acked += 1;
                 self.repeated += u64::from(delivered.is_none_or(|delivered| delivered.repeated));
@@ -70,12 +70,12 @@ impl Summary {
                     self.last_offset = (self.partitions.len() == 1).then_some(offset);
                     self.first_offset = self.last_offset.map(|last| self.first_offset.unwrap_or(last));
                 }
-                progress.inc(place.bytes);
+                progress.inc(input_line.bytes);
                 return None;
             }
             Err(error) => error,
         };
-        self.failed_line.get_or_insert(place.line);
+        self.failed_line.get_or_insert(input_line.line);
         match error.outcome() {
             Outcome::NotWritten => self.not_written += 1,
             Outcome::Unknown => self.unknown += 1,
@@ -108,15 +108,15 @@ impl Summary {
 
 /// Where a record was in the input.
 #[derive(Debug, Clone, Copy)]
-pub struct Place {
+pub struct InputLine {
     pub line: u64,
-    /// With the newline.
+    /// The length of the line, including its newline.
     pub bytes: u64,
 }
 
 /// Why the command stopped before the whole input was in the log.
 #[derive(Debug, thiserror::Error)]
-pub enum Why {
+pub enum StopReason {
     #[error("{0}")]
     Response(Error),
     #[error("interrupted")]
@@ -124,7 +124,7 @@ pub enum Why {
     #[error("cannot read the input: {0}")]
     Input(io::Error),
     #[error("{0}")]
-    Line(TooLong),
+    Line(LineTooLong),
     #[error("{0}")]
     Record(super::record::BadRecord),
     #[error("line {number} names partition {partition}, but the last partition is {last}")]
@@ -146,35 +146,35 @@ fn long_line_advice(line: u64, resumes: bool) -> String {
     format!("continue with line {} (`tail -n +{}`), or skip such lines with --continue-on-error", line + 1, line + 1)
 }
 
-/// The failure of a command that stopped early. `sent_all`: every line was sent.
-pub fn failure(why: &Why, summary: &Summary, sent_all: bool) -> Failure {
-    let Summary { acked, not_written, unknown, resumes, .. } = summary;
+/// Builds the error message and exit code after an early stop. `sent_all` says whether every line was sent.
+pub fn failure(why: &StopReason, summary: &ProduceSummary, sent_all: bool) -> Failure {
+    let ProduceSummary { acked, not_written, unknown, resumes, .. } = summary;
     let exit_code = match why {
         _ if *unknown > 0 => UNKNOWN_OUTCOME,
-        Why::Interrupted => INTERRUPTED,
+        StopReason::Interrupted => INTERRUPTED,
         _ => FAILED,
     };
 
-    let is_forgotten = matches!(why, Why::Response(Error::Server(ApiError::ProducerForgotten { .. })));
-    let is_lost = matches!(why, Why::Response(error) if error.is_other_history());
+    let is_forgotten = matches!(why, StopReason::Response(Error::Server(ApiError::ProducerForgotten { .. })));
+    let is_lost = matches!(why, StopReason::Response(error) if error.is_other_history());
     let written = if is_lost { "acknowledged, maybe lost since then:" } else { "acknowledged, in the log:" };
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
     let why = match why {
         // The node names the record's place in the batch, but the user knows lines.
-        Why::Response(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
+        StopReason::Response(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, *resumes))
         }
-        Why::Response(_) if is_lost => format!("{why}; {}", crate::failure::AFTER_ROLLBACK),
-        Why::Response(Error::Server(ApiError::KeyRequired { .. })) => {
+        StopReason::Response(_) if is_lost => format!("{why}; {}", crate::failure::AFTER_ROLLBACK),
+        StopReason::Response(Error::Server(ApiError::KeyRequired { .. })) => {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has no key, but the topic is compacted; use --key or --key-delimiter")
         }
-        Why::Line(too_long) => format!("{too_long}; {}", long_line_advice(too_long.number, *resumes)),
-        Why::NoPartition { .. } if *resumes && *acked > 0 => {
+        StopReason::Line(too_long) => format!("{too_long}; {}", long_line_advice(too_long.number, *resumes)),
+        StopReason::NoPartition { .. } if *resumes && *acked > 0 => {
             format!("{why}; correct this line, because --resume uses the partitions that the topic had at first")
         }
-        Why::NoPartition { .. } => format!("{why}; add partitions to the topic, or use --repartition"),
+        StopReason::NoPartition { .. } => format!("{why}; add partitions to the topic, or use --repartition"),
         why => why.to_string(),
     };
 
@@ -200,12 +200,12 @@ mod tests {
 
     #[test]
     fn the_first_line_that_was_not_sent_is_right_after_a_skipped_line() {
-        let mut summary = Summary::default();
+        let mut summary = ProduceSummary::default();
         // Line 2 was skipped.
         for line in [1, 3] {
-            summary.count(Ok(None), Place { line, bytes: 5 }, &ProgressBar::hidden());
+            summary.count(Ok(None), InputLine { line, bytes: 5 }, &ProgressBar::hidden());
         }
-        let message = failure(&Why::Interrupted, &summary, false).to_string();
+        let message = failure(&StopReason::Interrupted, &summary, false).to_string();
         assert!(message.contains("not sent: line 4 and all lines after it"), "{message}");
     }
 }

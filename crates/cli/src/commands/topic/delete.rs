@@ -1,6 +1,7 @@
-//! `seedlog topic trim`, `seedlog topic empty` and `seedlog topic delete`.
+//! The commands that delete records: `seedlog topic trim` (a partition up to an offset), `seedlog topic empty` (all
+//! records) and `seedlog topic delete` (the topic itself). Each asks for confirmation unless `--yes` is given.
 
-use super::named::{Named, Opened, describe, numbered, partition};
+use super::lookup::{ExistingTopic, TopicArgs, describe, numbered_partitions, select_partition};
 use super::show;
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
@@ -19,7 +20,7 @@ Examples:
   seedlog topic trim default 1000                         deletes offsets 0 to 999
   seedlog topic trim orders 1000 -p 2 --yes               in partition 2, without confirmation
   seedlog topic trim default 1000 --yes --output json | jq .first_offset")]
-pub struct Trim {
+pub struct TrimArgs {
     /// Partition to trim; required if the topic has more than one
     #[arg(long, short, value_name = "N")]
     partition: Option<u32>,
@@ -29,7 +30,7 @@ pub struct Trim {
     yes: bool,
 
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 
     /// Offset of the first record to keep
     #[arg(help_heading = None)]
@@ -45,13 +46,13 @@ Asks for confirmation; use --yes in scripts.
 Examples:
   seedlog topic empty orders
   seedlog topic empty orders --yes")]
-pub struct Empty {
+pub struct EmptyArgs {
     /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 }
 
 #[derive(Debug, Args)]
@@ -62,18 +63,19 @@ write may create a new topic with the same name. The `default` topic cannot be d
 Examples:
   seedlog topic delete orders
   seedlog topic delete orders --yes")]
-pub struct Delete {
+pub struct DeleteArgs {
     /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
 
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 }
 
-pub async fn trim(args: Trim, format: Output) -> Exit {
-    let Opened { addr, client, topic, .. } = args.topic.open().await?;
-    let (number, &Partition { first_offset, next_offset, first_open_offset, .. }) = partition(&topic, args.partition)?;
+pub async fn trim(args: TrimArgs, format: Output) -> Exit {
+    let ExistingTopic { addr, client, topic, .. } = args.topic.open().await?;
+    let (number, &Partition { first_offset, next_offset, first_open_offset, .. }) =
+        select_partition(&topic, args.partition)?;
     if args.offset > next_offset {
         return Err(Failure::usage(format!("offset {} is past the partition's end, {next_offset}", args.offset)));
     }
@@ -95,22 +97,23 @@ pub async fn trim(args: Trim, format: Output) -> Exit {
     output::change(format, &json!({ "first_offset": first }), &text)
 }
 
-pub async fn empty(args: Empty, format: Output) -> Exit {
-    let Opened { addr, client, topic, .. } = args.topic.open().await?;
-    if let Some((number, _)) = numbered(&topic).find(|(_, it)| it.stable_end() < it.next_offset) {
+pub async fn empty(args: EmptyArgs, format: Output) -> Exit {
+    let ExistingTopic { addr, client, topic, .. } = args.topic.open().await?;
+    if let Some((number, _)) = numbered_partitions(&topic).find(|(_, it)| it.stable_end() < it.next_offset) {
         return Err(Failure::new(format!(
             "nothing was deleted: partition {number} has an open transaction; see `seedlog transaction list`"
         )));
     }
 
-    let records = show::records(&topic);
-    let what = format!("all records of {:?} ({}{})", topic.name, show::bound(&topic), counted(records, "record"));
+    let records = show::record_count(&topic);
+    let what =
+        format!("all records of {:?} ({}{})", topic.name, show::count_qualifier(&topic), counted(records, "record"));
     if records > 0 && !args.yes {
         confirm(&what)?;
     }
 
-    // The ends are those from before the question, so records that the user has not agreed to delete stay.
-    let filled = numbered(&topic).filter(|(_, it)| it.first_offset < it.next_offset);
+    // Trim to the end offsets from before the prompt, so that records appended since then are kept.
+    let filled = numbered_partitions(&topic).filter(|(_, it)| it.first_offset < it.next_offset);
     for (emptied, (number, partition)) in filled.enumerate() {
         if let Err(error) = client.partition(number).trim(partition.next_offset).await {
             if emptied > 0 {
@@ -124,19 +127,22 @@ pub async fn empty(args: Empty, format: Output) -> Exit {
     output::change(format, &json!({ "first_offsets": first_offsets }), &format!("deleted {what}\n"))
 }
 
-pub async fn delete(args: Delete, format: Output) -> Exit {
+pub async fn delete(args: DeleteArgs, format: Output) -> Exit {
     if args.topic.name == DEFAULT_TOPIC {
         return Err(Failure::usage(
             "the topic \"default\" cannot be deleted; `seedlog topic empty` deletes its records",
         ));
     }
 
-    let Opened { addr, client, .. } = args.topic.open().await?;
+    let ExistingTopic { addr, client, .. } = args.topic.open().await?;
     let what = |topic: &Topic| {
-        let records = counted(show::records(topic), "record");
-        let size =
-            if show::is_estimated(topic) { String::new() } else { format!(", about {} bytes", show::bytes(topic)) };
-        format!("the topic {:?} and its {}{records}{size}", topic.name, show::bound(topic))
+        let records = counted(show::record_count(topic), "record");
+        let size = if show::is_size_estimated(topic) {
+            String::new()
+        } else {
+            format!(", about {} bytes", show::total_bytes(topic))
+        };
+        format!("the topic {:?} and its {}{records}{size}", topic.name, show::count_qualifier(topic))
     };
     if !args.yes {
         let deleted = async || {

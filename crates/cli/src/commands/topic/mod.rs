@@ -1,8 +1,8 @@
 //! `seedlog topic`: creates, lists, describes, changes and deletes topics.
 
 pub mod delete;
-mod named;
+mod lookup;
 pub mod settings;
 pub mod show;
 
-pub use named::{name, numbered, partition};
+pub use lookup::{numbered_partitions, parse_name, select_partition};

@@ -1,8 +1,9 @@
-//! `seedlog topic create`, `seedlog topic set` and `seedlog topic fence`.
+//! `seedlog topic create`, `set` and `fence`: create a topic and change its settings. If a change may delete existing
+//! records, `set` estimates the loss and asks for confirmation.
 
-use super::named::{Named, Opened, describe};
+use super::lookup::{ExistingTopic, TopicArgs, describe};
 use super::show;
-use crate::connect::{self, Found};
+use crate::connect::{self, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
@@ -29,16 +30,16 @@ Examples:
   seedlog topic create users --cleanup-policy compact --config min.compaction.lag.ms=60000")]
 // `topic set` has no -p: beside `topic trim -p`, it would look like the choice of a partition.
 #[command(mut_arg("partitions", |arg| arg.short('p')))]
-pub struct Create {
+pub struct CreateArgs {
     #[command(flatten)]
-    settings: Settings,
+    settings: SettingFlags,
 
     /// Succeed if the topic exists, and leave its settings unchanged
     #[arg(long)]
     if_not_exists: bool,
 
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 }
 
 #[derive(Debug, Args)]
@@ -62,9 +63,9 @@ Examples:
   seedlog topic set orders --writable              fails over to a mirrored topic")]
 #[command(group = ArgGroup::new("setting").required(true).multiple(true)
     .args(["partitions", "max_age", "max_bytes", "cleanup_policy", "config", "none", "writable"]))]
-pub struct Set {
+pub struct SetArgs {
     #[command(flatten)]
-    settings: Settings,
+    settings: SettingFlags,
 
     /// Remove both limits: keep all records
     #[arg(long, conflicts_with_all = ["max_age", "max_bytes"])]
@@ -79,7 +80,7 @@ pub struct Set {
     yes: bool,
 
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 }
 
 #[derive(Debug, Args)]
@@ -92,13 +93,13 @@ Examples:
   seedlog topic fence default 7 --required                also rejects `produce` without a token
   seedlog topic fence default 7 --required=false          makes the token optional again
   seedlog produce --fencing-token 7 events")]
-pub struct Fence {
+pub struct FenceArgs {
     /// Also reject records without a token [default: unchanged]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false")]
     required: Option<bool>,
 
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 
     /// Reject tokens below this one; a topic's token can only increase
     #[arg(help_heading = None)]
@@ -106,7 +107,7 @@ pub struct Fence {
 }
 
 #[derive(Debug, Args)]
-struct Settings {
+struct SettingFlags {
     /// Number of partitions; can be increased later, but never decreased
     #[arg(long, value_name = "N")]
     partitions: Option<u32>,
@@ -135,7 +136,7 @@ fn parse_config(given: &str) -> Result<ConfigChange, String> {
     Ok(ConfigChange { name: name.to_owned(), value: (value != DEFAULT_VALUE).then(|| value.to_owned()) })
 }
 
-/// Refuses the settings that can delete records of an existing topic. Their own flags ask first.
+/// Rejects a `--config` that can delete records. Such settings have dedicated flags, which ask for confirmation.
 fn check_deletes_nothing(config: &ConfigChange) -> Result<(), Failure> {
     let flag = match config.name.as_str() {
         "retention.ms" => "--max-age",
@@ -153,7 +154,7 @@ fn config_line(config: &ConfigChange) -> String {
     format!("{}: {value}{}\n", config.name, note.unwrap_or_default())
 }
 
-impl Settings {
+impl SettingFlags {
     fn change(&self) -> Result<TopicChange, Failure> {
         // The node takes 0 as "no limit", but `--max-bytes 0` reads like "keep nothing".
         if self.max_age == Some(Limit(Some(Age(0)))) || self.max_bytes == Some(Limit(Some(Size(0)))) {
@@ -185,10 +186,10 @@ impl<T: FromStr> FromStr for Limit<T> {
     }
 }
 
-pub async fn create(args: Create, format: Output) -> Exit {
+pub async fn create(args: CreateArgs, format: Output) -> Exit {
     let settings = args.settings.change()?;
     let name = &args.topic.name;
-    let Found { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
     let client = client.topic(name);
     let topic = match client.create_topic(settings).await {
         Err(Error::Server(ApiError::TopicExists { .. })) if args.if_not_exists => {
@@ -208,7 +209,7 @@ fn outline(topic: &Topic) -> String {
     format!("{}; retention: {}", counted(topic.partitions.len() as u64, "partition"), show::retention_text(topic))
 }
 
-pub async fn set(args: Set, format: Output) -> Exit {
+pub async fn set(args: SetArgs, format: Output) -> Exit {
     args.settings.config.iter().try_for_each(check_deletes_nothing)?;
     let mut change = TopicChange { mirror_of: args.writable.then(String::new), ..args.settings.change()? };
     if args.none {
@@ -216,7 +217,7 @@ pub async fn set(args: Set, format: Output) -> Exit {
         change.age_ms_max = Some(0);
     }
 
-    let Opened { addr, client, .. } = args.topic.open().await?;
+    let ExistingTopic { addr, client, .. } = args.topic.open().await?;
     let what = async || {
         let (topic, described) = describe(&client, &addr).await?;
         let deleted = [deleted_at_once(&topic, &change, described.counted_ms), deleted_by_compaction(&topic, &change)];
@@ -227,7 +228,7 @@ pub async fn set(args: Set, format: Output) -> Exit {
     }
 
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::change(&addr, error))?;
-    if change.partitions.is_some_and(|count| count > 1) && topic.is_compacted() && show::records(&topic) > 0 {
+    if change.partitions.is_some_and(|count| count > 1) && topic.is_compacted() && show::record_count(&topic) > 0 {
         eprintln!(
             "seedlog: warning: {:?} is compacted; if a key moves to an added partition, its old value stays in the old \
              partition",
@@ -245,8 +246,8 @@ pub async fn set(args: Set, format: Output) -> Exit {
     output::change(format, &show::as_json(&topic), &text)
 }
 
-pub async fn fence(args: Fence, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
+pub async fn fence(args: FenceArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
     let change =
         TopicChange { fencing_token: Some(args.token), token_required: args.required, ..TopicChange::default() };
     let topic =
@@ -258,7 +259,7 @@ pub async fn fence(args: Fence, format: Output) -> Exit {
 /// The records that are deleted if the change enables compaction, in words.
 fn deleted_by_compaction(topic: &Topic, change: &TopicChange) -> Option<String> {
     let will_compact = change.cleanup_policy.as_ref()?.contains("compact");
-    let records = show::records(topic);
+    let records = show::record_count(topic);
     if !will_compact || topic.is_compacted() || records == 0 || topic.name == DEFAULT_TOPIC {
         return None;
     }
@@ -267,24 +268,25 @@ fn deleted_by_compaction(topic: &Topic, change: &TopicChange) -> Option<String> 
     Some(format!(
         "all but the last record of each key, and later the tombstones ({:?} has {}{all})",
         topic.name,
-        show::bound(topic)
+        show::count_qualifier(topic)
     ))
 }
 
-/// The records that a change of the limits deletes at once, in words. The log has counted `counted_ms` of its age.
+/// Describes the records that new retention limits may delete immediately. `counted_ms` is the sum of the log's time
+/// counts, which bounds the age of its records.
 fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
-    /// The leader counts the time once a minute.
+    /// How far `counted_ms` can lag behind, given that the leader commits a time count once a minute.
     const UNCOUNTED_MS_MAX: u64 = 65_000;
     let stored = topic.retention.unwrap_or_default();
-    let records = show::records(topic);
+    let records = show::record_count(topic);
     let all = counted(records, "record");
     if show::ignores_limits(change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy)) {
         return None;
     }
 
-    let now = if show::ignores_limits(&topic.cleanup_policy) { Retention::default() } else { stored };
+    let current_limits = if show::ignores_limits(&topic.cleanup_policy) { Retention::default() } else { stored };
     let log_age_ms = counted_ms + UNCOUNTED_MS_MAX;
-    let oldest_ms = if now.age_ms_max > 0 { now.age_ms_max.min(log_age_ms) } else { log_age_ms };
+    let oldest_ms = if current_limits.age_ms_max > 0 { current_limits.age_ms_max.min(log_age_ms) } else { log_age_ms };
     let age_ms_max = change.age_ms_max.unwrap_or(stored.age_ms_max);
     let mut deleted = Vec::new();
     if (1..oldest_ms).contains(&age_ms_max) {
@@ -292,12 +294,12 @@ fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Opti
     }
 
     let max = change.bytes_max.unwrap_or(stored.bytes_max);
-    if max > 0 && max != now.bytes_max {
-        let is_lowered = now.bytes_max == 0 || max < now.bytes_max;
+    if max > 0 && max != current_limits.bytes_max {
+        let is_lowered = current_limits.bytes_max == 0 || max < current_limits.bytes_max;
         // The leader trims at segment boundaries, and leaves at least half of the limit.
         let too_large = topic.partitions.iter().filter(|partition| partition.bytes > max);
         let excess: u64 = too_large.map(|partition| partition.bytes - max / 2).sum();
-        if is_lowered && show::is_estimated(topic) {
+        if is_lowered && show::is_size_estimated(topic) {
             deleted.push(format!("the oldest records of each partition above {max} bytes (at most {all})"));
         } else if excess > 0 {
             deleted.push(format!("the oldest records, up to about {excess} bytes"));

@@ -1,8 +1,8 @@
 //! `seedlog topic list` and `seedlog topic describe`, and how all commands print a topic.
 
-use super::named::{Named, Opened, numbered};
+use super::lookup::{ExistingTopic, TopicArgs, numbered_partitions};
 use crate::commands::transaction::age_text;
-use crate::connect::{self, Connection, Found};
+use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::moment::{self, Age};
 use crate::output::{self, Output, counted};
@@ -26,9 +26,9 @@ Examples:
 Examples:
   seedlog topic describe orders
   seedlog topic describe default --output json | jq '.partitions[0].next_offset'")]
-pub struct Describe {
+pub struct DescribeArgs {
     #[command(flatten)]
-    topic: Named,
+    topic: TopicArgs,
 }
 
 /// Whether a topic with this cleanup policy ignores its retention limits.
@@ -37,15 +37,15 @@ pub fn ignores_limits(cleanup_policy: &str) -> bool {
 }
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let Found { addr, client, .. } = connect::started_node(&connection, None).await?;
+    let RespondingNode { addr, client, .. } = connect::started_node(&connection, None).await?;
     let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
     let ListTopicsResponse { topics, segments, bytes: log_bytes, live_bytes, relocated_bytes, .. } = listed;
     let row = |topic: &Topic| {
         [
             topic.name.clone(),
             topic.partitions.len().to_string(),
-            format!("{}{}", bound(topic), records(topic)),
-            DecimalBytes(bytes(topic)).to_string(),
+            format!("{}{}", count_qualifier(topic), record_count(topic)),
+            DecimalBytes(total_bytes(topic)).to_string(),
             retention_text(topic),
         ]
     };
@@ -65,8 +65,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     output::result(format, &json, &format!("{rows}\n{log}\n"))
 }
 
-pub async fn describe(args: Describe, format: Output) -> Exit {
-    let Opened { topic, described, .. } = args.topic.open().await?;
+pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
+    let ExistingTopic { topic, described, .. } = args.topic.open().await?;
     let mut json = as_json(&topic);
     json["record_bytes_max"] = described.record_bytes_max.into();
     json["batch_bytes_max"] = described.batch_bytes_max.into();
@@ -77,7 +77,12 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     let mut settings = vec![
         (
             "records",
-            format!("{}{} in {}", bound(&topic), records(&topic), counted(topic.partitions.len() as u64, "partition")),
+            format!(
+                "{}{} in {}",
+                count_qualifier(&topic),
+                record_count(&topic),
+                counted(topic.partitions.len() as u64, "partition")
+            ),
         ),
         ("retention", retention_text(&topic)),
         ("fencing", fencing_text(topic.fencing.unwrap_or_default())),
@@ -92,16 +97,16 @@ pub async fn describe(args: Describe, format: Output) -> Exit {
     let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();
     let row = |(number, partition): (u32, &Partition)| {
         let Partition { first_offset, next_offset, bytes, last_time_ms, .. } = *partition;
-        let last = if last_time_ms > 0 { moment::shown(last_time_ms) } else { "never".to_owned() };
+        let last = if last_time_ms > 0 { moment::format_timestamp(last_time_ms) } else { "never".to_owned() };
         [number.to_string(), format!("{first_offset}..{next_offset}"), DecimalBytes(bytes).to_string(), last]
     };
-    let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered(&topic).map(row));
+    let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered_partitions(&topic).map(row));
     let configs = configs_table(&described.configs);
     let transactions = blocking_table(&topic, &described.blocking_transactions);
     output::result(format, &json, &format!("{settings}\n{configs}{partitions}{transactions}"))
 }
 
-/// An empty line and the partitions that an open transaction holds back. Nothing if there are none.
+/// Formats the partitions that open transactions hold back, after a blank line. Empty if there are none.
 fn blocking_table(topic: &Topic, transactions: &[BlockingTransaction]) -> String {
     let mut rows = Vec::new();
     for it in transactions {
@@ -144,7 +149,7 @@ fn config_json(config: &TopicConfig) -> Value {
     json!({ "name": config.name, "value": config.value, "has_effect": config.has_effect, "note": config.note })
 }
 
-/// The table and an empty line. Nothing if there are no settings.
+/// Formats the topic's configs, followed by a blank line. Empty if there are none.
 fn configs_table(configs: &[TopicConfig]) -> String {
     if configs.is_empty() {
         return String::new();
@@ -156,23 +161,23 @@ fn configs_table(configs: &[TopicConfig]) -> String {
     table(["SETTING", "VALUE", "NOTE"], configs.iter().map(row)) + "\n"
 }
 
-/// The words to put before a number of records that was computed from offsets.
-pub fn bound(topic: &Topic) -> &'static str {
-    if topic.may_have_gaps() && records(topic) > 0 { "at most " } else { "" }
+/// Returns "at most " if [`record_count`] is only an upper bound, and an empty string otherwise.
+pub fn count_qualifier(topic: &Topic) -> &'static str {
+    if topic.may_have_gaps() && record_count(topic) > 0 { "at most " } else { "" }
 }
 
 /// The number of records in all partitions, including those that were aborted or removed by compaction.
-pub fn records(topic: &Topic) -> u64 {
+pub fn record_count(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.next_offset.saturating_sub(partition.first_offset)).sum()
 }
 
-/// What the records of all partitions take on each node.
-pub fn bytes(topic: &Topic) -> u64 {
+/// The size of the records of all partitions on one node.
+pub fn total_bytes(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.bytes).sum()
 }
 
-/// Whether [`bytes`] is an estimate. A trim assumes that all records have one size, so the estimate may be far off.
-pub fn is_estimated(topic: &Topic) -> bool {
+/// Whether [`total_bytes`] is an estimate. A trim assumes that all records have the same size, so it may be far off.
+pub fn is_size_estimated(topic: &Topic) -> bool {
     topic.partitions.iter().any(|it| (1..it.next_offset).contains(&it.first_offset))
 }
 
@@ -236,9 +241,9 @@ pub fn as_json(topic: &Topic) -> Value {
     json!({
         "name": topic.name,
         "id": topic.id,
-        "records": (!topic.may_have_gaps()).then(|| records(topic)),
-        "bytes": bytes(topic),
-        "partitions": numbered(topic).map(partition).collect::<Vec<_>>(),
+        "records": (!topic.may_have_gaps()).then(|| record_count(topic)),
+        "bytes": total_bytes(topic),
+        "partitions": numbered_partitions(topic).map(partition).collect::<Vec<_>>(),
         "retention": retention_json(topic.retention.unwrap_or_default()),
         "cleanup_policy": topic.cleanup_policy,
         "fencing": fencing_json(topic.fencing.unwrap_or_default()),

@@ -6,7 +6,7 @@ use crate::fixtures::node::{Node, SOON, must, run, text};
 use crate::fixtures::trace_collector::{Collector, Received};
 use seedlog_client::{Client, Record, TraceContext};
 use seedlog_runtime::clock;
-use seedlog_trace::{Exporter, Kind, Ratio, Sampling, Targets, Tracer};
+use seedlog_trace::{ExportTargets, Exporter, Ratio, Sampling, SpanKind, Tracer};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -37,7 +37,8 @@ async fn one_trace_spans_the_client_the_follower_the_leader_and_its_peers() {
     let follower_name = cluster.text(follower, "name");
 
     let (tracer, spans) = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::MAX });
-    let targets = Targets { collector: Some(endpoint.parse().unwrap()), file: None, instance: "application".into() };
+    let targets =
+        ExportTargets { collector: Some(endpoint.parse().unwrap()), file: None, instance: "application".into() };
     let exporter = Exporter::start(tracer.clone(), spans, targets);
     let call = tracer.begin(None, clock::now()).unwrap();
     let context: TraceContext = call.context.clone();
@@ -46,7 +47,7 @@ async fn one_trace_spans_the_client_the_follower_the_leader_and_its_peers() {
         .produce(vec![Record { value: "secret".into(), key: Some("hidden".into()), ..Record::default() }])
         .await
         .unwrap();
-    tracer.export(vec![tracer.end(&call, clock::now()).unwrap().span("order", Kind::Client, vec![], None)]);
+    tracer.export(vec![tracer.end(&call, clock::now()).unwrap().span("order", SpanKind::Client, vec![], None)]);
     exporter.finish().await;
 
     let is_complete = |spans: &[Received]| {

@@ -1,4 +1,4 @@
-//! The records of one request, and the callers that wait for their results.
+//! The records and batches that wait in a producer's pipeline, and the reporting of their results to the callers.
 
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
@@ -20,11 +20,11 @@ pub struct Delivered {
 }
 
 /// The final result of a record.
-pub type Settled = Result<Delivered, Error>;
+pub type DeliveryResult = Result<Delivered, Error>;
 
 /// A record that is in no batch yet.
 #[derive(Debug)]
-pub struct Entry {
+pub struct PendingRecord {
     pub record: Record,
     /// The partition that the caller chose.
     pub partition: Option<u32>,
@@ -33,39 +33,41 @@ pub struct Entry {
     pub deadline: Instant,
     /// The span of the call, if it has one.
     pub trace: Option<Box<Context>>,
-    pub caller: Caller,
+    pub caller: WaitingCaller,
 }
 
+/// The caller that waits for the result of one record.
 #[derive(Debug)]
-pub struct Caller {
-    pub settled: oneshot::Sender<Settled>,
-    /// The permits of the buffer that become free with the result.
+pub struct WaitingCaller {
+    pub result_sender: oneshot::Sender<DeliveryResult>,
+    /// The bytes that the record occupies in the buffer. They are released with its result.
     pub memory: u32,
 }
 
+/// The records for one produce request, kept until the log acknowledges them or the producer gives up.
 #[derive(Debug)]
-pub struct Batch {
+pub struct PendingBatch {
     /// The sending task shares the records, so that it can encode and compress them without a lock.
     pub records: Arc<Vec<Record>>,
     /// One for each record. Empty if the callers were told that the outcome is unknown.
-    pub callers: Vec<Caller>,
+    pub callers: Vec<WaitingCaller>,
     pub bytes: usize,
     /// The deadline and the span of the first record.
     pub deadline: Instant,
     pub trace: Option<Box<Context>>,
     /// The batch takes no further record.
     pub is_closed: bool,
-    /// The batch has records for which any partition was right.
+    /// Whether the batch has keyless records that the sticky partitioner has placed.
     pub is_sticky: bool,
     /// The batch was sent with its current epoch and sequence.
     pub was_sent: bool,
-    /// At least one of these attempts was not refused by the log.
+    /// Whether an attempt with the current epoch and sequence may have succeeded.
     pub maybe_written: bool,
 }
 
-impl Batch {
-    pub fn new(deadline: Instant, trace: Option<Box<Context>>) -> Batch {
-        Batch {
+impl PendingBatch {
+    pub fn new(deadline: Instant, trace: Option<Box<Context>>) -> PendingBatch {
+        PendingBatch {
             records: Arc::default(),
             callers: Vec::new(),
             bytes: 0,
@@ -82,17 +84,17 @@ impl Batch {
         self.records.len() as u32
     }
 
-    /// Returns the records from the position `at` on as a batch of their own. The callers must still wait.
-    pub fn split_off(&mut self, at: usize) -> Batch {
+    /// Moves the records from index `at` on into a new batch. The batch must still have its callers.
+    pub fn split_off(&mut self, at: usize) -> PendingBatch {
         self.is_closed = true;
         let records = Arc::new(Arc::make_mut(&mut self.records).split_off(at));
-        Batch { records, callers: self.callers.split_off(at), trace: None, ..*self }
+        PendingBatch { records, callers: self.callers.split_off(at), trace: None, ..*self }
     }
 }
 
 /// Gives callers their results, and frees their shares of the buffer.
 #[derive(Debug)]
-pub struct Results {
+pub struct ResultReporter {
     pub memory: Arc<Semaphore>,
     /// The number of records without a result.
     pub unsettled: usize,
@@ -100,38 +102,42 @@ pub struct Results {
     pub failure: Option<Error>,
 }
 
-impl Results {
-    pub fn written(&mut self, callers: Vec<Caller>, produced: Produced) {
+impl ResultReporter {
+    pub fn report_written(&mut self, callers: Vec<WaitingCaller>, produced: Produced) {
         let Produced { first_offset, repeated, partition, topic_id, .. } = produced;
         self.settle(callers, |index| Ok(Delivered { offset: first_offset + index, repeated, partition, topic_id }));
     }
 
-    /// `last` is the error of the last attempt. It may be that of another record, and says nothing about earlier
-    /// attempts.
-    pub fn failed(&mut self, callers: Vec<Caller>, last: &Error, maybe_written: bool) {
-        let error = if maybe_written { Error::Unsettled { last: Box::new(last.clone()) } } else { not_written(last) };
+    /// Fails the records of `callers`. `last_error` is the producer's most recent error, which may concern another
+    /// batch, so `maybe_written` alone determines the reported outcome.
+    pub fn report_failed(&mut self, callers: Vec<WaitingCaller>, last_error: &Error, maybe_written: bool) {
+        let error = if maybe_written {
+            Error::Unsettled { last: Box::new(last_error.clone()) }
+        } else {
+            not_written(last_error)
+        };
         if !callers.is_empty() {
             self.failure.get_or_insert_with(|| error.clone());
         }
         self.settle(callers, |_| Err(error.clone()));
     }
 
-    pub fn settle(&mut self, callers: Vec<Caller>, result: impl Fn(u64) -> Settled) {
+    pub fn settle(&mut self, callers: Vec<WaitingCaller>, result: impl Fn(u64) -> DeliveryResult) {
         self.unsettled -= callers.len();
         let mut memory = 0;
         for (caller, index) in callers.into_iter().zip(0..) {
             memory += caller.memory as usize;
             // The send fails if the caller has dropped the receiver.
-            _ = caller.settled.send(result(index));
+            _ = caller.result_sender.send(result(index));
         }
         self.memory.add_permits(memory);
     }
 }
 
 /// The error of a record that is certainly not in the log.
-pub fn not_written(last: &Error) -> Error {
-    if last.outcome() == Outcome::NotWritten {
-        return last.clone();
+pub fn not_written(last_error: &Error) -> Error {
+    if last_error.outcome() == Outcome::NotWritten {
+        return last_error.clone();
     }
-    Error::NoServer { why: format!("no node accepted the record in time; the last error was: {last}") }
+    Error::NoServer { why: format!("no node accepted the record in time; the last error was: {last_error}") }
 }

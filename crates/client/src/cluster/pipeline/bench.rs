@@ -17,7 +17,7 @@ pub fn options() -> ProducerOptions {
 pub struct Bench {
     pub pipeline: Pipeline,
     pub now: Instant,
-    pub receivers: Vec<oneshot::Receiver<Settled>>,
+    pub receivers: Vec<oneshot::Receiver<DeliveryResult>>,
 }
 
 impl Bench {
@@ -30,10 +30,10 @@ impl Bench {
     pub fn new(options: ProducerOptions, partitions: usize, letters: &str) -> Bench {
         let now = clock::now();
         let mut pipeline = Pipeline::new(options, Arc::new(Semaphore::new(0)), 0, now);
-        pipeline.registered(1);
+        pipeline.set_producer_id(1);
         let mut bench = Bench { pipeline, now, receivers: Vec::new() };
         bench.push(letters);
-        bench.pipeline.described("t", partitions, 100);
+        bench.pipeline.apply_description("t", partitions, 100);
         bench
     }
 
@@ -43,12 +43,12 @@ impl Bench {
         }
     }
 
-    pub fn push_with(&mut self, value: &str, change: impl FnOnce(&mut Entry)) {
-        let (settled, receiver) = oneshot::channel();
+    pub fn push_with(&mut self, value: &str, change: impl FnOnce(&mut PendingRecord)) {
+        let (result_sender, receiver) = oneshot::channel();
         let record = Record { value: value.to_owned().into(), ..Record::default() };
         let deadline = self.now + self.pipeline.options.delivery_timeout;
-        let caller = Caller { settled, memory: 1 };
-        let mut entry = Entry { record, partition: None, bytes: 10, deadline, trace: None, caller };
+        let caller = WaitingCaller { result_sender, memory: 1 };
+        let mut entry = PendingRecord { record, partition: None, bytes: 10, deadline, trace: None, caller };
         change(&mut entry);
         self.pipeline.push(entry).unwrap();
         self.receivers.push(receiver);
@@ -62,7 +62,7 @@ impl Bench {
 
     /// All batches that can be sent now, each as `EPOCH.SEQUENCE:VALUES`, with `@PARTITION` unless this is 0.
     pub fn sent(&mut self) -> String {
-        let shown = std::iter::from_fn(|| self.pipeline.next(false)).map(|request| {
+        let shown = std::iter::from_fn(|| self.pipeline.next_batch(false)).map(|request| {
             let values: String = request.records.iter().map(|it| String::from_utf8_lossy(&it.value)).collect();
             let ProducerSequence { epoch, sequence, .. } = request.conditions.producer.unwrap();
             format!("{epoch}.{sequence}:{values}@{}", request.partition).replace("@0", "")
@@ -87,7 +87,7 @@ impl Bench {
     }
 
     pub fn broken(&mut self, error: &Error) {
-        self.pipeline.broken(error, self.now, false);
+        self.pipeline.handle_stream_error(error, self.now, false);
     }
 
     /// The new result of each record: its offset, `N` for not written, `?` for unknown, or `-` for none.

@@ -1,9 +1,11 @@
-//! The batches of a producer for one partition, and the rules for giving them up.
+//! A producer's queue of batches for one partition: their sequence numbers, and what happens when a batch is refused or
+//! times out.
 //!
-//! The log accepts no gap in the sequences. So if it certainly lacks the first batch, it also lacks all later ones.
-//! Only then may batches get other sequences, and they get them in a new epoch, in which no late request counts.
+//! The log accepts no gap in the sequence numbers, so if it certainly lacks the first batch, it also lacks all later
+//! ones. Only then may the batches be renumbered. Renumbering starts a new producer epoch, so that the log rejects
+//! delayed requests with the old numbers.
 
-use super::batch::{Batch, Results};
+use super::batch::{PendingBatch, ResultReporter};
 use crate::cluster::options::ProducerOptions;
 use crate::error::{Error, Outcome};
 use crate::produced::Produced;
@@ -13,39 +15,39 @@ use seedlog_runtime::clock::Instant;
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
-pub struct Queue {
-    pub batches: VecDeque<Batch>,
+pub struct PartitionQueue {
+    pub batches: VecDeque<PendingBatch>,
     /// The id, the epoch and the sequence of the first batch. `None`: the queue starts over with the producer's id.
     pub position: Option<ProducerSequence>,
-    /// The id with which the queue must not start over: the log has forgotten it, or its epochs are used up.
+    /// A producer id that this queue can no longer use, because the log has forgotten it or its epochs are exhausted.
     pub spent_id: Option<u64>,
     /// The number of records before the first batch that are in the log.
     pub written: u64,
-    /// How many batches, from the front, were sent since the last [`Queue::rewind`].
-    pub sent: usize,
+    /// How many batches, from the front, were sent since the last [`PartitionQueue::rewind`].
+    pub sent_count: usize,
     /// How many of these have a response, but stay queued because the first one failed.
-    responses: usize,
+    answered_count: usize,
     /// Why the log refused the first batch, if another attempt cannot help.
     pub refusal: Option<Error>,
 }
 
-impl Queue {
-    pub fn at(position: Option<ProducerSequence>) -> Queue {
-        Queue { position, ..Queue::default() }
+impl PartitionQueue {
+    pub fn at(position: Option<ProducerSequence>) -> PartitionQueue {
+        PartitionQueue { position, ..PartitionQueue::default() }
     }
 
-    /// Takes the response to the oldest outstanding batch. `was_first`: the log had all earlier batches when this one
-    /// was sent.
+    /// Handles the response to the oldest outstanding batch. `was_first` says whether all earlier batches were
+    /// acknowledged when this one was sent.
     ///
     /// # Errors
-    /// The error of the response, even if the response does not fit the batch.
+    /// If the response is an error, or acknowledges a different number of records than the batch has.
     pub fn handle_response(
         &mut self,
         response: Result<Produced, Error>,
         was_first: bool,
-        results: &mut Results,
+        results: &mut ResultReporter,
     ) -> Result<(), Error> {
-        let batch = &mut self.batches[self.responses];
+        let batch = &mut self.batches[self.answered_count];
         let response = match response {
             Ok(produced) if produced.count != batch.count() => {
                 Err(Error::BadResponse { what: "a response for a different number of records" })
@@ -54,27 +56,27 @@ impl Queue {
         };
 
         match &response {
-            Ok(produced) if self.responses == 0 => {
-                self.sent -= 1;
+            Ok(produced) if self.answered_count == 0 => {
+                self.sent_count -= 1;
                 let written = self.pop_written();
-                results.written(written.callers, *produced);
+                results.report_written(written.callers, *produced);
                 return Ok(());
             }
             // The batch may have reached the leader before the previous one.
             Err(Error::Server(ApiError::SequenceGap { .. } | ApiError::ExpectedOffset { .. })) if !was_first => {}
             Err(error) if error.outcome() == Outcome::NotWritten => {
-                if self.responses == 0 && !error.is_transient() {
+                if self.answered_count == 0 && !error.is_transient() {
                     self.refusal = Some(error.clone());
                 }
             }
             _ => batch.maybe_written = true,
         }
 
-        self.responses += 1;
+        self.answered_count += 1;
         response.map(|_| ())
     }
 
-    fn pop_written(&mut self) -> Batch {
+    fn pop_written(&mut self) -> PendingBatch {
         let batch = self.batches.pop_front().expect("the caller has seen the batch");
         self.position = self.position.map(|position| position.after(batch.count()));
         self.written += u64::from(batch.count());
@@ -83,11 +85,11 @@ impl Queue {
 
     /// Makes the first batch the next one to send. No more responses may arrive.
     pub fn rewind(&mut self) {
-        for outstanding in self.batches.range_mut(self.responses..self.sent) {
+        for outstanding in self.batches.range_mut(self.answered_count..self.sent_count) {
             outstanding.maybe_written = true;
         }
-        self.sent = 0;
-        self.responses = 0;
+        self.sent_count = 0;
+        self.answered_count = 0;
     }
 
     /// Stops adding records to the last batch.
@@ -99,7 +101,7 @@ impl Queue {
 
     /// Whether the log may have the first batch, now or later.
     pub fn is_in_doubt(&self) -> bool {
-        self.sent > 0 || self.batches.front().is_some_and(|first| first.maybe_written)
+        self.sent_count > 0 || self.batches.front().is_some_and(|first| first.maybe_written)
     }
 
     /// Whether a batch stays only so that the later ones keep their sequences.
@@ -111,7 +113,7 @@ impl Queue {
     ///
     /// # Errors
     /// If the producer must end.
-    pub fn recover(&mut self, options: &ProducerOptions, results: &mut Results) -> Result<(), Error> {
+    pub fn recover(&mut self, options: &ProducerOptions, results: &mut ResultReporter) -> Result<(), Error> {
         use ApiError::*;
         let Some(error) = self.refusal.take() else { return Ok(()) };
         let resumes = options.resume.is_some();
@@ -125,14 +127,14 @@ impl Queue {
             // One record may be the cause. Halve the batch, until only this record fails.
             Error::Server(refused) if refused.is_caused_by_the_records() && self.batches[0].callers.len() > 1 => {
                 self.split_first(self.batches[0].callers.len() / 2);
-                // More than five batches could be in doubt now, and the log would not know all their offsets. A
-                // producer that resumes needs no offsets.
+                // The split adds a batch, so more batches could be in doubt than the five whose offsets the log
+                // remembers. A new epoch removes the doubt. A resuming producer needs no offsets.
                 if !resumes {
                     self.raise_epoch();
                 }
             }
             _ if options.continue_on_error => {
-                results.failed(std::mem::take(&mut self.batches[0].callers), &error, false);
+                results.report_failed(std::mem::take(&mut self.batches[0].callers), &error, false);
                 self.raise_epoch();
             }
             _ => return Err(error),
@@ -145,9 +147,9 @@ impl Queue {
         self.batches.insert(1, rest);
     }
 
-    /// The log has the records before the sequence `expected` from an earlier run, in other batches. Their result is
-    /// `error`.
-    fn skip_to(&mut self, expected: u32, error: &Error, results: &mut Results) {
+    /// Removes the records before the sequence `expected`, which an earlier run of a resuming producer has already
+    /// appended. Their offsets are unknown, so their callers get `error`.
+    fn skip_to(&mut self, expected: u32, error: &Error, results: &mut ResultReporter) {
         while let (Some(position), Some(first)) = (self.position, self.batches.front()) {
             let known = position.records_until(expected);
             if known == 0 {
@@ -172,7 +174,8 @@ impl Queue {
         self.renumber(next_epoch);
     }
 
-    /// Numbers the batches from `position` on, or with another id, and drops those for which no caller waits.
+    /// Renumbers the batches starting at `position`, or under a new producer id if it is `None`. Drops the batches for
+    /// which no caller waits.
     pub fn renumber(&mut self, position: Option<ProducerSequence>) {
         assert!(!self.is_in_doubt(), "the log would append the first batch twice");
         if position.is_none()
@@ -191,13 +194,18 @@ impl Queue {
 
     /// The deadline of the oldest batch that is not in flight.
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.batches.range(self.sent..).find(|batch| !batch.callers.is_empty()).map(|batch| batch.deadline)
+        self.batches.range(self.sent_count..).find(|batch| !batch.callers.is_empty()).map(|batch| batch.deadline)
     }
 
-    /// Fails the batches that are due and not in flight. While the first batch is in doubt, each batch that was sent
-    /// stays and will be sent again, so its outcome is unknown.
-    pub fn give_up(&mut self, is_due: impl Fn(Instant) -> bool, last: &Error, results: &mut Results) {
-        if !self.next_deadline().is_some_and(&is_due) {
+    /// Fails the overdue batches that are not in flight. If the first batch is in doubt, those that were sent before
+    /// stay queued for resending, and their callers are told that the outcome is unknown.
+    pub fn fail_overdue(
+        &mut self,
+        is_overdue: impl Fn(Instant) -> bool,
+        last_error: &Error,
+        results: &mut ResultReporter,
+    ) {
+        if !self.next_deadline().is_some_and(&is_overdue) {
             return;
         }
 
@@ -205,23 +213,24 @@ impl Queue {
             self.raise_epoch();
         }
 
-        for batch in self.batches.range_mut(self.sent..) {
-            if !batch.callers.is_empty() && !is_due(batch.deadline) {
+        for batch in self.batches.range_mut(self.sent_count..) {
+            if !batch.callers.is_empty() && !is_overdue(batch.deadline) {
                 break;
             }
-            results.failed(std::mem::take(&mut batch.callers), last, batch.was_sent);
+            results.report_failed(std::mem::take(&mut batch.callers), last_error, batch.was_sent);
         }
         self.batches.retain(|batch| batch.was_sent || !batch.callers.is_empty());
     }
 
-    /// Fails all batches. With `resumes`, another run may fill a gap before a late request arrives.
-    pub fn end(&mut self, why: &Error, resumes: bool, results: &mut Results) {
+    /// Fails all batches. Normally, a batch can be in the log only if all earlier ones can. This does not hold if the
+    /// producer `resumes`, because another run may fill the gap before a delayed request arrives.
+    pub fn end(&mut self, why: &Error, resumes: bool, results: &mut ResultReporter) {
         self.rewind();
         self.refusal = None;
         let mut maybe_written = true;
         for batch in self.batches.drain(..) {
             maybe_written = batch.maybe_written && (maybe_written || resumes);
-            results.failed(batch.callers, why, maybe_written);
+            results.report_failed(batch.callers, why, maybe_written);
         }
     }
 }

@@ -15,7 +15,7 @@ struct Model {
 }
 
 impl Model {
-    fn append(&mut self, request: &Request) -> Result<Produced, Error> {
+    fn append(&mut self, request: &BatchRequest) -> Result<Produced, Error> {
         let number = |record: &Record| String::from_utf8_lossy(&record.value).parse().unwrap();
         let numbers: Vec<usize> = request.records.iter().map(number).collect();
         let at = request.conditions.producer.unwrap();
@@ -57,7 +57,7 @@ async fn no_record_is_written_twice_and_each_result_is_true() {
         while bench.receivers.len() < 60 && bench.pipeline.ended().is_none() {
             match rng.random_range(0..100) {
                 0..20 => bench.push_with(&bench.receivers.len().to_string(), |_| {}),
-                20..50 => stream.extend(bench.pipeline.next(false)),
+                20..50 => stream.extend(bench.pipeline.next_batch(false)),
                 50..78 => stream.pop_front().into_iter().for_each(|request| bench.respond(model.append(&request))),
                 78..82 => stream.pop_front().into_iter().for_each(|_| bench.respond(Err(NO_LEADER))),
                 82..85 => bench.broken(&LOST),
@@ -71,7 +71,7 @@ async fn no_record_is_written_twice_and_each_result_is_true() {
             }
             if bench.pipeline.needs_id() {
                 id += 1;
-                bench.pipeline.registered(id);
+                bench.pipeline.set_producer_id(id);
             }
         }
         assert_ne!(bench.pipeline.ended(), Some(&GAP), "seed {seed}");

@@ -16,10 +16,10 @@ fn resuming(sequences: &[u32]) -> ProducerOptions {
 async fn the_missing_voters_are_reported_although_a_connection_failed_afterwards() {
     let mut bench = Bench::with("a");
     let not_ready = Error::Server(ApiError::NotReady { what: "1 of 3 voters reachable".to_owned() });
-    assert_eq!(bench.pipeline.most_informative(&LOST), LOST);
-    assert_eq!(bench.pipeline.most_informative(&not_ready), not_ready);
-    assert_eq!(bench.pipeline.most_informative(&LOST), not_ready);
-    assert_eq!(bench.pipeline.most_informative(&NO_LEADER), NO_LEADER);
+    assert_eq!(bench.pipeline.most_informative_error(&LOST), LOST);
+    assert_eq!(bench.pipeline.most_informative_error(&not_ready), not_ready);
+    assert_eq!(bench.pipeline.most_informative_error(&LOST), not_ready);
+    assert_eq!(bench.pipeline.most_informative_error(&NO_LEADER), NO_LEADER);
 }
 
 #[tokio::test]
@@ -60,8 +60,8 @@ async fn after_a_broken_stream_the_same_batches_are_sent_again_before_new_ones()
     bench.ack(0, 3);
     bench.push("e");
     bench.broken(&LOST);
-    assert_eq!(bench.pipeline.next(true).unwrap().records.len(), 1);
-    assert!(bench.pipeline.next(true).is_none(), "no new batches");
+    assert_eq!(bench.pipeline.next_batch(true).unwrap().records.len(), 1);
+    assert!(bench.pipeline.next_batch(true).is_none(), "no new batches");
     assert_eq!(bench.sent(), "0.4:e");
 }
 
@@ -124,8 +124,8 @@ async fn a_forgotten_producer_without_doubt_goes_on_with_a_new_id() {
     bench.ack(0, 3);
     bench.refuse(FORGOTTEN);
     assert!(bench.pipeline.needs_id());
-    bench.pipeline.registered(2);
-    assert_eq!(bench.pipeline.next(false).unwrap().conditions.producer, ProducerSequence::new(2, 0, 0).ok());
+    bench.pipeline.set_producer_id(2);
+    assert_eq!(bench.pipeline.next_batch(false).unwrap().conditions.producer, ProducerSequence::new(2, 0, 0).ok());
 }
 
 #[tokio::test]
@@ -143,7 +143,7 @@ async fn a_batch_that_was_not_sent_is_reported_as_not_written() {
     assert_eq!(bench.sent(), "0.0:a");
     bench.wait(99);
     assert_eq!(bench.settled(), "-");
-    bench.pipeline.not_taken();
+    bench.pipeline.put_back_last_batch();
     bench.broken(&LOST);
     bench.wait(0);
     assert_eq!(bench.settled(), "N");
@@ -203,7 +203,7 @@ async fn an_ordered_producer_ends_at_the_first_failure_after_its_time() {
     bench.wait(8);
     bench.broken(&LOST);
     bench.wait(1);
-    bench.pipeline.broken(&LOST, bench.now, true);
+    bench.pipeline.handle_stream_error(&LOST, bench.now, true);
     bench.push("c");
     assert_eq!(bench.settled(), "---");
     bench.broken(&LOST);
@@ -234,7 +234,7 @@ async fn a_record_with_a_span_begins_a_batch() {
     let span = Context::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "");
     bench.push_with("b", |entry| entry.trace = span.clone().map(Box::new));
     bench.push("c");
-    let mut next = || bench.pipeline.next(false).map(|next| (next.records.len(), next.trace)).unwrap();
+    let mut next = || bench.pipeline.next_batch(false).map(|next| (next.records.len(), next.trace)).unwrap();
     assert_eq!([next(), next()], [(1, None), (2, span)]);
 }
 

@@ -10,7 +10,7 @@ use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::Identity;
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::limits::GROUP_BYTES_MAX;
 
 /// All numbers are as long as they can be in a message.
@@ -21,7 +21,7 @@ fn route() -> Option<v1::Route> {
 }
 
 fn entry(payload: Bytes) -> Entry {
-    Entry { id: LAST, kind: Kind::Command, time_ms: u64::MAX, payload: payload.into() }
+    Entry { id: LAST, kind: EntryKind::Command, time_ms: u64::MAX, payload: payload.into() }
 }
 
 /// The larger one of the two messages that can carry these entries.
@@ -31,13 +31,13 @@ fn encoded_len(entries: Vec<Entry>) -> usize {
         entries: entries.iter().cloned().map(wire::entry_from_log).collect(),
         ..v1::EntriesResponse::default()
     };
-    let request = wire::append(&AppendEntriesRequest {
+    let request = wire::encode_append_request(&AppendEntriesRequest {
         vote: Vote::new_committed(u64::MAX, u64::MAX),
         prev_log_id: Some(last),
         entries: entries.into_iter().map(|entry| types::from_log(entry).unwrap()).collect(),
         leader_commit: Some(last),
     });
-    let request = v1::AppendRequest { route: route(), acknowledged: Some(wire::log_id(last)), ..request };
+    let request = v1::AppendRequest { route: route(), acknowledged: Some(wire::encode_log_id(last)), ..request };
     response.encoded_len().max(request.encoded_len())
 }
 
@@ -65,7 +65,7 @@ proptest! {
             let times = times.min(2 + entries_bytes_max() / (size + 1));
             entries.extend(std::iter::repeat_n(entry(all.slice(..size)), times));
         }
-        fit(&mut entries, entries_bytes_max());
+        truncate_to_fit(&mut entries, entries_bytes_max());
         prop_assert!(!entries.is_empty());
         let bytes = encoded_len(entries);
         prop_assert!(bytes <= MESSAGE_BYTES_MAX, "{bytes}");

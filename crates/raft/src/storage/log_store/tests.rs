@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::repair::queue::RepairQueue;
-use crate::stop::Stop;
-use crate::storage::applied::{Applied, Progress};
+use crate::stop::StopSignal;
+use crate::storage::applied::{AppliedSummary, ApplyProgress};
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::state_machine::StateMachine;
 use crate::storage::vote::VoteFile;
-use crate::storage::writer::{self, Parts};
+use crate::storage::writer::{self, WriterContext};
 use crate::types::{Payload, Proposal};
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine as _;
@@ -28,17 +28,17 @@ fn open(disk: &SimDisk) -> (LogStore, StateMachine) {
     let vote = VoteFile::new(shared.clone(), dir, Default::default());
     let recent = RecentEntries::new(recovered.last_purged, recovered.last, 200);
     let shared_log = Arc::new(SharedLog::new(recent, vote.read().unwrap(), recovered.committed.map(types::log_id)));
-    let queue = writer::start(Parts {
+    let queue = writer::start(WriterContext {
         log: opened.writer,
         reader: opened.reader.clone(),
         vote,
         shared: shared_log.clone(),
         disk_space: Arc::new(DiskSpace::new(shared, dir.to_owned(), 0)),
-        stop: Stop::default(),
+        stop: StopSignal::default(),
     });
     let start = opened.reader.first_checkpoint();
     let store = LogStore::new(shared_log, queue, opened.reader, RepairQueue::without_worker());
-    let progress = Progress::new((&recovered.checkpoint).into());
+    let progress = ApplyProgress::new((&recovered.checkpoint).into());
     (store.clone(), StateMachine::new(recovered.checkpoint, start, store, progress))
 }
 
@@ -179,8 +179,8 @@ async fn a_read_that_a_purge_overtakes_leaves_the_entries_out_without_an_error()
         append(&mut store, [records(1, index)]).await;
     }
     // Only the disk knows of this purge, as for a read that has looked at the recent entries before it.
-    store.queue.send(Request::Purge { upto: 30 }).unwrap();
-    store.freed(4).await;
+    store.queue.send(WriterRequest::Purge { upto: 30 }).unwrap();
+    store.wait_until_freed(4).await;
     let first = store.reader().first_index();
     for end in [2, first, first + 2] {
         assert!(store.limited_get_log_entries(0, end).await.unwrap().is_empty(), "0..{end}");
@@ -234,7 +234,7 @@ async fn a_snapshot_is_the_segment_boundary_below_the_trim_point_and_never_goes_
     assert!((1..20).contains(&last.index), "{last}");
     assert_eq!(built.snapshot.state.appended_records, last.index + 1);
     store.purge(last).await.unwrap();
-    store.freed(last.index).await;
+    store.wait_until_freed(last.index).await;
 
     // The snapshot's file now belongs to the first segment of the log, so a restart finds the snapshot.
     append(&mut store, [records(1, 31)]).await;
@@ -284,6 +284,6 @@ async fn a_backlog_of_committed_entries_waits_without_payloads_and_is_applied_wi
     assert_eq!(waiting_bytes, 0);
 
     apply(&mut state_machine, backlog).await;
-    let applied = Applied::from(&*state_machine.shared_state().lock());
+    let applied = AppliedSummary::from(&*state_machine.shared_state().lock());
     assert_eq!(applied.kept_records, 9);
 }

@@ -1,6 +1,7 @@
-//! The writer's queue, and what it takes: [`Request`].
+//! The requests that other tasks send to the writer task, and the queue that carries them. The writer handles them in
+//! order.
 
-use crate::storage::reserved::Reserved;
+use crate::storage::entry_reservation::EntryReservation;
 use crate::storage::shared::SharedLog;
 use crate::types::{TypeConfig, Vote};
 use openraft::storage::IOFlushed;
@@ -12,46 +13,50 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{mpsc, oneshot};
 
-pub type Done = oneshot::Sender<io::Result<()>>;
+pub type ReplySender = oneshot::Sender<io::Result<()>>;
 
-pub enum Request {
+pub enum WriterRequest {
     Append {
         entries: Vec<Entry>,
         /// What is reserved for the entries, until all of them are durable.
-        reserved: Vec<Reserved>,
+        reserved: Vec<EntryReservation>,
         /// The epoch of the [`RecentEntries`](crate::storage::recent_entries::RecentEntries) when the entries were
         /// appended.
         epoch: u64,
         flushed: IOFlushed<TypeConfig>,
     },
+    /// Records that the entries up to `index` are committed.
     Committed {
         index: u64,
     },
+    /// Removes the entries from index `from` on.
     Truncate {
         from: u64,
     },
+    /// Removes the segments that contain only entries up to index `upto`.
     Purge {
         upto: u64,
     },
     Vote {
         vote: Vote,
-        done: Done,
+        done: ReplySender,
     },
+    /// Installs a snapshot from the leader, so that the log starts after `checkpoint`.
     Install {
         checkpoint: Checkpoint,
-        done: Done,
+        done: ReplySender,
     },
     /// Closes the segment that contains this entry. Later entries go into a new segment.
     Close {
         index: u64,
-        done: Done,
+        done: ReplySender,
     },
     /// Replaces a segment by its repaired copy. The response is `false` if the segment has changed or is gone.
     Adopt {
         repaired: Box<RepairedSegment>,
         done: oneshot::Sender<io::Result<bool>>,
     },
-    /// Check whether the log is idle.
+    /// Seals the last write batch if the log has been idle. The writer sends this to itself.
     Tick,
     /// Finish the queued requests, seal the log, and end.
     Shutdown {
@@ -60,16 +65,16 @@ pub enum Request {
 }
 
 #[derive(Clone)]
-pub struct Queue {
-    pub(super) requests: mpsc::UnboundedSender<Request>,
+pub struct WriterQueue {
+    pub(super) requests: mpsc::UnboundedSender<WriterRequest>,
     pub(super) shared: Arc<SharedLog>,
 }
 
-impl Queue {
+impl WriterQueue {
     /// # Errors
     /// If the writer has ended.
-    pub fn send(&self, request: Request) -> io::Result<()> {
-        self.shared.measures.queued.fetch_add(1, Ordering::Relaxed);
+    pub fn send(&self, request: WriterRequest) -> io::Result<()> {
+        self.shared.write_metrics.queued.fetch_add(1, Ordering::Relaxed);
         self.requests.send(request).map_err(|_| ended())
     }
 
@@ -77,7 +82,7 @@ impl Queue {
     ///
     /// # Errors
     /// If the writer has failed or ended.
-    pub async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<io::Result<T>>) -> Request) -> io::Result<T> {
+    pub async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<io::Result<T>>) -> WriterRequest) -> io::Result<T> {
         let (done, response) = oneshot::channel();
         self.send(request(done))?;
         response.await.map_err(|_| ended())?

@@ -7,18 +7,18 @@ use openraft::type_config::TypeConfigExt as _;
 use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
-use seedlog_state::entry::{EntryId, Kind};
+use seedlog_state::entry::{EntryId, EntryKind};
 use std::path::Path;
 
 const DIR: &str = "/raft/0";
 
 struct World {
     disk: SimDisk,
-    queue: Queue,
+    queue: WriterQueue,
     reader: Reader,
-    stop: Stop,
+    stop: StopSignal,
     /// The operations on store files and the vote file, in order: "write 0", "sync 0", "rename vote.tmp" ..
-    journal: Arc<Mutex<Vec<String>>>,
+    trace_events: Arc<Mutex<Vec<String>>>,
 }
 
 impl World {
@@ -27,8 +27,8 @@ impl World {
         let files: Arc<dyn Disk> = Arc::new(disk.clone());
         let config = seedlog_log::Config { prewrite_bytes: 0, ..seedlog_log::Config::default() };
         let opened = seedlog_log::open(files.clone(), Path::new(DIR), config).unwrap();
-        let journal = Arc::new(Mutex::new(Vec::new()));
-        let noted = journal.clone();
+        let trace_events = Arc::new(Mutex::new(Vec::new()));
+        let noted = trace_events.clone();
         disk.observe(Box::new(move |event| {
             let name = event.path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
             if name.ends_with(".store") || name.starts_with("vote") {
@@ -36,8 +36,8 @@ impl World {
                 noted.lock().push(format!("{} {name}", event.operation));
             }
         }));
-        let stop = Stop::default();
-        let queue = start(Parts {
+        let stop = StopSignal::default();
+        let queue = start(WriterContext {
             log: opened.writer,
             reader: opened.reader.clone(),
             vote: VoteFile::new(files.clone(), Path::new(DIR), Default::default()),
@@ -45,42 +45,42 @@ impl World {
             disk_space: Arc::new(DiskSpace::new(files, DIR.into(), 0)),
             stop: stop.clone(),
         });
-        World { disk, queue, reader: opened.reader, stop, journal }
+        World { disk, queue, reader: opened.reader, stop, trace_events }
     }
 
     fn append(&self, indexes: std::ops::Range<u64>, bytes: usize) -> Flushed {
         let entry = |index| Entry {
             id: EntryId { term: 1, index },
-            kind: Kind::Membership,
+            kind: EntryKind::Membership,
             time_ms: 0,
             payload: Bytes::from(vec![0; bytes]).into(),
         };
         let (sender, receiver) = TypeConfig::oneshot();
         let entries = indexes.map(entry).collect();
-        self.ask(Request::Append { entries, reserved: vec![], epoch: 0, flushed: IOFlushed::signal(sender) });
+        self.ask(WriterRequest::Append { entries, reserved: vec![], epoch: 0, flushed: IOFlushed::signal(sender) });
         Box::pin(async { receiver.await.expect("every callback is called") })
     }
 
     fn vote(&self) -> Flushed {
         let (done, result) = oneshot::channel();
-        self.ask(Request::Vote { vote: Vote::new(1, 1), done });
+        self.ask(WriterRequest::Vote { vote: Vote::new(1, 1), done });
         Box::pin(async { result.await.expect("every request gets a response") })
     }
 
-    fn ask(&self, request: Request) {
+    fn ask(&self, request: WriterRequest) {
         self.queue.send(request).unwrap_or_else(|_| panic!("the writer has ended"));
     }
 
     async fn shutdown(&self) {
         let (done, ended) = oneshot::channel();
-        self.ask(Request::Shutdown { done });
+        self.ask(WriterRequest::Shutdown { done });
         // The writer drops `done` when it has ended.
         let _ = ended.await;
     }
 
     /// The operations since the last call.
     fn happened(&self) -> Vec<String> {
-        std::mem::take(&mut *self.journal.lock())
+        std::mem::take(&mut *self.trace_events.lock())
     }
 
     fn last_index(&self) -> u64 {
@@ -107,7 +107,7 @@ async fn the_committed_index_splits_no_batch_and_is_durable_with_the_next_one() 
     world.append(0..1, 10).await.unwrap();
     world.happened();
     let first = world.append(1..2, 10);
-    world.ask(Request::Committed { index: 0 });
+    world.ask(WriterRequest::Committed { index: 0 });
     let second = world.append(2..3, 10);
     first.await.unwrap();
     second.await.unwrap();
@@ -147,7 +147,7 @@ async fn a_batch_is_bounded_and_an_append_may_be_cut() {
 async fn a_truncation_runs_after_earlier_and_before_later_requests() {
     let world = World::new();
     let first = world.append(0..5, 10);
-    world.ask(Request::Truncate { from: 2 });
+    world.ask(WriterRequest::Truncate { from: 2 });
     let second = world.append(2..3, 20);
     first.await.unwrap();
     second.await.unwrap();
@@ -193,13 +193,13 @@ async fn an_idle_log_is_sealed_once() {
     world.append(0..1, 10).await.unwrap();
     assert_eq!(world.happened(), ["write .store", "sync .store"]);
     clock::timeout(Duration::from_secs(10), async {
-        while world.journal.lock().len() < 2 {
+        while world.trace_events.lock().len() < 2 {
             clock::sleep(Duration::from_millis(5)).await;
         }
     })
     .await
     .expect("sealed by now");
-    assert!(start.elapsed() >= IDLE);
+    assert!(start.elapsed() >= SEAL_AFTER_IDLE);
     assert_eq!(world.happened(), ["write .store", "sync .store"]);
     world.shutdown().await;
     assert_eq!(world.happened(), Vec::<String>::new(), "there is nothing left to seal");
@@ -212,5 +212,5 @@ async fn a_shutdown_writes_the_queued_entries_and_seals() {
     world.shutdown().await;
     flushed.await.unwrap();
     assert_eq!(world.happened(), ["write .store", "sync .store", "write .store", "sync .store"]);
-    assert!(world.queue.send(Request::Tick).is_err());
+    assert!(world.queue.send(WriterRequest::Tick).is_err());
 }

@@ -7,34 +7,34 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Clone)]
-pub(super) enum Node {
+pub(super) enum DirectoryEntry {
     File(Arc<Inode>),
     Directory,
 }
 
-pub(super) enum Change {
-    Link { name: String, node: Node },
+pub(super) enum DirectoryChange {
+    Link { name: String, node: DirectoryEntry },
     Unlink { name: String },
-    Rename { from: String, to: String, node: Node },
+    Rename { from: String, to: String, node: DirectoryEntry },
 }
 
-impl Change {
-    fn gives(&self, wanted: &str) -> bool {
+impl DirectoryChange {
+    fn creates_name(&self, wanted: &str) -> bool {
         match self {
-            Change::Link { name, .. } | Change::Rename { to: name, .. } => name == wanted,
-            Change::Unlink { .. } => false,
+            DirectoryChange::Link { name, .. } | DirectoryChange::Rename { to: name, .. } => name == wanted,
+            DirectoryChange::Unlink { .. } => false,
         }
     }
 
-    fn apply(&self, names: &mut BTreeMap<String, Node>) {
+    fn apply(&self, names: &mut BTreeMap<String, DirectoryEntry>) {
         match self {
-            Change::Link { name, node } => {
+            DirectoryChange::Link { name, node } => {
                 names.insert(name.clone(), node.clone());
             }
-            Change::Unlink { name } => {
+            DirectoryChange::Unlink { name } => {
                 names.remove(name);
             }
-            Change::Rename { from, to, node } => {
+            DirectoryChange::Rename { from, to, node } => {
                 names.remove(from);
                 names.insert(to.clone(), node.clone());
             }
@@ -44,21 +44,23 @@ impl Change {
 
 #[derive(Default)]
 pub(super) struct Directory {
-    pub(super) current: BTreeMap<String, Node>,
-    pub(super) durable: BTreeMap<String, Node>,
-    pending: Vec<Change>,
+    pub(super) current: BTreeMap<String, DirectoryEntry>,
+    pub(super) durable: BTreeMap<String, DirectoryEntry>,
+    pending: Vec<DirectoryChange>,
 }
 
 impl Directory {
-    pub(super) fn change(&mut self, change: Change) {
+    /// Applies a change to the current names. It becomes durable at the next sync.
+    pub(super) fn change(&mut self, change: DirectoryChange) {
         change.apply(&mut self.current);
         self.pending.push(change);
     }
 
+    /// Removes a name durably, as if it had never existed.
     pub(super) fn lose(&mut self, name: &str) {
         self.current.remove(name);
         self.durable.remove(name);
-        self.pending.retain(|change| !change.gives(name));
+        self.pending.retain(|change| !change.creates_name(name));
     }
 
     pub(super) fn sync(&mut self) {

@@ -1,12 +1,14 @@
-//! What each operation on the simulated disk goes through: is its process alive, does it crash here, does a fault hit
-//! it, and which events does the observer get.
+//! The shared state of a simulated disk, and the path that every operation takes through it.
+//!
+//! The engine checks that the calling process is still alive, triggers a planned crash if one is due, runs the
+//! operation, and reports the resulting events to the observer.
 
-use super::directory::{Change, Directory, Node};
+use super::directory::{Directory, DirectoryChange, DirectoryEntry};
 use super::event::DiskEvent;
-use super::fault::{CrashAt, FaultKind, Faults, Place};
+use super::fault::{CrashAt, FaultKind, InjectedFaults, OperationFilter};
 use super::inode::Inode;
 use super::keyed_rng;
-use crate::disk::error::named;
+use crate::disk::error::with_context;
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
 use std::collections::BTreeMap;
@@ -17,15 +19,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub(super) type Observer = Arc<dyn Fn(&DiskEvent) + Send + Sync>;
-pub(super) type Hook = Arc<dyn Fn() + Send + Sync>;
+pub(super) type CrashHook = Arc<dyn Fn() + Send + Sync>;
 
 /// The error of all calls while the node is down, and of calls on handles from before the crash.
 #[derive(Debug, thiserror::Error)]
 #[error("the simulated process that asks has crashed")]
-pub struct Crashed;
+pub struct ProcessCrashedError;
 
 /// Describes an operation for errors and events.
-pub(super) struct Call<'a> {
+pub(super) struct DiskCall<'a> {
     pub(super) operation: &'static str,
     pub(super) path: &'a Path,
     pub(super) position: u64,
@@ -33,69 +35,70 @@ pub(super) struct Call<'a> {
     pub(super) content: &'a [u8],
 }
 
-impl<'a> Call<'a> {
-    pub(super) fn new(operation: &'static str, path: &'a Path) -> Call<'a> {
-        Call { operation, path, position: 0, length: 0, content: &[] }
+impl<'a> DiskCall<'a> {
+    pub(super) fn new(operation: &'static str, path: &'a Path) -> DiskCall<'a> {
+        DiskCall { operation, path, position: 0, length: 0, content: &[] }
     }
 }
 
-pub(super) struct Engine {
-    state: Mutex<State>,
+pub(super) struct DiskEngine {
+    state: Mutex<DiskState>,
 }
 
 /// A planned crash.
-pub(super) struct Armed {
-    /// Operations count only after a file was truncated.
-    pub(super) once_shortened: bool,
+pub(super) struct PlannedCrash {
+    /// The countdown has not begun, and begins when a file is next truncated.
+    pub(super) awaits_truncation: bool,
     /// How many operations pass before the crash.
     pub(super) after_ops: u64,
     pub(super) at: CrashAt,
     /// Only operations of this kind count.
-    pub(super) place: Option<Place>,
+    pub(super) filter: Option<OperationFilter>,
 }
 
-pub(super) struct State {
+pub(super) struct DiskState {
     pub(super) seed: u64,
     /// Counts the starts of the process. A handle from an earlier start is dead.
-    pub(super) life: u64,
+    pub(super) process_epoch: u64,
     pub(super) down: bool,
-    pub(super) armed: Option<Armed>,
+    pub(super) planned_crash: Option<PlannedCrash>,
     pub(super) operations: u64,
     pub(super) directories: BTreeMap<PathBuf, Directory>,
-    pub(super) used: Arc<AtomicU64>,
+    pub(super) disk_used_bytes: Arc<AtomicU64>,
     pub(super) space_bytes: Option<u64>,
-    pub(super) faults: Faults,
+    pub(super) faults: InjectedFaults,
+    /// How often each kind of fault or crash has occurred.
     pub(super) fired: BTreeMap<&'static str, u64>,
     pub(super) observer: Option<Observer>,
-    pub(super) on_down: Option<Hook>,
+    pub(super) on_down: Option<CrashHook>,
     events: Vec<DiskEvent>,
     went_down: bool,
 }
 
-impl Engine {
-    pub(super) fn new(seed: u64) -> Engine {
-        let state = State {
+impl DiskEngine {
+    pub(super) fn new(seed: u64) -> DiskEngine {
+        let state = DiskState {
             seed,
-            life: 0,
+            process_epoch: 0,
             down: false,
-            armed: None,
+            planned_crash: None,
             operations: 0,
             directories: BTreeMap::from([(PathBuf::from("/"), Directory::default())]),
-            used: Arc::default(),
+            disk_used_bytes: Arc::default(),
             space_bytes: None,
-            faults: Faults::default(),
+            faults: InjectedFaults::default(),
             fired: BTreeMap::new(),
             observer: None,
             on_down: None,
             events: Vec::new(),
             went_down: false,
         };
-        Engine { state: Mutex::new(state) }
+        DiskEngine { state: Mutex::new(state) }
     }
 
     /// Runs `act` on the state. Then calls the observer and the hook without holding a lock, since they may use the
     /// disk.
-    pub(super) fn run<R>(&self, act: impl FnOnce(&mut State) -> R) -> R {
+    pub(super) fn run<R>(&self, act: impl FnOnce(&mut DiskState) -> R) -> R {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let result = act(&mut state);
         let went_down = std::mem::take(&mut state.went_down);
@@ -115,28 +118,30 @@ impl Engine {
         result
     }
 
-    /// Runs an operation that changes nothing. `life` is that of the handle, and `None` for calls on the disk itself.
+    /// Runs an operation that changes nothing. `process_epoch` is that of the handle, or `None` for calls on the disk
+    /// itself.
     pub(super) fn query<R>(
         &self,
-        call: Call<'_>,
-        life: Option<u64>,
-        act: impl FnOnce(&mut State) -> io::Result<R>,
+        call: DiskCall<'_>,
+        process_epoch: Option<u64>,
+        act: impl FnOnce(&mut DiskState) -> io::Result<R>,
     ) -> io::Result<R> {
-        let result = self.run(|state| state.alive(life).and_then(|()| act(state)));
-        result.map_err(|error| named(call.operation, call.path, error))
+        let result = self.run(|state| state.check_alive(process_epoch).and_then(|()| act(state)));
+        result.map_err(|error| with_context(call.operation, call.path, error))
     }
 
-    /// Runs an operation that changes the disk. It is counted and reported to the observer, and a planned crash may
-    /// happen in it. If `act` gets a random stream, it must do only a part of its work.
+    /// Runs an operation that changes the disk. It is counted and reported to the observer, and may trigger a planned
+    /// crash. If the crash interrupts the operation, `act` receives a random generator, with which it decides how much
+    /// of its work takes effect.
     pub(super) fn mutate(
         &self,
-        call: Call<'_>,
-        life: Option<u64>,
-        act: impl FnOnce(&mut State, Option<&mut ChaCha12Rng>) -> io::Result<u64>,
+        call: DiskCall<'_>,
+        process_epoch: Option<u64>,
+        act: impl FnOnce(&mut DiskState, Option<&mut ChaCha12Rng>) -> io::Result<u64>,
     ) -> io::Result<u64> {
         let result = self.run(|state| {
-            state.alive(life)?;
-            let result = match state.crash_here(&call) {
+            state.check_alive(process_epoch)?;
+            let result = match state.take_due_crash(&call) {
                 None => act(state, None),
                 Some(at) => {
                     let mut rng = keyed_rng(state.seed, "crash", state.operations);
@@ -147,45 +152,46 @@ impl Engine {
                         CrashAt::After => act(state, None),
                     };
                     state.go_down(call.path);
-                    Err(io::Error::other(Crashed))
+                    Err(io::Error::other(ProcessCrashedError))
                 }
             };
-            state.record(&call, result.as_ref().copied().map_err(io::Error::kind));
+            state.queue_event(&call, result.as_ref().copied().map_err(io::Error::kind));
             result
         });
-        result.map_err(|error| named(call.operation, call.path, error))
+        result.map_err(|error| with_context(call.operation, call.path, error))
     }
 }
 
-impl State {
-    fn alive(&self, life: Option<u64>) -> io::Result<()> {
-        let dead = self.down || life.is_some_and(|life| life != self.life);
-        if dead { Err(io::Error::other(Crashed)) } else { Ok(()) }
+impl DiskState {
+    fn check_alive(&self, process_epoch: Option<u64>) -> io::Result<()> {
+        let dead = self.down || process_epoch.is_some_and(|process_epoch| process_epoch != self.process_epoch);
+        if dead { Err(io::Error::other(ProcessCrashedError)) } else { Ok(()) }
     }
 
-    fn crash_here(&mut self, call: &Call<'_>) -> Option<CrashAt> {
+    /// Counts an operation, and returns the planned crash if it is due at this one.
+    fn take_due_crash(&mut self, call: &DiskCall<'_>) -> Option<CrashAt> {
         self.operations += 1;
-        let armed = self.armed.as_mut().filter(|armed| !armed.once_shortened)?;
-        if armed.place.is_some_and(|place| !place.is(call.operation, call.path)) {
+        let planned_crash = self.planned_crash.as_mut().filter(|planned_crash| !planned_crash.awaits_truncation)?;
+        if planned_crash.filter.is_some_and(|filter| !filter.matches(call.operation, call.path)) {
             return None;
         }
-        if armed.after_ops > 0 {
-            armed.after_ops -= 1;
+        if planned_crash.after_ops > 0 {
+            planned_crash.after_ops -= 1;
             return None;
         }
-        self.armed.take().map(|armed| armed.at)
+        self.planned_crash.take().map(|planned_crash| planned_crash.at)
     }
 
-    /// Notes that a file was truncated.
-    pub(super) fn shortened(&mut self) {
-        if let Some(armed) = &mut self.armed {
-            armed.once_shortened = false;
+    /// Begins the countdown of a planned crash that waits for a truncation.
+    pub(super) fn note_truncation(&mut self) {
+        if let Some(planned_crash) = &mut self.planned_crash {
+            planned_crash.awaits_truncation = false;
         }
     }
 
-    /// Kills the process with this life, if it still runs.
-    pub(super) fn kill(&mut self, life: u64, path: &Path) {
-        if self.alive(Some(life)).is_ok() {
+    /// Kills the process of this epoch, if it still runs.
+    pub(super) fn kill(&mut self, process_epoch: u64, path: &Path) {
+        if self.check_alive(Some(process_epoch)).is_ok() {
             self.go_down(path);
         }
     }
@@ -193,10 +199,10 @@ impl State {
     fn go_down(&mut self, path: &Path) {
         self.down = true;
         self.went_down = true;
-        self.count("crash", path, 0, 0);
+        self.record_fault("crash", path, 0, 0);
     }
 
-    fn record(&mut self, call: &Call<'_>, result: Result<u64, io::ErrorKind>) {
+    fn queue_event(&mut self, call: &DiskCall<'_>, result: Result<u64, io::ErrorKind>) {
         if self.observer.is_none() {
             return;
         }
@@ -211,22 +217,23 @@ impl State {
         };
 
         let path = call.path.to_owned();
-        let Call { operation, position, length, .. } = *call;
+        let DiskCall { operation, position, length, .. } = *call;
         self.events.push(DiskEvent { operation, path, position, length, content, result });
     }
 
-    /// Counts and reports an event that only a simulated disk has.
-    pub(super) fn count(&mut self, name: &'static str, path: &Path, position: u64, length: u64) {
+    /// Counts a fault or a crash under `name`, and reports it to the observer.
+    pub(super) fn record_fault(&mut self, name: &'static str, path: &Path, position: u64, length: u64) {
         *self.fired.entry(name).or_default() += 1;
-        self.record(&Call { position, length, ..Call::new(name, path) }, Ok(0));
+        self.queue_event(&DiskCall { position, length, ..DiskCall::new(name, path) }, Ok(0));
     }
 
     /// Whether a fault of this kind hits this call. Draws from the fault's own random stream.
-    pub(super) fn hit(&mut self, kind: FaultKind, path: &Path, position: u64, length: u64) -> bool {
-        self.hit_with(kind, path, position, length, |_| ()).is_some()
+    pub(super) fn trigger_fault(&mut self, kind: FaultKind, path: &Path, position: u64, length: u64) -> bool {
+        self.trigger_fault_with(kind, path, position, length, |_| ()).is_some()
     }
 
-    pub(super) fn hit_with<R>(
+    /// If a fault of this kind hits this call, returns the details that `draw` chooses from its random stream.
+    pub(super) fn trigger_fault_with<R>(
         &mut self,
         kind: FaultKind,
         path: &Path,
@@ -234,22 +241,22 @@ impl State {
         length: u64,
         draw: impl FnOnce(&mut ChaCha12Rng) -> R,
     ) -> Option<R> {
-        let drawn = draw(self.faults.hit(kind, path)?);
-        self.count(kind.name(), path, position, length);
+        let drawn = draw(self.faults.trigger_fault(kind, path)?);
+        self.record_fault(kind.name(), path, position, length);
         Some(drawn)
     }
 
     /// How many more bytes the files may take.
     pub(super) fn free_bytes(&self) -> u64 {
         const UNLIMITED_BYTES: u64 = 1 << 40;
-        self.space_bytes.unwrap_or(UNLIMITED_BYTES).saturating_sub(self.used.load(Ordering::Relaxed))
+        self.space_bytes.unwrap_or(UNLIMITED_BYTES).saturating_sub(self.disk_used_bytes.load(Ordering::Relaxed))
     }
 
     pub(super) fn directory(&mut self, path: &Path) -> io::Result<&mut Directory> {
         if !self.directories.contains_key(path) {
-            let is_file = split(path).is_ok_and(|(parent, name)| {
+            let is_file = parent_and_name(path).is_ok_and(|(parent, name)| {
                 let entry = self.directories.get(parent).and_then(|parent| parent.current.get(name));
-                matches!(entry, Some(Node::File(_)))
+                matches!(entry, Some(DirectoryEntry::File(_)))
             });
             let kind = if is_file { io::ErrorKind::NotADirectory } else { io::ErrorKind::NotFound };
             return Err(kind.into());
@@ -257,41 +264,41 @@ impl State {
         Ok(self.directories.get_mut(path).expect("just seen"))
     }
 
-    pub(super) fn entry(&mut self, path: &Path) -> io::Result<Option<Node>> {
-        let (parent, name) = split(path)?;
+    pub(super) fn entry(&mut self, path: &Path) -> io::Result<Option<DirectoryEntry>> {
+        let (parent, name) = parent_and_name(path)?;
         Ok(self.directory(parent)?.current.get(name).cloned())
     }
 
     pub(super) fn file(&mut self, path: &Path) -> io::Result<Arc<Inode>> {
         match self.entry(path)? {
-            Some(Node::File(inode)) => Ok(inode),
-            Some(Node::Directory) => Err(io::ErrorKind::IsADirectory.into()),
+            Some(DirectoryEntry::File(inode)) => Ok(inode),
+            Some(DirectoryEntry::Directory) => Err(io::ErrorKind::IsADirectory.into()),
             None => Err(io::ErrorKind::NotFound.into()),
         }
     }
 
-    pub(super) fn create_file(&mut self, path: &Path, part: Option<&mut ChaCha12Rng>) -> io::Result<Arc<Inode>> {
-        let (parent, name) = split(path)?;
-        let inode = Inode::new(self.used.clone());
-        let link = Change::Link { name: name.to_owned(), node: Node::File(inode.clone()) };
+    pub(super) fn create_file(&mut self, path: &Path, crash_rng: Option<&mut ChaCha12Rng>) -> io::Result<Arc<Inode>> {
+        let (parent, name) = parent_and_name(path)?;
+        let inode = Inode::new(self.disk_used_bytes.clone());
+        let link = DirectoryChange::Link { name: name.to_owned(), node: DirectoryEntry::File(inode.clone()) };
         let directory = self.directory(parent)?;
         if directory.current.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        if happens(part) {
+        if takes_effect(crash_rng) {
             directory.change(link);
         }
         Ok(inode)
     }
 }
 
-/// Whether an operation that has no half-done state takes effect when the node crashes inside it.
-pub(super) fn happens(part: Option<&mut ChaCha12Rng>) -> bool {
-    part.is_none_or(|rng| rng.random_bool(0.5))
+/// Whether an atomic operation takes effect: always without a crash, and half of the time if a crash interrupts it.
+pub(super) fn takes_effect(crash_rng: Option<&mut ChaCha12Rng>) -> bool {
+    crash_rng.is_none_or(|rng| rng.random_bool(0.5))
 }
 
 /// The directory of `path`, and the name inside it.
-pub(super) fn split(path: &Path) -> io::Result<(&Path, &str)> {
+pub(super) fn parent_and_name(path: &Path) -> io::Result<(&Path, &str)> {
     let name = path.file_name().and_then(|name| name.to_str());
     match (path.parent(), name) {
         (Some(parent), Some(name)) if path.is_absolute() => Ok((parent, name)),

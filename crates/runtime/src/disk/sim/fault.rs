@@ -1,4 +1,4 @@
-//! The faults and crashes that can be injected.
+//! The faults and crashes that tests can inject into a simulated disk, and the choice of the calls that a fault hits.
 
 use super::keyed_rng;
 use rand_chacha::ChaCha12Rng;
@@ -77,43 +77,43 @@ pub enum CrashAt {
 
 /// Selects operations by kind and path. See [`super::SimDisk::arm_crash_at`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct OperationFilter {
     /// As in [`super::DiskEvent::operation`].
     pub operation: &'static str,
     /// The ending of the path. For a rename, this is the old path.
     pub path_suffix: &'static str,
 }
 
-impl Place {
-    pub(super) fn is(self, operation: &str, path: &Path) -> bool {
+impl OperationFilter {
+    pub(super) fn matches(self, operation: &str, path: &Path) -> bool {
         operation == self.operation && path.to_string_lossy().ends_with(self.path_suffix)
     }
 }
 
 #[derive(Default)]
-pub(super) struct Faults {
-    active: Vec<Active>,
+pub(super) struct InjectedFaults {
+    active: Vec<ActiveFault>,
     injected: BTreeMap<FaultKind, u64>,
 }
 
-struct Active {
+struct ActiveFault {
     fault: Fault,
     rng: ChaCha12Rng,
 }
 
-impl Faults {
+impl InjectedFaults {
     /// Each fault draws from its own random stream, so that removing one changes no other.
     pub(super) fn inject(&mut self, seed: u64, fault: Fault) {
         let nth = self.injected.entry(fault.kind).or_default();
         let rng = keyed_rng(seed, fault.kind.name(), *nth);
         *nth += 1;
-        self.active.push(Active { fault, rng });
+        self.active.push(ActiveFault { fault, rng });
     }
 
     /// Removes the faults that were injected with this kind and ending.
     pub(super) fn withdraw(&mut self, kind: FaultKind, path_suffix: Option<&str>) {
-        let is_it = |fault: &Fault| fault.kind == kind && fault.path_suffix.as_deref() == path_suffix;
-        self.active.retain(|active| !is_it(&active.fault));
+        let is_withdrawn = |fault: &Fault| fault.kind == kind && fault.path_suffix.as_deref() == path_suffix;
+        self.active.retain(|active| !is_withdrawn(&active.fault));
     }
 
     pub(super) fn clear(&mut self) {
@@ -121,10 +121,10 @@ impl Faults {
     }
 
     /// Counts a call that `kind` could hit. If it does, returns the random stream to draw from.
-    pub(super) fn hit(&mut self, kind: FaultKind, path: &Path) -> Option<&mut ChaCha12Rng> {
+    pub(super) fn trigger_fault(&mut self, kind: FaultKind, path: &Path) -> Option<&mut ChaCha12Rng> {
         let mut hit = None;
-        for (nth, Active { fault, .. }) in self.active.iter_mut().enumerate() {
-            if fault.kind != kind || fault.times == 0 || !matches(fault, path) {
+        for (nth, ActiveFault { fault, .. }) in self.active.iter_mut().enumerate() {
+            if fault.kind != kind || fault.times == 0 || !matches_path(fault, path) {
                 continue;
             }
             if fault.skip > 0 {
@@ -138,6 +138,6 @@ impl Faults {
     }
 }
 
-fn matches(fault: &Fault, path: &Path) -> bool {
+fn matches_path(fault: &Fault, path: &Path) -> bool {
     fault.path_suffix.as_deref().is_none_or(|suffix| path.to_string_lossy().ends_with(suffix))
 }

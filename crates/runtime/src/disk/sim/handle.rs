@@ -1,8 +1,11 @@
-//! Files, maps and locks of a simulated disk. They die with the process that opened them.
+//! The files, maps and locks of a simulated disk. This is where injected faults affect reads, writes and syncs.
+//!
+//! A handle becomes unusable when the process that opened it crashes. Each change runs inside [`DiskEngine::mutate`],
+//! which passes a `crash_rng` if a crash interrupts the operation, so that only a random part of it takes effect.
 
-use super::engine::{Call, Engine, State, eio, enospc, happens};
+use super::engine::{DiskCall, DiskEngine, DiskState, eio, enospc, takes_effect};
 use super::fault::FaultKind;
-use super::inode::{Body, Inode, PAGE_BYTES, SECTOR_BYTES};
+use super::inode::{FileContent, Inode, PAGE_BYTES, SECTOR_BYTES};
 use crate::disk::{File, Lock, Map};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
@@ -10,16 +13,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What each handle refers to: the disk, the file, and the life of the process.
-pub(super) struct Handle {
-    pub(super) engine: Arc<Engine>,
+/// What each handle refers to: the disk, the file, and the process that opened it.
+pub(super) struct InodeHandle {
+    pub(super) engine: Arc<DiskEngine>,
     pub(super) inode: Arc<Inode>,
     pub(super) path: PathBuf,
-    pub(super) life: u64,
+    pub(super) process_epoch: u64,
 }
 
 pub(super) struct SimFile {
-    pub(super) handle: Handle,
+    pub(super) handle: InodeHandle,
     pub(super) writable: bool,
 }
 
@@ -32,39 +35,39 @@ impl SimFile {
 
 impl File for SimFile {
     fn read_at(&self, buf: &mut [u8], position: u64) -> io::Result<usize> {
-        let Handle { engine, inode, path, life } = &self.handle;
-        engine.query(Call::new("read", path), Some(*life), |state| {
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
+        engine.query(DiskCall::new("read", path), Some(*process_epoch), |state| {
             let mut body = inode.body();
             let length = (body.cached.len() as u64).saturating_sub(position).min(buf.len() as u64);
             if length > 0 {
-                read_faults(state, &mut body, path, position, length)?;
+                apply_read_faults(state, &mut body, path, position, length)?;
             }
             Ok(body.read(buf, position))
         })
     }
 
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
-        let Handle { engine, inode, path, life } = &self.handle;
-        let call = Call { position, length: buf.len() as u64, content: buf, ..Call::new("write", path) };
-        let written = engine.mutate(call, Some(*life), |state, part| {
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
+        let call = DiskCall { position, length: buf.len() as u64, content: buf, ..DiskCall::new("write", path) };
+        let written = engine.mutate(call, Some(*process_epoch), |state, crash_rng| {
             self.check_writable()?;
             let mut body = inode.body();
             let length = buf.len() as u64;
             if length == 0 {
                 return Ok(0);
             }
-            if state.hit(FaultKind::WriteError, path, position, length) {
+            if state.trigger_fault(FaultKind::WriteError, path, position, length) {
                 return Err(eio());
             }
-            let mut count = room(state, &body, path, position, length)?;
-            if let Some(rng) = part {
+            let mut count = bytes_that_fit(state, &body, path, position, length)?;
+            if let Some(rng) = crash_rng {
                 count = rng.random_range(0..=count);
             } else if count == length && length > 1 {
                 let short = |rng: &mut ChaCha12Rng| rng.random_range(1..length);
-                count = state.hit_with(FaultKind::ShortWrite, path, position, length, short).unwrap_or(count);
+                count = state.trigger_fault_with(FaultKind::ShortWrite, path, position, length, short).unwrap_or(count);
             }
-            let landing = misdirect(state, &body, path, position, count).unwrap_or(position);
-            body.write(landing, &buf[..count as usize]);
+            let actual_position = misdirected_position(state, &body, path, position, count).unwrap_or(position);
+            body.write(actual_position, &buf[..count as usize]);
             Ok(count)
         })?;
         Ok(written as usize)
@@ -75,25 +78,25 @@ impl File for SimFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let Handle { engine, inode, path, life } = &self.handle;
-        let call = Call { position: len, ..Call::new("set length of", path) };
-        engine.mutate(call, Some(*life), |state, part| {
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
+        let call = DiskCall { position: len, ..DiskCall::new("set length of", path) };
+        engine.mutate(call, Some(*process_epoch), |state, crash_rng| {
             self.check_writable()?;
             let mut body = inode.body();
-            if state.hit(FaultKind::WriteError, path, len, 0) {
+            if state.trigger_fault(FaultKind::WriteError, path, len, 0) {
                 return Err(eio());
             }
             if len > body.cached.len() as u64 {
                 // The simulated disk counts holes as used space. A real disk would become full later, when the hole is
                 // written.
-                let grows = len - body.cached.len() as u64;
-                if room(state, &body, path, body.cached.len() as u64, grows)? < grows {
+                let added_bytes = len - body.cached.len() as u64;
+                if bytes_that_fit(state, &body, path, body.cached.len() as u64, added_bytes)? < added_bytes {
                     return Err(enospc());
                 }
             }
-            if happens(part) {
+            if takes_effect(crash_rng) {
                 if len < body.cached.len() as u64 {
-                    state.shortened();
+                    state.note_truncation();
                 }
                 body.set_len(len);
             }
@@ -103,22 +106,22 @@ impl File for SimFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        let Handle { engine, inode, path, life } = &self.handle;
-        let call = Call { position: len, ..Call::new("write", path) };
-        engine.mutate(call, Some(*life), |state, part| {
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
+        let call = DiskCall { position: len, ..DiskCall::new("write", path) };
+        engine.mutate(call, Some(*process_epoch), |state, crash_rng| {
             self.check_writable()?;
             let mut body = inode.body();
             let end = body.cached.len() as u64;
             if len <= end {
                 return Ok(0);
             }
-            if state.hit(FaultKind::WriteError, path, end, len - end) {
+            if state.trigger_fault(FaultKind::WriteError, path, end, len - end) {
                 return Err(eio());
             }
             let wanted = len - end;
-            let mut count = room(state, &body, path, end, wanted)?;
+            let mut count = bytes_that_fit(state, &body, path, end, wanted)?;
             let full = count < wanted;
-            if let Some(rng) = part {
+            if let Some(rng) = crash_rng {
                 count = rng.random_range(0..=count);
             }
             body.allocate(end + count);
@@ -128,70 +131,89 @@ impl File for SimFile {
     }
 
     fn len(&self) -> io::Result<u64> {
-        let Handle { engine, inode, path, life } = &self.handle;
-        engine.query(Call::new("length of", path), Some(*life), |_| Ok(inode.body().cached.len() as u64))
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
+        engine.query(DiskCall::new("length of", path), Some(*process_epoch), |_| Ok(inode.body().cached.len() as u64))
     }
 }
 
-fn read_faults(state: &mut State, body: &mut Body, path: &Path, position: u64, length: u64) -> io::Result<()> {
-    if state.hit(FaultKind::ReadError, path, position, length) {
+fn apply_read_faults(
+    state: &mut DiskState,
+    body: &mut FileContent,
+    path: &Path,
+    position: u64,
+    length: u64,
+) -> io::Result<()> {
+    if state.trigger_fault(FaultKind::ReadError, path, position, length) {
         return Err(eio());
     }
     let sectors = position / SECTOR_BYTES..(position + length).div_ceil(SECTOR_BYTES);
     let pick = |rng: &mut ChaCha12Rng| rng.random_range(sectors);
-    if let Some(sector) = state.hit_with(FaultKind::LatentSector, path, position, length, pick) {
+    if let Some(sector) = state.trigger_fault_with(FaultKind::LatentSector, path, position, length, pick) {
         body.bad_sectors.insert(sector);
     }
     if body.bad_sector_in(position, length).is_some() { Err(eio()) } else { Ok(()) }
 }
 
 /// How much of a write fits onto the disk. A write that does not extend the file always fits.
-fn room(state: &mut State, body: &Body, path: &Path, position: u64, length: u64) -> io::Result<u64> {
-    let fits_up_to = body.held.saturating_add(state.free_bytes());
+fn bytes_that_fit(
+    state: &mut DiskState,
+    body: &FileContent,
+    path: &Path,
+    position: u64,
+    length: u64,
+) -> io::Result<u64> {
+    let fits_up_to = body.occupied_bytes.saturating_add(state.free_bytes());
     let count = fits_up_to.saturating_sub(position).min(length);
     if count < length {
-        state.count("no_space", path, position, length);
+        state.record_fault("no_space", path, position, length);
     }
     if count == 0 { Err(enospc()) } else { Ok(count) }
 }
 
 /// Where a misdirected write lands, if a fault is due and the file is large enough.
-fn misdirect(state: &mut State, body: &Body, path: &Path, position: u64, count: u64) -> Option<u64> {
+fn misdirected_position(
+    state: &mut DiskState,
+    body: &FileContent,
+    path: &Path,
+    position: u64,
+    count: u64,
+) -> Option<u64> {
+    // A slot is a position within the file that is a whole number of sectors away from the intended one.
     let last = (body.cached.len() as u64).checked_sub(count)?;
     let first = position % SECTOR_BYTES;
-    let places = if first <= last { (last - first) / SECTOR_BYTES + 1 } else { 0 };
-    let own = position / SECTOR_BYTES;
-    let others = if own < places { places - 1 } else { places };
-    if count == 0 || others == 0 {
+    let slot_count = if first <= last { (last - first) / SECTOR_BYTES + 1 } else { 0 };
+    let intended_slot = position / SECTOR_BYTES;
+    let other_slots = if intended_slot < slot_count { slot_count - 1 } else { slot_count };
+    if count == 0 || other_slots == 0 {
         return None;
     }
     let pick = |rng: &mut ChaCha12Rng| {
-        let place = rng.random_range(0..others);
-        let place = if own < places && place >= own { place + 1 } else { place };
-        first + place * SECTOR_BYTES
+        let slot = rng.random_range(0..other_slots);
+        let slot = if intended_slot < slot_count && slot >= intended_slot { slot + 1 } else { slot };
+        first + slot * SECTOR_BYTES
     };
-    state.hit_with(FaultKind::MisdirectedWrite, path, position, count, pick)
+    state.trigger_fault_with(FaultKind::MisdirectedWrite, path, position, count, pick)
 }
 
 /// Makes the whole file durable: written bytes, mapped bytes and the length.
-fn sync(handle: &Handle, operation: &'static str) -> io::Result<()> {
-    let Handle { engine, inode, path, life } = handle;
-    engine.mutate(Call::new(operation, path), Some(*life), |state, part| {
+fn sync(handle: &InodeHandle, operation: &'static str) -> io::Result<()> {
+    let InodeHandle { engine, inode, path, process_epoch } = handle;
+    engine.mutate(DiskCall::new(operation, path), Some(*process_epoch), |state, crash_rng| {
         let mut body = inode.body();
-        if part.is_some() {
+        if crash_rng.is_some() {
             // A power loss decides which unsynced data survives, so an interrupted sync does nothing here.
             return Ok(0);
         }
-        if state.hit(FaultKind::SyncError, path, 0, 0) {
+        if state.trigger_fault(FaultKind::SyncError, path, 0, 0) {
             body.forget_pending();
             return Err(eio());
         }
         body.sync();
         if !body.durable.is_empty()
-            && let Some(rng) = state.faults.hit(FaultKind::BitRot, path)
+            && let Some(rng) = state.faults.trigger_fault(FaultKind::BitRot, path)
         {
             let byte = body.rot(rng).expect("something is durable and nothing is pending");
-            state.count(FaultKind::BitRot.name(), path, byte, 1);
+            state.record_fault(FaultKind::BitRot.name(), path, byte, 1);
         }
         Ok(0)
     })?;
@@ -199,7 +221,7 @@ fn sync(handle: &Handle, operation: &'static str) -> io::Result<()> {
 }
 
 pub(super) struct SimMap {
-    pub(super) handle: Handle,
+    pub(super) handle: InodeHandle,
     pub(super) len: usize,
 }
 
@@ -211,12 +233,12 @@ impl SimMap {
 
     /// Loads the pages of the range. If one of them has a bad sector, this kills the process, as SIGBUS would.
     fn load_pages(&self, position: usize, len: usize) {
-        let Handle { engine, inode, path, life } = &self.handle;
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
         let first = position as u64 / PAGE_BYTES * PAGE_BYTES;
         let end = ((position + len) as u64).next_multiple_of(PAGE_BYTES);
         let bad = inode.body().bad_sector_in(first, end - first);
         if bad.is_some() {
-            engine.run(|state| state.kill(*life, path));
+            engine.run(|state| state.kill(*process_epoch, path));
         }
     }
 }
@@ -238,12 +260,13 @@ impl Map for SimMap {
     fn write(&self, position: usize, bytes: &[u8]) {
         self.check_inside(position, bytes.len());
         self.load_pages(position, bytes.len());
-        let Handle { engine, inode, path, life } = &self.handle;
+        let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
         let position = position as u64;
-        let call = Call { position, length: bytes.len() as u64, content: bytes, ..Call::new("write map of", path) };
+        let call =
+            DiskCall { position, length: bytes.len() as u64, content: bytes, ..DiskCall::new("write map of", path) };
         // Fails only if the process is dead or dies here.
-        let _ = engine.mutate(call, Some(*life), |_, part| {
-            let count = part.map_or(bytes.len(), |rng| rng.random_range(0..=bytes.len()));
+        let _ = engine.mutate(call, Some(*process_epoch), |_, crash_rng| {
+            let count = crash_rng.map_or(bytes.len(), |rng| rng.random_range(0..=bytes.len()));
             inode.body().write_mapped(position, &bytes[..count]);
             Ok(count as u64)
         });
@@ -256,7 +279,7 @@ impl Map for SimMap {
 
 pub(super) struct SimLock {
     pub(super) inode: Arc<Inode>,
-    pub(super) life: u64,
+    pub(super) process_epoch: u64,
 }
 
 impl Lock for SimLock {}
@@ -265,8 +288,8 @@ impl Drop for SimLock {
     fn drop(&mut self) {
         let mut body = self.inode.body();
         // The guard of a dead process must not release the lock of the live one.
-        if body.locked_in == Some(self.life) {
-            body.locked_in = None;
+        if body.lock_holder == Some(self.process_epoch) {
+            body.lock_holder = None;
         }
     }
 }

@@ -13,49 +13,50 @@ pub const PAGE_BYTES: u64 = 4096;
 
 /// Shared by directories and handles, and dropped with the last of them, as on a real disk.
 pub(super) struct Inode {
-    body: Mutex<Body>,
+    body: Mutex<FileContent>,
 }
 
 impl Inode {
-    pub(super) fn new(used: Arc<AtomicU64>) -> Arc<Inode> {
-        let body = Body {
+    pub(super) fn new(disk_used_bytes: Arc<AtomicU64>) -> Arc<Inode> {
+        let body = FileContent {
             cached: Vec::new(),
             durable: Vec::new(),
             pending: Vec::new(),
             bad_sectors: BTreeSet::new(),
-            locked_in: None,
-            held: 0,
-            used,
+            lock_holder: None,
+            occupied_bytes: 0,
+            disk_used_bytes,
         };
         Arc::new(Inode { body: Mutex::new(body) })
     }
 
-    pub(super) fn body(&self) -> MutexGuard<'_, Body> {
+    pub(super) fn body(&self) -> MutexGuard<'_, FileContent> {
         // A panic elsewhere, such as a failed assertion of a test, leaves the body consistent.
         self.body.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-pub(super) struct Body {
+/// The content of a file, both as processes see it (`cached`) and as it is on the medium (`durable`).
+pub(super) struct FileContent {
     pub(super) cached: Vec<u8>,
     pub(super) durable: Vec<u8>,
     /// The changes since the last sync, in order. Applied to the durable content, they give the cached content, unless
     /// a sync has failed in between.
-    pending: Vec<Pending>,
+    pending: Vec<UnsyncedChange>,
     /// The numbers of the sectors that cannot be read until they are written again.
     pub(super) bad_sectors: BTreeSet<u64>,
-    /// The life of the process that holds the lock.
-    pub(super) locked_in: Option<u64>,
-    /// The bytes that this file occupies. It keeps those that a power loss may bring back.
-    pub(super) held: u64,
+    /// The epoch of the process that holds the lock.
+    pub(super) lock_holder: Option<u64>,
+    /// The space that this file occupies, including truncated bytes that a power loss may bring back.
+    pub(super) occupied_bytes: u64,
     /// The used bytes of the whole disk.
-    used: Arc<AtomicU64>,
+    disk_used_bytes: Arc<AtomicU64>,
 }
 
-enum Pending {
+enum UnsyncedChange {
     Write {
         position: u64,
-        content: Content,
+        content: WriteContent,
     },
     SetLen(u64),
     /// A write to mapped memory. The kernel writes it to the disk page by page, at any time.
@@ -65,16 +66,16 @@ enum Pending {
     },
 }
 
-enum Content {
+enum WriteContent {
     Bytes(Vec<u8>),
     Zeros(u64),
 }
 
-impl Content {
+impl WriteContent {
     fn len(&self) -> u64 {
         match self {
-            Content::Bytes(bytes) => bytes.len() as u64,
-            Content::Zeros(len) => *len,
+            WriteContent::Bytes(bytes) => bytes.len() as u64,
+            WriteContent::Zeros(len) => *len,
         }
     }
 
@@ -91,27 +92,28 @@ impl Content {
             target.resize(end, 0);
         }
         match self {
-            Content::Bytes(bytes) => target[start..end].copy_from_slice(&bytes[from as usize..to as usize]),
-            Content::Zeros(_) => target[start..end].fill(0),
+            WriteContent::Bytes(bytes) => target[start..end].copy_from_slice(&bytes[from as usize..to as usize]),
+            WriteContent::Zeros(_) => target[start..end].fill(0),
         }
     }
 }
 
 /// What a power loss did to an unsynced change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum PowerLossOutcome {
     Survived,
     Lost,
     Torn,
 }
 
-pub(super) struct Settled {
+/// The outcome of a power loss for one unsynced range of a file.
+pub(super) struct RangeOutcome {
     pub(super) position: u64,
     pub(super) length: u64,
-    pub(super) fate: Fate,
+    pub(super) outcome: PowerLossOutcome,
 }
 
-impl Body {
+impl FileContent {
     pub(super) fn read(&self, buf: &mut [u8], position: u64) -> usize {
         let start = (position.min(self.cached.len() as u64)) as usize;
         let count = buf.len().min(self.cached.len() - start);
@@ -119,100 +121,109 @@ impl Body {
         count
     }
 
+    /// Replaces the whole content durably.
     pub(super) fn tamper(&mut self, bytes: Vec<u8>) {
         self.pending.clear();
         self.durable.clone_from(&bytes);
         self.cached = bytes;
-        self.settle();
+        self.recompute_occupied_bytes();
     }
 
     pub(super) fn write(&mut self, position: u64, bytes: &[u8]) {
-        self.write_content(position, Content::Bytes(bytes.to_vec()));
+        self.write_content(position, WriteContent::Bytes(bytes.to_vec()));
     }
 
     /// Extends the file to `len` with written zeros instead of a hole.
     pub(super) fn allocate(&mut self, len: u64) {
         let end = self.cached.len() as u64;
         if len > end {
-            self.write_content(end, Content::Zeros(len - end));
+            self.write_content(end, WriteContent::Zeros(len - end));
         }
     }
 
-    fn write_content(&mut self, position: u64, content: Content) {
+    fn write_content(&mut self, position: u64, content: WriteContent) {
         let length = content.len();
         if length == 0 {
             return;
         }
         content.apply(&mut self.cached, position, 0, length);
-        self.hold(self.held.max(self.cached.len() as u64));
+        self.set_occupied_bytes(self.occupied_bytes.max(self.cached.len() as u64));
         self.restore_sectors(position, length);
-        self.pending.push(Pending::Write { position, content });
+        self.pending.push(UnsyncedChange::Write { position, content });
     }
 
     /// A map never extends the file, and bytes past a new end are lost.
     pub(super) fn write_mapped(&mut self, position: u64, bytes: &[u8]) {
         let Some(target) = self.cached.get_mut(position as usize..position as usize + bytes.len()) else { return };
         target.copy_from_slice(bytes);
-        self.pending.push(Pending::Mapped { position, bytes: bytes.to_vec() });
+        self.pending.push(UnsyncedChange::Mapped { position, bytes: bytes.to_vec() });
     }
 
     pub(super) fn set_len(&mut self, len: u64) {
         self.cached.resize(len as usize, 0);
-        self.hold(self.held.max(len));
+        self.set_occupied_bytes(self.occupied_bytes.max(len));
         self.bad_sectors.retain(|sector| sector * SECTOR_BYTES < len);
-        self.pending.push(Pending::SetLen(len));
+        self.pending.push(UnsyncedChange::SetLen(len));
     }
 
     pub(super) fn sync(&mut self) {
         for pending in std::mem::take(&mut self.pending) {
             match pending {
-                Pending::Write { position, content } => content.apply_all(&mut self.durable, position),
-                Pending::SetLen(len) => self.durable.resize(len as usize, 0),
-                Pending::Mapped { position, bytes } => Content::Bytes(bytes).apply_all(&mut self.durable, position),
+                UnsyncedChange::Write { position, content } => content.apply_all(&mut self.durable, position),
+                UnsyncedChange::SetLen(len) => self.durable.resize(len as usize, 0),
+                UnsyncedChange::Mapped { position, bytes } => {
+                    WriteContent::Bytes(bytes).apply_all(&mut self.durable, position)
+                }
             }
         }
-        self.settle();
+        self.recompute_occupied_bytes();
     }
 
     /// After a failed sync, the kernel marks the pages as clean: they stay readable, but are never written, and the
     /// next sync succeeds.
     pub(super) fn forget_pending(&mut self) {
         self.pending.clear();
-        self.settle();
+        self.recompute_occupied_bytes();
     }
 
     /// The power fails. Each unsynced change survives, is lost or is torn, independently of the others. What remains
     /// becomes the durable content.
-    pub(super) fn power_loss(&mut self, rng: &mut ChaCha12Rng) -> Vec<Settled> {
-        let mut settled = Vec::new();
+    pub(super) fn power_loss(&mut self, rng: &mut ChaCha12Rng) -> Vec<RangeOutcome> {
+        let mut outcomes = Vec::new();
         let pending = std::mem::take(&mut self.pending);
-        let mut pages = Pages::draw(&pending, rng);
+        let mut pages = DirtyPages::draw(&pending, rng);
         for operation in &pending {
             match operation {
-                Pending::Write { position, content } => {
-                    let fate = self.settle_write(*position, content, rng);
-                    settled.push(Settled { position: *position, length: content.len(), fate });
+                UnsyncedChange::Write { position, content } => {
+                    let outcome = self.persist_surviving_sectors(*position, content, rng);
+                    outcomes.push(RangeOutcome { position: *position, length: content.len(), outcome });
                 }
-                Pending::SetLen(len) => {
-                    let fate = if rng.random_bool(0.5) { Fate::Survived } else { Fate::Lost };
-                    if fate == Fate::Survived {
+                UnsyncedChange::SetLen(len) => {
+                    let outcome =
+                        if rng.random_bool(0.5) { PowerLossOutcome::Survived } else { PowerLossOutcome::Lost };
+                    if outcome == PowerLossOutcome::Survived {
                         self.durable.resize(*len as usize, 0);
                     }
-                    settled.push(Settled { position: *len, length: 0, fate });
+                    outcomes.push(RangeOutcome { position: *len, length: 0, outcome });
                 }
-                Pending::Mapped { position, bytes } => pages.write_back(&mut self.durable, *position, bytes),
+                UnsyncedChange::Mapped { position, bytes } => pages.write_back(&mut self.durable, *position, bytes),
             }
         }
-        settled.extend(pages.settled());
+        outcomes.extend(pages.outcomes());
         self.cached.clone_from(&self.durable);
-        self.settle();
-        settled
+        self.recompute_occupied_bytes();
+        outcomes
     }
 
-    fn settle_write(&mut self, position: u64, content: &Content, rng: &mut ChaCha12Rng) -> Fate {
+    fn persist_surviving_sectors(
+        &mut self,
+        position: u64,
+        content: &WriteContent,
+        rng: &mut ChaCha12Rng,
+    ) -> PowerLossOutcome {
         let end = position + content.len();
         let sectors = position / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES);
-        let kept = Kept::draw(sectors.end - sectors.start, rng);
+        let kept = SurvivingSectors::draw(sectors.end - sectors.start, rng);
         for (nth, sector) in sectors.enumerate() {
             if kept.keeps(nth as u64) {
                 let from = (sector * SECTOR_BYTES).max(position) - position;
@@ -220,15 +231,15 @@ impl Body {
                 content.apply(&mut self.durable, position, from, to);
             }
         }
-        kept.fate()
+        kept.outcome()
     }
 
     pub(super) fn is_pending(&self, byte: u64) -> bool {
         let covers = |position: u64, length: u64| (position..position + length).contains(&byte);
         self.pending.iter().any(|pending| match pending {
-            Pending::Write { position, content } => covers(*position, content.len()),
-            Pending::Mapped { position, bytes } => covers(*position, bytes.len() as u64),
-            Pending::SetLen(len) => byte >= *len,
+            UnsyncedChange::Write { position, content } => covers(*position, content.len()),
+            UnsyncedChange::Mapped { position, bytes } => covers(*position, bytes.len() as u64),
+            UnsyncedChange::SetLen(len) => byte >= *len,
         })
     }
 
@@ -281,103 +292,103 @@ impl Body {
         });
     }
 
-    /// Makes the current content durable.
-    fn settle(&mut self) {
-        self.hold(self.cached.len().max(self.durable.len()) as u64);
+    /// Recomputes the occupied space once no changes are pending.
+    fn recompute_occupied_bytes(&mut self) {
+        self.set_occupied_bytes(self.cached.len().max(self.durable.len()) as u64);
     }
 
-    fn hold(&mut self, bytes: u64) {
-        let before = std::mem::replace(&mut self.held, bytes);
+    fn set_occupied_bytes(&mut self, bytes: u64) {
+        let before = std::mem::replace(&mut self.occupied_bytes, bytes);
         if bytes >= before {
-            self.used.fetch_add(bytes - before, Ordering::Relaxed);
+            self.disk_used_bytes.fetch_add(bytes - before, Ordering::Relaxed);
         } else {
-            self.used.fetch_sub(before - bytes, Ordering::Relaxed);
+            self.disk_used_bytes.fetch_sub(before - bytes, Ordering::Relaxed);
         }
     }
 }
 
-impl Drop for Body {
+impl Drop for FileContent {
     fn drop(&mut self) {
-        self.used.fetch_sub(self.held, Ordering::Relaxed);
+        self.disk_used_bytes.fetch_sub(self.occupied_bytes, Ordering::Relaxed);
     }
 }
 
 /// Which sectors of a write reached the disk.
-enum Kept {
+enum SurvivingSectors {
     All,
     None,
     Prefix(u64),
     Some(Vec<bool>),
 }
 
-impl Kept {
-    fn draw(sectors: u64, rng: &mut ChaCha12Rng) -> Kept {
+impl SurvivingSectors {
+    fn draw(sectors: u64, rng: &mut ChaCha12Rng) -> SurvivingSectors {
         match rng.random_range(0..4u32) {
-            0 => Kept::All,
-            1 => Kept::None,
-            _ if sectors < 2 && rng.random_bool(0.5) => Kept::All,
-            _ if sectors < 2 => Kept::None,
-            2 => Kept::Prefix(rng.random_range(1..sectors)),
-            _ => Kept::Some((0..sectors).map(|_| rng.random_bool(0.5)).collect()),
+            0 => SurvivingSectors::All,
+            1 => SurvivingSectors::None,
+            _ if sectors < 2 && rng.random_bool(0.5) => SurvivingSectors::All,
+            _ if sectors < 2 => SurvivingSectors::None,
+            2 => SurvivingSectors::Prefix(rng.random_range(1..sectors)),
+            _ => SurvivingSectors::Some((0..sectors).map(|_| rng.random_bool(0.5)).collect()),
         }
     }
 
     fn keeps(&self, sector: u64) -> bool {
         match self {
-            Kept::All => true,
-            Kept::None => false,
-            Kept::Prefix(sectors) => sector < *sectors,
-            Kept::Some(kept) => kept[sector as usize],
+            SurvivingSectors::All => true,
+            SurvivingSectors::None => false,
+            SurvivingSectors::Prefix(sectors) => sector < *sectors,
+            SurvivingSectors::Some(kept) => kept[sector as usize],
         }
     }
 
-    fn fate(&self) -> Fate {
+    fn outcome(&self) -> PowerLossOutcome {
         match self {
-            Kept::All => Fate::Survived,
-            Kept::None => Fate::Lost,
-            Kept::Some(kept) if kept.iter().all(|kept| *kept) => Fate::Survived,
-            Kept::Some(kept) if !kept.contains(&true) => Fate::Lost,
-            Kept::Prefix(_) | Kept::Some(_) => Fate::Torn,
+            SurvivingSectors::All => PowerLossOutcome::Survived,
+            SurvivingSectors::None => PowerLossOutcome::Lost,
+            SurvivingSectors::Some(kept) if kept.iter().all(|kept| *kept) => PowerLossOutcome::Survived,
+            SurvivingSectors::Some(kept) if !kept.contains(&true) => PowerLossOutcome::Lost,
+            SurvivingSectors::Prefix(_) | SurvivingSectors::Some(_) => PowerLossOutcome::Torn,
         }
     }
 }
 
 /// What a power loss does to the changed pages of a map.
-struct Pages(BTreeMap<u64, Page>);
+struct DirtyPages(BTreeMap<u64, DirtyPage>);
 
-struct Page {
-    /// How many writes to the page this loop has passed.
-    seen: u64,
+struct DirtyPage {
+    /// How many writes to this page have been replayed so far.
+    replayed_writes: u64,
     /// The kernel wrote the page to the disk after this many writes. Later ones are lost.
     written_back_after: u64,
-    stores: u64,
-    kept: Kept,
+    write_count: u64,
+    kept: SurvivingSectors,
 }
 
-impl Pages {
-    fn draw(pending: &[Pending], rng: &mut ChaCha12Rng) -> Pages {
-        let mut stores: BTreeMap<u64, u64> = BTreeMap::new();
+impl DirtyPages {
+    fn draw(pending: &[UnsyncedChange], rng: &mut ChaCha12Rng) -> DirtyPages {
+        let mut write_count: BTreeMap<u64, u64> = BTreeMap::new();
         for operation in pending {
-            if let Pending::Mapped { position, bytes } = operation {
+            if let UnsyncedChange::Mapped { position, bytes } = operation {
                 for page in pages_of(*position, bytes.len() as u64) {
-                    *stores.entry(page).or_default() += 1;
+                    *write_count.entry(page).or_default() += 1;
                 }
             }
         }
-        let draw = |(page, stores): (u64, u64)| {
-            let kept = Kept::draw(PAGE_BYTES / SECTOR_BYTES, rng);
-            let written_back_after = if rng.random_bool(0.5) { stores } else { rng.random_range(0..=stores) };
-            (page, Page { seen: 0, written_back_after, stores, kept })
+        let draw = |(page, write_count): (u64, u64)| {
+            let kept = SurvivingSectors::draw(PAGE_BYTES / SECTOR_BYTES, rng);
+            let written_back_after = if rng.random_bool(0.5) { write_count } else { rng.random_range(0..=write_count) };
+            (page, DirtyPage { replayed_writes: 0, written_back_after, write_count, kept })
         };
-        Pages(stores.into_iter().map(draw).collect())
+        DirtyPages(write_count.into_iter().map(draw).collect())
     }
 
-    /// Skips the part of a page past the durable end of the file.
+    /// Replays a mapped write onto the durable content, as far as it survives. Skips bytes past the end of the file.
     fn write_back(&mut self, durable: &mut [u8], position: u64, bytes: &[u8]) {
         for page_number in pages_of(position, bytes.len() as u64) {
             let page = self.0.get_mut(&page_number).expect("drawn for every mapped store");
-            page.seen += 1;
-            if page.seen > page.written_back_after {
+            page.replayed_writes += 1;
+            if page.replayed_writes > page.written_back_after {
                 continue;
             }
             for nth in 0..PAGE_BYTES / SECTOR_BYTES {
@@ -392,13 +403,13 @@ impl Pages {
         }
     }
 
-    fn settled(&self) -> impl Iterator<Item = Settled> {
+    fn outcomes(&self) -> impl Iterator<Item = RangeOutcome> {
         self.0.iter().map(|(number, page)| {
-            let fate = match page.kept.fate() {
-                Fate::Survived if page.written_back_after < page.stores => Fate::Lost,
-                fate => fate,
+            let outcome = match page.kept.outcome() {
+                PowerLossOutcome::Survived if page.written_back_after < page.write_count => PowerLossOutcome::Lost,
+                outcome => outcome,
             };
-            Settled { position: number * PAGE_BYTES, length: PAGE_BYTES, fate }
+            RangeOutcome { position: number * PAGE_BYTES, length: PAGE_BYTES, outcome }
         })
     }
 }

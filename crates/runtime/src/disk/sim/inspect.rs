@@ -1,7 +1,7 @@
-//! What tests and the simulation may read and change without the node. All of this works while the disk is down, and
-//! none of it counts as an operation.
+//! Lets tests and the simulation inspect and damage a simulated disk from outside the node. These methods also work
+//! while the disk is down, and do not count as operations for a planned crash.
 
-use super::directory::Node;
+use super::directory::DirectoryEntry;
 use super::inode::{Inode, SECTOR_BYTES};
 use super::{SimDisk, fault::FaultKind, files, keyed_rng};
 use crate::disk::{Disk, OpenMode};
@@ -15,8 +15,8 @@ impl SimDisk {
         self.engine.run(|state| {
             let directory = state.directories.get(path.parent()?)?;
             match directory.durable.get(path.file_name()?.to_str()?)? {
-                Node::File(inode) => Some(inode.body().durable.clone()),
-                Node::Directory => None,
+                DirectoryEntry::File(inode) => Some(inode.body().durable.clone()),
+                DirectoryEntry::Directory => None,
             }
         })
     }
@@ -38,7 +38,7 @@ impl SimDisk {
     pub fn corrupt(&self, path: &Path, position: u64, xor: u8) -> bool {
         let done = self.inode(path).is_some_and(|inode| inode.body().corrupt(position, xor));
         if done {
-            self.engine.run(|state| state.count(FaultKind::BitRot.name(), path, position, 1));
+            self.engine.run(|state| state.record_fault(FaultKind::BitRot.name(), path, position, 1));
         }
         done
     }
@@ -46,7 +46,7 @@ impl SimDisk {
     /// Flips a bit of a synced byte that `seed` selects. `None` if nothing is synced.
     pub fn rot(&self, path: &Path, seed: u64) -> Option<u64> {
         let position = self.inode(path)?.body().rot(&mut keyed_rng(seed, FaultKind::BitRot.name(), 0))?;
-        self.engine.run(|state| state.count(FaultKind::BitRot.name(), path, position, 1));
+        self.engine.run(|state| state.record_fault(FaultKind::BitRot.name(), path, position, 1));
         Some(position)
     }
 
@@ -61,7 +61,7 @@ impl SimDisk {
             inside
         });
         if done {
-            self.engine.run(|state| state.count(FaultKind::LatentSector.name(), path, position, SECTOR_BYTES));
+            self.engine.run(|state| state.record_fault(FaultKind::LatentSector.name(), path, position, SECTOR_BYTES));
         }
         done
     }
@@ -87,7 +87,7 @@ impl SimDisk {
     pub fn copy_to(&self, to: &dyn Disk, dir: &Path) -> io::Result<()> {
         let directories: Vec<PathBuf> = self.engine.run(|state| state.directories.keys().cloned().collect());
         for directory in directories {
-            to.create_dir_all(&below(dir, &directory))?;
+            to.create_dir_all(&path_under(dir, &directory))?;
         }
         for path in self.paths() {
             let Some(inode) = self.inode(&path) else { continue };
@@ -101,7 +101,7 @@ impl SimDisk {
                 }
                 bytes
             };
-            let file = to.open(&below(dir, &path), OpenMode::CreateNew)?;
+            let file = to.open(&path_under(dir, &path), OpenMode::CreateNew)?;
             file.write_all_at(&bytes, 0)?;
         }
         Ok(())
@@ -112,7 +112,7 @@ impl SimDisk {
     }
 }
 
-fn below(dir: &Path, path: &Path) -> PathBuf {
+fn path_under(dir: &Path, path: &Path) -> PathBuf {
     match path.strip_prefix("/") {
         Ok(relative) if relative.as_os_str().is_empty() => dir.to_owned(),
         Ok(relative) => dir.join(relative),

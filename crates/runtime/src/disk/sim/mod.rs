@@ -7,6 +7,9 @@
 //!   boundary. The same holds for each mapped page. Of the unsynced changes of a directory, a prefix survives, mostly
 //!   none.
 //!
+//! A planned crash ([`SimDisk::arm_crash`]) leaves the disk *down*: all calls fail until the test chooses one of the
+//! two kinds.
+//!
 //! Simplifications, all of them stricter than a real disk: syncing a file never makes its name durable; a hole takes as
 //! much space as data; a removed file takes space until its directory is synced; a misdirected write or a flipped bit
 //! is visible at once, as if there were no page cache.
@@ -19,17 +22,17 @@ mod handle;
 mod inode;
 mod inspect;
 
-pub use engine::Crashed;
+pub use engine::ProcessCrashedError;
 pub use event::DiskEvent;
-pub use fault::{CrashAt, Fault, FaultKind, Place};
+pub use fault::{CrashAt, Fault, FaultKind, OperationFilter};
 pub use inode::{PAGE_BYTES, SECTOR_BYTES};
 
-use super::error::{named, same_directory};
+use super::error::{check_same_directory, with_context};
 use super::{Disk, DiskError, File, Lock, Map, OpenMode};
-use directory::{Change, Directory, Node};
-use engine::{Armed, Call, Engine, happens, split};
-use handle::{Handle, SimFile, SimLock, SimMap};
-use inode::{Fate, Inode};
+use directory::{Directory, DirectoryChange, DirectoryEntry};
+use engine::{DiskCall, DiskEngine, PlannedCrash, parent_and_name, takes_effect};
+use handle::{InodeHandle, SimFile, SimLock, SimMap};
+use inode::{Inode, PowerLossOutcome};
 use rand::SeedableRng;
 use rand_chacha::ChaCha12Rng;
 use std::collections::BTreeMap;
@@ -40,22 +43,22 @@ use std::sync::Arc;
 /// Clones share the disk.
 #[derive(Clone)]
 pub struct SimDisk {
-    engine: Arc<Engine>,
+    engine: Arc<DiskEngine>,
 }
 
 impl SimDisk {
     /// An empty disk with the directory `/`. The seed decides the details of faults and crashes. Power losses have
     /// their own seeds.
     pub fn new(seed: u64) -> SimDisk {
-        SimDisk { engine: Arc::new(Engine::new(seed)) }
+        SimDisk { engine: Arc::new(DiskEngine::new(seed)) }
     }
 
     /// Kills the process, but not the machine. Starts a disk that is down.
     pub fn crash_process(&self) {
         self.engine.run(|state| {
-            state.life += 1;
+            state.process_epoch += 1;
             state.down = false;
-            state.count("process_crash", Path::new("/"), 0, 0);
+            state.record_fault("process_crash", Path::new("/"), 0, 0);
         });
     }
 
@@ -63,25 +66,25 @@ impl SimDisk {
     /// [`SimDisk::fired`] counts this as `unsynced_lost`, `torn_write` and `dir_entry_lost`.
     pub fn power_loss(&self, seed: u64) {
         self.engine.run(|state| {
-            state.life += 1;
+            state.process_epoch += 1;
             state.down = false;
-            state.count("power_loss", Path::new("/"), 0, 0);
+            state.record_fault("power_loss", Path::new("/"), 0, 0);
             let mut directories = std::mem::take(&mut state.directories);
             for (path, directory) in &mut directories {
                 let lost = directory.power_loss(&mut path_rng(seed, "directory", path));
                 for _ in 0..lost {
-                    state.count("dir_entry_lost", path, 0, 0);
+                    state.record_fault("dir_entry_lost", path, 0, 0);
                 }
             }
-            state.directories = reachable(directories);
+            state.directories = retain_reachable(directories);
             for (path, inode) in files(&state.directories) {
-                for settled in inode.body().power_loss(&mut path_rng(seed, "file", &path)) {
-                    let name = match settled.fate {
-                        Fate::Survived => continue,
-                        Fate::Lost => "unsynced_lost",
-                        Fate::Torn => "torn_write",
+                for range in inode.body().power_loss(&mut path_rng(seed, "file", &path)) {
+                    let name = match range.outcome {
+                        PowerLossOutcome::Survived => continue,
+                        PowerLossOutcome::Lost => "unsynced_lost",
+                        PowerLossOutcome::Torn => "torn_write",
                     };
-                    state.count(name, &path, settled.position, settled.length);
+                    state.record_fault(name, &path, range.position, range.length);
                 }
             }
         });
@@ -92,35 +95,40 @@ impl SimDisk {
     pub fn wipe(&self) {
         self.clear_faults();
         self.engine.run(|state| {
-            state.life += 1;
+            state.process_epoch += 1;
             state.down = false;
             state.directories = BTreeMap::from([(PathBuf::from("/"), Directory::default())]);
-            state.count("wipe", Path::new("/"), 0, 0);
+            state.record_fault("wipe", Path::new("/"), 0, 0);
         });
     }
 
     /// Crashes the node at a later operation: lets `after_ops` operations that change the disk pass, and goes down at
-    /// the next one. Then all calls fail with [`Crashed`] until [`SimDisk::crash_process`] or [`SimDisk::power_loss`].
+    /// the next one. Then all calls fail with [`ProcessCrashedError`] until [`SimDisk::crash_process`] or
+    /// [`SimDisk::power_loss`].
     pub fn arm_crash(&self, after_ops: u64, at: CrashAt) {
-        self.engine.run(|state| state.armed = Some(Armed { once_shortened: false, after_ops, at, place: None }));
+        self.engine.run(|state| {
+            state.planned_crash = Some(PlannedCrash { awaits_truncation: false, after_ops, at, filter: None })
+        });
     }
 
-    /// Like [`SimDisk::arm_crash`], but counts only operations that match `place`, and crashes at one of them.
-    pub fn arm_crash_at(&self, place: Place, after_ops: u64, at: CrashAt) {
+    /// Like [`SimDisk::arm_crash`], but counts only operations that match `filter`, and crashes at one of them.
+    pub fn arm_crash_at(&self, filter: OperationFilter, after_ops: u64, at: CrashAt) {
         self.engine.run(|state| {
-            state.armed = Some(Armed { once_shortened: false, after_ops, at, place: Some(place) });
+            state.planned_crash = Some(PlannedCrash { awaits_truncation: false, after_ops, at, filter: Some(filter) });
         });
     }
 
     /// Like [`SimDisk::arm_crash`], but begins to count when a file is truncated next. This finds callers that take
     /// truncated data for durably gone.
     pub fn arm_crash_once_shortened(&self, after_ops: u64, at: CrashAt) {
-        self.engine.run(|state| state.armed = Some(Armed { once_shortened: true, after_ops, at, place: None }));
+        self.engine.run(|state| {
+            state.planned_crash = Some(PlannedCrash { awaits_truncation: true, after_ops, at, filter: None })
+        });
     }
 
     /// Cancels a planned crash.
     pub fn disarm_crash(&self) {
-        self.engine.run(|state| state.armed = None);
+        self.engine.run(|state| state.planned_crash = None);
     }
 
     pub fn is_down(&self) -> bool {
@@ -153,19 +161,19 @@ impl SimDisk {
     }
 
     pub fn used_bytes(&self) -> u64 {
-        self.engine.run(|state| state.used.load(std::sync::atomic::Ordering::Relaxed))
+        self.engine.run(|state| state.disk_used_bytes.load(std::sync::atomic::Ordering::Relaxed))
     }
 
     /// Removes all faults, the planned crash and the space limit. Existing damage stays.
     pub fn clear_faults(&self) {
         self.engine.run(|state| {
             state.faults.clear();
-            state.armed = None;
+            state.planned_crash = None;
             state.space_bytes = None;
         });
     }
 
-    /// How often each event happened that only a simulated disk has.
+    /// How often each kind of fault, crash and data loss has occurred, by name.
     pub fn fired(&self) -> BTreeMap<&'static str, u64> {
         self.engine.run(|state| state.fired.clone())
     }
@@ -175,43 +183,44 @@ impl SimDisk {
         self.engine.run(|state| state.observer = Some(observer.into()));
     }
 
-    fn handle(&self, inode: Arc<Inode>, path: &Path, life: u64) -> Handle {
-        Handle { engine: self.engine.clone(), inode, path: path.to_owned(), life }
+    fn handle(&self, inode: Arc<Inode>, path: &Path, process_epoch: u64) -> InodeHandle {
+        InodeHandle { engine: self.engine.clone(), inode, path: path.to_owned(), process_epoch }
     }
 }
 
 /// Whether a call failed because its simulated process has crashed.
 pub fn is_crash(error: &io::Error) -> bool {
     let Some(inner) = error.get_ref() else { return false };
-    inner.is::<Crashed>() || inner.downcast_ref::<DiskError>().is_some_and(|error| is_crash(&error.cause))
+    inner.is::<ProcessCrashedError>() || inner.downcast_ref::<DiskError>().is_some_and(|error| is_crash(&error.cause))
 }
 
 impl Disk for SimDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let (inode, life) = if mode == OpenMode::CreateNew {
+        let (inode, process_epoch) = if mode == OpenMode::CreateNew {
             let mut created = None;
-            self.engine.mutate(Call::new("open", path), None, |state, part| {
-                created = Some((state.create_file(path, part)?, state.life));
+            self.engine.mutate(DiskCall::new("open", path), None, |state, crash_rng| {
+                created = Some((state.create_file(path, crash_rng)?, state.process_epoch));
                 Ok(0)
             })?;
             created.expect("set on success")
         } else {
-            self.engine.query(Call::new("open", path), None, |state| Ok((state.file(path)?, state.life)))?
+            self.engine
+                .query(DiskCall::new("open", path), None, |state| Ok((state.file(path)?, state.process_epoch)))?
         };
-        Ok(Arc::new(SimFile { handle: self.handle(inode, path, life), writable: mode != OpenMode::Read }))
+        Ok(Arc::new(SimFile { handle: self.handle(inode, path, process_epoch), writable: mode != OpenMode::Read }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.engine.mutate(Call::new("rename", from), None, |state, part| {
-            same_directory(from, to)?;
-            let (parent, from_name) = split(from)?;
-            let (_, to_name) = split(to)?;
-            let node = Node::File(state.file(from)?);
-            if matches!(state.entry(to)?, Some(Node::Directory)) {
+        self.engine.mutate(DiskCall::new("rename", from), None, |state, crash_rng| {
+            check_same_directory(from, to)?;
+            let (parent, from_name) = parent_and_name(from)?;
+            let (_, to_name) = parent_and_name(to)?;
+            let node = DirectoryEntry::File(state.file(from)?);
+            if matches!(state.entry(to)?, Some(DirectoryEntry::Directory)) {
                 return Err(io::ErrorKind::IsADirectory.into());
             }
-            if from_name != to_name && happens(part) {
-                let change = Change::Rename { from: from_name.to_owned(), to: to_name.to_owned(), node };
+            if from_name != to_name && takes_effect(crash_rng) {
+                let change = DirectoryChange::Rename { from: from_name.to_owned(), to: to_name.to_owned(), node };
                 state.directory(parent)?.change(change);
             }
             Ok(0)
@@ -220,11 +229,11 @@ impl Disk for SimDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.engine.mutate(Call::new("remove", path), None, |state, part| {
+        self.engine.mutate(DiskCall::new("remove", path), None, |state, crash_rng| {
             state.file(path)?;
-            let (parent, name) = split(path)?;
-            if happens(part) {
-                state.directory(parent)?.change(Change::Unlink { name: name.to_owned() });
+            let (parent, name) = parent_and_name(path)?;
+            if takes_effect(crash_rng) {
+                state.directory(parent)?.change(DirectoryChange::Unlink { name: name.to_owned() });
             }
             Ok(0)
         })?;
@@ -232,12 +241,13 @@ impl Disk for SimDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.engine
-            .query(Call::new("list", dir), None, |state| Ok(state.directory(dir)?.current.keys().cloned().collect()))
+        self.engine.query(DiskCall::new("list", dir), None, |state| {
+            Ok(state.directory(dir)?.current.keys().cloned().collect())
+        })
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.engine.query(Call::new("look for", path), None, |state| {
+        self.engine.query(DiskCall::new("look for", path), None, |state| {
             let found = state.directories.contains_key(path) || state.file(path).is_ok();
             Ok(found)
         })
@@ -246,20 +256,20 @@ impl Disk for SimDisk {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         let found = self
             .engine
-            .query(Call::new("create directory", dir), None, |state| Ok(state.directories.contains_key(dir)))?;
+            .query(DiskCall::new("create directory", dir), None, |state| Ok(state.directories.contains_key(dir)))?;
         let Some(parent) = dir.parent() else {
             let absolute = if found { Ok(()) } else { Err(io::ErrorKind::InvalidInput.into()) };
-            return absolute.map_err(|error| named("create directory", dir, error));
+            return absolute.map_err(|error| with_context("create directory", dir, error));
         };
         if !found {
             self.create_dir_all(parent)?;
-            self.engine.mutate(Call::new("create directory", dir), None, |state, part| {
-                let (_, name) = split(dir)?;
+            self.engine.mutate(DiskCall::new("create directory", dir), None, |state, crash_rng| {
+                let (_, name) = parent_and_name(dir)?;
                 if state.entry(dir)?.is_some() {
                     return Err(io::ErrorKind::AlreadyExists.into());
                 }
-                if happens(part) {
-                    let change = Change::Link { name: name.to_owned(), node: Node::Directory };
+                if takes_effect(crash_rng) {
+                    let change = DirectoryChange::Link { name: name.to_owned(), node: DirectoryEntry::Directory };
                     state.directory(parent)?.change(change);
                     state.directories.insert(dir.to_owned(), Directory::default());
                 }
@@ -271,12 +281,12 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.engine.mutate(Call::new("sync directory", dir), None, |state, part| {
+        self.engine.mutate(DiskCall::new("sync directory", dir), None, |state, crash_rng| {
             state.directory(dir)?;
-            if part.is_some() {
+            if crash_rng.is_some() {
                 return Ok(0);
             }
-            if state.hit(FaultKind::SyncDirError, dir, 0, 0) {
+            if state.trigger_fault(FaultKind::SyncDirError, dir, 0, 0) {
                 state.directory(dir)?.forget_pending();
                 return Err(engine::eio());
             }
@@ -291,31 +301,31 @@ impl Disk for SimDisk {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             other => drop(other?),
         }
-        self.engine.query(Call::new("lock", path), None, |state| {
+        self.engine.query(DiskCall::new("lock", path), None, |state| {
             let inode = state.file(path)?;
             let mut body = inode.body();
-            if body.locked_in == Some(state.life) {
+            if body.lock_holder == Some(state.process_epoch) {
                 return Err(io::ErrorKind::WouldBlock.into());
             }
-            body.locked_in = Some(state.life);
+            body.lock_holder = Some(state.process_epoch);
             drop(body);
-            Ok(Box::new(SimLock { inode, life: state.life }) as Box<dyn Lock>)
+            Ok(Box::new(SimLock { inode, process_epoch: state.process_epoch }) as Box<dyn Lock>)
         })
     }
 
     fn map(&self, path: &Path, len: usize) -> io::Result<Arc<dyn Map>> {
-        let (inode, life) = self.engine.query(Call::new("map", path), None, |state| {
+        let (inode, process_epoch) = self.engine.query(DiskCall::new("map", path), None, |state| {
             let inode = state.file(path)?;
             if inode.body().cached.len() < len {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            Ok((inode, state.life))
+            Ok((inode, state.process_epoch))
         })?;
-        Ok(Arc::new(SimMap { handle: self.handle(inode, path, life), len }))
+        Ok(Arc::new(SimMap { handle: self.handle(inode, path, process_epoch), len }))
     }
 
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        self.engine.query(Call::new("free space of", dir), None, |state| {
+        self.engine.query(DiskCall::new("free space of", dir), None, |state| {
             state.directory(dir)?;
             Ok(state.free_bytes())
         })
@@ -323,15 +333,15 @@ impl Disk for SimDisk {
 }
 
 /// Removes directories whose own name was lost, with all their content.
-fn reachable(directories: BTreeMap<PathBuf, Directory>) -> BTreeMap<PathBuf, Directory> {
+fn retain_reachable(directories: BTreeMap<PathBuf, Directory>) -> BTreeMap<PathBuf, Directory> {
     let mut kept: BTreeMap<PathBuf, Directory> = BTreeMap::new();
     // Paths are ordered by component, so a directory comes before its content.
     for (path, directory) in directories {
-        let named = split(&path).is_ok_and(|(parent, name)| {
+        let is_linked = parent_and_name(&path).is_ok_and(|(parent, name)| {
             let entry = kept.get(parent).and_then(|parent| parent.current.get(name));
-            matches!(entry, Some(Node::Directory))
+            matches!(entry, Some(DirectoryEntry::Directory))
         });
-        if named || path == Path::new("/") {
+        if is_linked || path == Path::new("/") {
             kept.insert(path, directory);
         }
     }
@@ -343,7 +353,7 @@ fn files(directories: &BTreeMap<PathBuf, Directory>) -> Vec<(PathBuf, Arc<Inode>
     let mut files = Vec::new();
     for (path, directory) in directories {
         for (name, node) in &directory.current {
-            if let Node::File(inode) = node {
+            if let DirectoryEntry::File(inode) = node {
                 files.push((path.join(name), inode.clone()));
             }
         }

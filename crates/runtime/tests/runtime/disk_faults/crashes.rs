@@ -99,7 +99,7 @@ fn a_crash_due_after_a_file_is_shortened_waits_for_that_and_can_be_taken_back() 
 fn a_crash_at_a_place_waits_for_operations_like_that() {
     let disk = new_disk();
     let file = create(&disk, "f.tmp");
-    disk.arm_crash_at(Place { operation: "rename", path_suffix: ".tmp" }, 1, CrashAt::After);
+    disk.arm_crash_at(OperationFilter { operation: "rename", path_suffix: ".tmp" }, 1, CrashAt::After);
     file.write_all_at(b"x", 0).unwrap();
     file.sync_data().unwrap();
     disk.rename(&at("f.tmp"), &at("f")).unwrap();

@@ -5,7 +5,9 @@ mod errors;
 mod power_loss;
 mod replay;
 
-use seedlog_runtime::disk::sim::{CrashAt, DiskEvent, Fault, FaultKind, PAGE_BYTES, Place, SECTOR_BYTES, is_crash};
+use seedlog_runtime::disk::sim::{
+    CrashAt, DiskEvent, Fault, FaultKind, OperationFilter, PAGE_BYTES, SECTOR_BYTES, is_crash,
+};
 use seedlog_runtime::disk::{Disk, File, OpenMode, RealDisk, SimDisk};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

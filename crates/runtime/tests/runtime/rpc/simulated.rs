@@ -218,7 +218,7 @@ async fn a_slow_link_takes_its_time_in_the_direction_in_which_it_is_slow() {
 }
 
 /// Which of three calls succeed if the server crashes at the second response.
-async fn answers_around_a_crash(moment: sim::Moment) -> Vec<bool> {
+async fn answers_around_a_crash(moment: sim::CrashTiming) -> Vec<bool> {
     let server = server(&Puppet::new()).await;
     let (down, goes_down) = tokio::sync::oneshot::channel();
     sim::crash_at_answer(server.id(), &["Consume", "Produce"], 1, moment, || down.send(()).unwrap());
@@ -237,12 +237,12 @@ async fn answers_around_a_crash(moment: sim::Moment) -> Vec<bool> {
 
 #[tokio::test]
 async fn a_node_goes_down_just_before_an_answer() {
-    assert_eq!(answers_around_a_crash(sim::Moment::Before).await, [true, false, false]);
+    assert_eq!(answers_around_a_crash(sim::CrashTiming::Before).await, [true, false, false]);
 }
 
 #[tokio::test]
 async fn a_node_goes_down_just_after_an_answer() {
-    assert_eq!(answers_around_a_crash(sim::Moment::After).await, [true, true, false]);
+    assert_eq!(answers_around_a_crash(sim::CrashTiming::After).await, [true, true, false]);
 }
 
 /// `test.Sums/Sum`, a call with a stream of requests and one response, which `log.v1` does not have.

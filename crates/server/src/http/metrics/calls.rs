@@ -1,10 +1,10 @@
-//! Client requests, and the records that they write and read.
+//! Metrics about client requests and the records that they write and read.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use crate::call::MethodCounts;
 use crate::service::Service;
 
-pub fn add(page: &mut Page, service: &Service) {
+pub fn add(page: &mut MetricsPage, service: &Service) {
     let mut counts = Vec::new();
     let mut durations = Vec::new();
     for MethodCounts { method, by_code, durations: took } in service.calls().by_method() {
@@ -17,7 +17,8 @@ pub fn add(page: &mut Page, service: &Service) {
                 Kafka requests as `KafkaProduce`, `KafkaFetch` and so on. Each request in a `ProduceStream` counts. \
                 A tail closed by its client counts as `CANCELLED`";
     page.counters("requests", help, ["method", "code"], counts);
-    let refused = service.calls().refused().into_iter().map(|(reason, count)| ([reason.into_owned()], count));
+    let refused =
+        service.calls().failures_by_reason().into_iter().map(|(reason, count)| ([reason.into_owned()], count));
     let help = "Failed client requests, by error reason, such as `DISK_FULL`. Errors that exist only in the Kafka \
                 protocol use the name of their Kafka error code";
     page.counters("refused_requests", help, ["reason"], refused);
@@ -31,6 +32,6 @@ pub fn add(page: &mut Page, service: &Service) {
     let (records, bytes) = traffic.consumed.now();
     page.counter("consumed_records", "Records that this node read for clients", records);
     page.byte_counter("consumed", "Bytes of the records that this node read for clients", bytes);
-    page.counts("produce_batch_records", "Records in a produce request", traffic.batch_records.now());
+    page.count_histogram("produce_batch_records", "Records in a produce request", traffic.batch_records.now());
     page.counter("dropped_spans", "Trace spans that did not reach a collector", service.monitor().tracer().dropped());
 }

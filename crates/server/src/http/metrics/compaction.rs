@@ -1,10 +1,10 @@
-//! Compaction by key. Only the leader compacts, so the gauges of a follower are 0.
+//! Metrics about compaction. Only the leader compacts, so the gauges of a follower are 0.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use crate::diagnostics::compaction::is_blocking;
 use seedlog_broker::BrokerStatus;
 
-pub fn add(page: &mut Page, broker: &BrokerStatus) {
+pub fn add(page: &mut MetricsPage, broker: &BrokerStatus) {
     let status = broker.compaction();
     page.counter("compaction_passes", "Compaction passes that this node has completed as leader", status.passes);
     page.byte_counter("compaction_removed", "Bytes that this node's compaction has removed", status.removed_bytes);

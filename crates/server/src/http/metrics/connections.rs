@@ -1,8 +1,8 @@
-//! The process, its connections and certificates, and who may call.
+//! Metrics about the process, its memory, connections and certificates, and access control.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use prometheus_client::registry::Unit;
-use seedlog_auth::Counters;
+use seedlog_auth::AclCounters;
 use seedlog_runtime::accept::{ConnectionCounts, connection_counts};
 use seedlog_runtime::memory::{Budget, accounts, reservations};
 use seedlog_runtime::process::{ProcessNumbers, process_numbers};
@@ -10,7 +10,7 @@ use seedlog_runtime::tls::{CertificateState, HandshakeCounts, certificate_state,
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-pub fn add(page: &mut Page) {
+pub fn add(page: &mut MetricsPage) {
     page.info("build", "The version of the program", ["version"], [VERSION.to_owned()]);
     add_process(page, process_numbers().as_ref());
     add_connections(page, connection_counts());
@@ -18,7 +18,11 @@ pub fn add(page: &mut Page) {
     page.bytes("memory_limit", "The value of the `memory` setting", Budget::current().bytes() as u64);
     page.bytes("connection_memory", "Memory used by client connections and requests", accounts().bytes() as u64);
     page.bytes("request_memory", "Memory that is reserved for large requests", reservations().bytes() as u64);
-    page.counter("memory_refusals", "Large requests that were refused for lack of memory", reservations().refused());
+    page.counter(
+        "memory_refusals",
+        "Large requests that were refused for lack of memory",
+        reservations().refused_count(),
+    );
 
     let HandshakeCounts(counts) = handshake_counts();
     let help = "Failed TLS handshakes. The reason is `no_certificate`, `bad_certificate` (expired, or from another \
@@ -28,7 +32,7 @@ pub fn add(page: &mut Page) {
     add_certificates(page, certificate_state());
 }
 
-fn add_connections(page: &mut Page, counts: ConnectionCounts) {
+fn add_connections(page: &mut MetricsPage, counts: ConnectionCounts) {
     page.gauge("open_connections", "Open connections from clients and other nodes", counts.open);
     page.counter("refused_connections", "Connections closed because too many were open", counts.refused);
     page.counter("silent_connections", "Connections closed because no request arrived within 30 s", counts.silent);
@@ -40,7 +44,7 @@ fn add_connections(page: &mut Page, counts: ConnectionCounts) {
     page.counter("failed_accepts", help, counts.failed);
 }
 
-fn add_certificates(page: &mut Page, CertificateState { expiries, rejected }: CertificateState) {
+fn add_certificates(page: &mut MetricsPage, CertificateState { expiries, rejected }: CertificateState) {
     let expiries = expiries.into_iter().map(|(file, expiry)| ([file.to_owned()], u64::try_from(expiry).unwrap_or(0)));
     let help = "The Unix time at which the first certificate in a file expires. The file is `server`, `server_ca`, \
                 `peer` or `peer_ca`";
@@ -49,20 +53,20 @@ fn add_certificates(page: &mut Page, CertificateState { expiries, rejected }: Ce
     page.counter("rejected_certificates", help, rejected);
 }
 
-fn add_process(page: &mut Page, numbers: Option<&ProcessNumbers>) {
+fn add_process(page: &mut MetricsPage, numbers: Option<&ProcessNumbers>) {
     page.process_cpu(numbers.map(|it| it.cpu_seconds));
     let memory = numbers.map(|it| it.resident_bytes as f64);
-    page.process("process_resident_memory", "Resident memory of the process", Some(Unit::Bytes), memory);
-    page.process("process_open_fds", "Open file descriptors", None, numbers.map(|it| it.open_files as f64));
+    page.process_gauge("process_resident_memory", "Resident memory of the process", Some(Unit::Bytes), memory);
+    page.process_gauge("process_open_fds", "Open file descriptors", None, numbers.map(|it| it.open_files as f64));
     let help = "The limit on open file descriptors";
-    page.process("process_max_fds", help, None, numbers.map(|it| it.open_files_max as f64));
-    page.process("process_threads", "Threads of the process", None, numbers.map(|it| it.threads as f64));
+    page.process_gauge("process_max_fds", help, None, numbers.map(|it| it.open_files_max as f64));
+    page.process_gauge("process_threads", "Threads of the process", None, numbers.map(|it| it.threads as f64));
     let help = "The Unix time at which the process started";
-    page.process("process_start_time", help, Some(Unit::Seconds), numbers.map(|it| it.started_s));
+    page.process_gauge("process_start_time", help, Some(Unit::Seconds), numbers.map(|it| it.started_s));
 }
 
 /// These metrics have values only on a node with access control.
-pub fn add_access_control(page: &mut Page, counters: Option<Counters>, failed_logins: u64) {
+pub fn add_access_control(page: &mut MetricsPage, counters: Option<AclCounters>, failed_logins: u64) {
     page.counter("failed_logins", "Failed password logins", counters.and(Some(failed_logins)));
     let help = "Requests denied by access control. Denials are logged with the target `audit`";
     page.counter("refused_calls", help, counters.map(|it| it.refused));

@@ -1,29 +1,29 @@
-//! Memory and disk: what is reserved and free, and how long writes and syncs take.
+//! Metrics about storage: used and free disk space, and the latency of writes, syncs and commits.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use seedlog_broker::BrokerStatus;
-use seedlog_raft::{DiskUse, Monitor, Unready};
+use seedlog_raft::{DiskUse, Monitor, NotReadyReason};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
 /// How long a scrape waits for the file system.
-const POLL_MAX: Duration = Duration::from_secs(1);
+const DISK_USE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `None` if the disk does not respond in time.
+/// Measures the disk usage. Returns `None` if that fails or takes too long.
 pub async fn measure(node: &Monitor) -> Option<DiskUse> {
     // A stalled disk may not respond, and each scrape would block another thread.
     if is_stalled(node) {
         return None;
     }
-    let measured = clock::timeout(POLL_MAX, node.disk_use()).await.ok()?;
+    let measured = clock::timeout(DISK_USE_TIMEOUT, node.disk_use()).await.ok()?;
     measured.ok()
 }
 
 fn is_stalled(node: &Monitor) -> bool {
-    matches!(node.why_not_ready(), Some(Unready::DiskStalled { .. }))
+    matches!(node.why_not_ready(), Some(NotReadyReason::DiskStalled { .. }))
 }
 
-pub fn add(page: &mut Page, node: &Monitor, broker: &BrokerStatus, disk: Option<DiskUse>) {
+pub fn add(page: &mut MetricsPage, node: &Monitor, broker: &BrokerStatus, disk: Option<DiskUse>) {
     let live_bytes = node.live_bytes();
     page.bytes("live", "Size of the records retained in all topics. An estimate after a trim", live_bytes);
     let help = "On the leader: dead bytes that relocation cannot free";
@@ -41,17 +41,29 @@ pub fn add(page: &mut Page, node: &Monitor, broker: &BrokerStatus, disk: Option<
     page.bytes("dead", help, disk.as_ref().map(|it| it.bytes.saturating_sub(live_bytes)));
     add_disk_use(page, disk.as_ref());
 
-    let measures = node.measures();
-    page.gauge("writer_queue_requests", "Requests waiting for the disk writer", measures.queued());
-    page.counts("write_batch_entries", "Entries per write batch, which share one sync", measures.batch_entries.now());
-    page.durations("write_duration", "Time to write a write batch, excluding its sync", measures.writes.now());
-    page.durations("sync_duration", "Time to sync a write batch", measures.syncs.now());
+    let write_metrics = node.write_metrics();
+    page.gauge("writer_queue_requests", "Requests waiting for the disk writer", write_metrics.queued());
+    page.count_histogram(
+        "write_batch_entries",
+        "Entries per write batch, which share one sync",
+        write_metrics.batch_entries.now(),
+    );
+    page.duration_histogram(
+        "write_duration",
+        "Time to write a write batch, excluding its sync",
+        write_metrics.writes.now(),
+    );
+    page.duration_histogram("sync_duration", "Time to sync a write batch", write_metrics.syncs.now());
     let help = "On the leader: time from appending entries to committing them";
-    page.durations("commit_duration", help, measures.commits.now());
-    page.durations("apply_duration", "Time to apply a group of committed entries", measures.applies.now());
+    page.duration_histogram("commit_duration", help, write_metrics.commits.now());
+    page.duration_histogram(
+        "apply_duration",
+        "Time to apply a group of committed entries",
+        write_metrics.applies.now(),
+    );
 }
 
-fn add_disk_use(page: &mut Page, disk: Option<&DiskUse>) {
+fn add_disk_use(page: &mut MetricsPage, disk: Option<&DiskUse>) {
     page.gauge("segments", "Segments of the log", disk.map(|it| it.segments as u64));
     page.bytes("log", "The size of the log's store files", disk.map(|it| it.bytes));
     let help = "Free space on the data directory's file system, plus the size of the file `seedlog.reserve`";

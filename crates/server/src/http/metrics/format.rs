@@ -1,6 +1,6 @@
-//! The two text formats of Prometheus, and which one a client gets.
+//! Encodes the metrics in one of the two text formats of Prometheus, chosen by the request's `Accept` header.
 
-use super::page::{Exemplars, Page};
+use super::page::{Exemplars, MetricsPage};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use prometheus_client::encoding::{prometheus_text, text};
@@ -15,12 +15,12 @@ pub enum Format {
     Text,
 }
 
-impl Page {
+impl MetricsPage {
     /// The page in the format that the client prefers.
     pub fn response(self, headers: &HeaderMap) -> Response {
         let format = Format::preferred(headers);
         let mut text = format.encode(&self);
-        // The connection counts the length of a response, and not its capacity.
+        // Only the length is charged to the connection's memory account, so release the spare capacity.
         text.shrink_to_fit();
         ([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], text).into_response()
     }
@@ -60,7 +60,7 @@ impl Format {
         }
     }
 
-    pub fn encode(self, page: &Page) -> String {
+    pub fn encode(self, page: &MetricsPage) -> String {
         let mut encoded = String::new();
         self.write(page, &mut encoded).expect("writing to a string cannot fail");
         if self == Format::OpenMetrics && page.exemplars.values().any(|exemplars| !exemplars.is_empty()) {
@@ -69,7 +69,7 @@ impl Format {
         encoded
     }
 
-    fn write(self, page: &Page, out: &mut String) -> fmt::Result {
+    fn write(self, page: &MetricsPage, out: &mut String) -> fmt::Result {
         match self {
             Format::OpenMetrics => text::encode(out, &page.registry),
             Format::Text => prometheus_text::encode(out, &page.registry),

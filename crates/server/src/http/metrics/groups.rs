@@ -1,7 +1,8 @@
-//! Consumer groups and their lag, as far as this node has applied the log. All nodes show about the same values.
+//! Metrics about consumer groups and their lag. They come from this node's applied state, so all nodes report about the
+//! same values.
 
-use super::page::Page;
-use crate::native::groups::{committed, lag, owners};
+use super::page::MetricsPage;
+use crate::native::groups::{lag, owners, partition_progress};
 use crate::service::Service;
 use seedlog_state::groups::Group;
 use seedlog_state::topics::Topics;
@@ -10,25 +11,25 @@ use std::collections::BTreeMap;
 /// The maximum number of series per metric. Groups with members come first, so abandoned groups cannot displace them.
 pub const SERIES_MAX: usize = 500;
 
-pub fn add(page: &mut Page, service: &Service) {
+pub fn add(page: &mut MetricsPage, service: &Service) {
     let (groups, topics) = service.monitor().groups();
-    // The monitoring port has no TLS, and shows all groups.
+    // A caller without an identity uses the monitoring port, which has no TLS and shows all groups.
     let shows_all = service.caller().identity.is_none();
-    let mut shown: Vec<_> = groups.iter().filter(|(name, _)| shows_all || service.may_see_group(name)).collect();
-    page.gauge("groups", "Consumer groups of the cluster", shown.len() as u64);
+    let mut visible: Vec<_> = groups.iter().filter(|(name, _)| shows_all || service.may_see_group(name)).collect();
+    page.gauge("groups", "Consumer groups of the cluster", visible.len() as u64);
 
-    shown.sort_by_key(|(_, group)| group.generation().members.is_empty());
-    shown.truncate(SERIES_MAX);
-    let each = |value: fn(&seedlog_state::groups::Generation) -> u64| {
-        shown.iter().map(move |(name, group)| ([name.to_string()], value(group.generation())))
+    visible.sort_by_key(|(_, group)| group.generation().members.is_empty());
+    visible.truncate(SERIES_MAX);
+    let per_group = |value: fn(&seedlog_state::groups::Generation) -> u64| {
+        visible.iter().map(move |(name, group)| ([name.to_string()], value(group.generation())))
     };
-    page.gauges("group_members", "Members of a group", ["group"], each(|it| it.members.len() as u64));
+    page.gauges("group_members", "Members of a group", ["group"], per_group(|it| it.members.len() as u64));
     let help = "The generation of a group. Each rebalance adds 1";
-    page.gauges("group_generation", help, ["group"], each(|it| it.number.into()));
+    page.gauges("group_generation", help, ["group"], per_group(|it| it.number.into()));
 
-    let series = shown.iter().flat_map(|(name, group)| {
+    let series = visible.iter().flat_map(|(name, group)| {
         let mut by_topic = lag_by_topic(group, &topics);
-        by_topic.retain(|topic, _| shows_all || service.may_see(topic));
+        by_topic.retain(|topic, _| shows_all || service.may_see_topic(topic));
         by_topic.into_iter().map(|(topic, lag)| ([name.to_string(), topic.to_owned()], lag))
     });
     let series: Vec<_> = series.take(SERIES_MAX).collect();
@@ -65,7 +66,7 @@ fn lag_by_topic<'a>(group: &Group, topics: &'a Topics) -> BTreeMap<&'a str, Topi
     for id in owners(group.generation(), topics).into_keys() {
         if let Some(state) = topics.partition(id)
             && let Some(topic) = topics.get(state.topic)
-            && committed(Some(group), state).has_unknown_lag()
+            && partition_progress(Some(group), state).has_unknown_lag()
         {
             by_topic.entry(&topic.name).or_default().uncommitted_partitions += 1;
         }

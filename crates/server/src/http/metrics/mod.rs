@@ -1,7 +1,7 @@
 //! `GET /metrics`: the node's metrics for Prometheus.
 //!
-//! Each scrape builds a new [`Page`] from the node's current values. A value that the node does not know yet is left
-//! out. Counters begin at 0 when the node opens its ports.
+//! Each scrape builds a new [`MetricsPage`] from the node's current values. A value that the node does not know yet is
+//! left out. Counters begin at 0 when the node opens its ports.
 //!
 //! To add a metric, add a line to the file of its subject, and its name to the lists in the tests. `page.rs` has the
 //! kinds of metrics, and `format.rs` the two text formats. Add each metric unconditionally, with `None` or without
@@ -24,34 +24,34 @@ mod tests;
 mod topics;
 mod transactions;
 
-use crate::endpoints::Stage;
+use crate::endpoints::NodeStage;
 use crate::service::Service;
 use axum::http::HeaderMap;
 use axum::response::Response;
 #[cfg(test)]
 pub use format::Format;
 use futures_util::future::BoxFuture;
-use page::Page;
+use page::MetricsPage;
 use seedlog_raft::{DiskUse, RepairCounters};
 pub use topics::of_partitions;
 
-static BUILDING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+static BUILD_LOCK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// The metrics of a node that is serving requests.
 pub async fn metrics(service: &Service, headers: &HeaderMap) -> Response {
     // A page's memory is not accounted for, so a scrape does all its waiting before it builds the page.
     let disk = disk::measure(service.monitor()).await;
-    // Anyone may ask for hundreds of pages. One thread builds them, and runs other tasks before each.
-    let _turn = BUILDING.lock().await;
+    // Scrapes need no login. Build one page at a time and yield first, so that a flood cannot starve other tasks.
+    let _guard = BUILD_LOCK.lock().await;
     tokio::task::yield_now().await;
     build(service, disk).response(headers)
 }
 
-fn build(service: &Service, disk: Option<DiskUse>) -> Page {
+fn build(service: &Service, disk: Option<DiskUse>) -> MetricsPage {
     let node = service.monitor();
-    let mut page = Page::default();
+    let mut page = MetricsPage::default();
     connections::add(&mut page);
-    page.flag("ready", READY, service.unready_reasons().is_empty());
+    page.flag("ready", READY_HELP, service.unready_reasons().is_empty());
     raft::add(&mut page, service);
     raft::add_gossip(&mut page, &service.gossip_view());
     calls::add(&mut page, service);
@@ -64,17 +64,17 @@ fn build(service: &Service, disk: Option<DiskUse>) -> Page {
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     let counters = service.acl().map(|acl| acl.counters());
-    connections::add_access_control(&mut page, counters, service.node().failed_logins());
+    connections::add_access_control(&mut page, counters, service.guarded_broker().failed_login_count());
     page
 }
 
 /// The response to `GET /metrics` in the OpenMetrics format, as text.
-pub fn metrics_page(stage: &Stage) -> BoxFuture<'_, String> {
+pub fn metrics_page(stage: &NodeStage) -> BoxFuture<'_, String> {
     Box::pin(async move {
         let headers = HeaderMap::new();
         let response = match stage {
-            Stage::Serving(service) => metrics(service, &headers).await,
-            Stage::Starting { counters, .. } => while_starting(counters, &headers),
+            NodeStage::Serving(service) => metrics(service, &headers).await,
+            NodeStage::Starting { counters, .. } => while_starting(counters, &headers),
         };
         let page = axum::body::to_bytes(response.into_body(), usize::MAX).await.expect("the body is in memory");
         String::from_utf8_lossy(&page).into_owned()
@@ -83,11 +83,11 @@ pub fn metrics_page(stage: &Stage) -> BoxFuture<'_, String> {
 
 /// The metrics of a node whose log is not open yet.
 pub fn while_starting(counters: &RepairCounters, headers: &HeaderMap) -> Response {
-    let mut page = Page::default();
+    let mut page = MetricsPage::default();
     connections::add(&mut page);
-    page.flag("ready", READY, false);
+    page.flag("ready", READY_HELP, false);
     repair::add(&mut page, &counters.now());
     page.response(headers)
 }
 
-const READY: &str = "Whether /readyz returns 200";
+const READY_HELP: &str = "Whether /readyz returns 200";

@@ -1,5 +1,5 @@
-//! [`Page`]: the metrics of one scrape, and the kinds of metrics. Only this file and `format.rs` use the Prometheus
-//! library.
+//! [`MetricsPage`] collects the metrics of one scrape. It wraps the Prometheus client library, and has one method for
+//! each kind of metric.
 
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -12,22 +12,24 @@ use std::fmt;
 pub trait Rows<const N: usize>: IntoIterator<Item = ([String; N], u64)> {}
 impl<const N: usize, T: IntoIterator<Item = ([String; N], u64)>> Rows<N> for T {}
 
-/// The exemplars of a metric, by the labels of a sample and the position of its bucket.
+/// Exemplars (links to traces), keyed by the name and labels of a series, and then by bucket index.
 pub type Exemplars = BTreeMap<(String, String), BTreeMap<usize, Exemplar>>;
 
+/// The metrics of one scrape. Names get the prefix `seedlog_`, except those of the process metrics.
+///
 /// The library adds a full stop to each help text, and `_total` to the names of counters.
 /// It leaves out a metric without samples: one whose value is `None`, or that has no rows.
 #[derive(Default)]
-pub struct Page {
+pub struct MetricsPage {
     pub(super) registry: Registry,
     pub(super) exemplars: Exemplars,
     /// All metrics, including those without samples.
     #[cfg(test)]
-    pub(super) definitions: Vec<Definition>,
+    pub(super) definitions: Vec<MetricDefinition>,
 }
 
 #[derive(Debug)]
-enum Value {
+enum SampleValue {
     Count(u64),
     Number(f64),
     Distribution(Distribution),
@@ -35,14 +37,14 @@ enum Value {
 
 /// A metric with one sample for each combination of labels.
 #[derive(Debug)]
-struct Samples {
+struct MetricFamily {
     kind: MetricType,
     labels: Vec<&'static str>,
-    /// Each sample has one text for each label.
-    samples: Vec<(Vec<String>, Value)>,
+    /// The label values, in the order of `labels`, and the value of each sample.
+    samples: Vec<(Vec<String>, SampleValue)>,
 }
 
-impl EncodeMetric for Samples {
+impl EncodeMetric for MetricFamily {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         for (texts, value) in &self.samples {
             let labels: Vec<_> = self.labels.iter().copied().zip(texts.iter().map(String::as_str)).collect();
@@ -51,15 +53,17 @@ impl EncodeMetric for Samples {
             }
             let mut encoder = encoder.encode_family(&labels)?;
             match (self.kind, value) {
-                (MetricType::Counter, Value::Count(count)) => encoder.encode_counter::<NoLabelSet, _, u64>(count, None),
-                (MetricType::Counter, Value::Number(number)) => {
+                (MetricType::Counter, SampleValue::Count(count)) => {
+                    encoder.encode_counter::<NoLabelSet, _, u64>(count, None)
+                }
+                (MetricType::Counter, SampleValue::Number(number)) => {
                     encoder.encode_counter::<NoLabelSet, _, f64>(number, None)
                 }
                 // The library refuses larger integers.
-                (_, Value::Count(count)) if *count >= i64::MAX as u64 => encoder.encode_gauge(&(*count as f64)),
-                (_, Value::Count(count)) => encoder.encode_gauge(count),
-                (_, Value::Number(number)) => encoder.encode_gauge(number),
-                (_, Value::Distribution(values)) => {
+                (_, SampleValue::Count(count)) if *count >= i64::MAX as u64 => encoder.encode_gauge(&(*count as f64)),
+                (_, SampleValue::Count(count)) => encoder.encode_gauge(count),
+                (_, SampleValue::Number(number)) => encoder.encode_gauge(number),
+                (_, SampleValue::Distribution(values)) => {
                     encoder.encode_histogram::<NoLabelSet>(values.sum, values.count(), &values.buckets, None)
                 }
             }?;
@@ -76,14 +80,14 @@ impl EncodeMetric for Samples {
     }
 }
 
-impl Page {
-    fn register(&mut self, name: &str, help: &str, unit: Option<Unit>, samples: Samples) {
+impl MetricsPage {
+    fn register(&mut self, name: &str, help: &str, unit: Option<Unit>, samples: MetricFamily) {
         self.register_without_prefix(format!("seedlog_{name}"), help, unit, samples);
     }
 
-    fn register_without_prefix(&mut self, name: String, help: &str, unit: Option<Unit>, samples: Samples) {
+    fn register_without_prefix(&mut self, name: String, help: &str, unit: Option<Unit>, samples: MetricFamily) {
         #[cfg(test)]
-        self.definitions.push(Definition::new(&name, help, unit.as_ref(), &samples));
+        self.definitions.push(MetricDefinition::new(&name, help, unit.as_ref(), &samples));
         match unit {
             Some(unit) => self.registry.register_with_unit(name, help, unit, samples),
             None => self.registry.register(name, help, samples),
@@ -99,7 +103,7 @@ impl Page {
     }
 
     pub fn gauge(&mut self, name: &str, help: &str, value: impl Into<Option<u64>>) {
-        self.register(name, help, None, one(MetricType::Gauge, value.into().map(Value::Count)));
+        self.register(name, help, None, unlabelled(MetricType::Gauge, value.into().map(SampleValue::Count)));
     }
 
     /// One gauge for each combination of values of the `labels`.
@@ -107,18 +111,28 @@ impl Page {
         self.register(name, help, None, labelled(MetricType::Gauge, labels, rows));
     }
 
-    /// The name ends in `_bytes`.
+    /// Adds a gauge, and appends `_bytes` to its name.
     pub fn bytes(&mut self, name: &str, help: &str, value: impl Into<Option<u64>>) {
-        self.register(name, help, Some(Unit::Bytes), one(MetricType::Gauge, value.into().map(Value::Count)));
+        self.register(
+            name,
+            help,
+            Some(Unit::Bytes),
+            unlabelled(MetricType::Gauge, value.into().map(SampleValue::Count)),
+        );
     }
 
-    /// The name ends in `_seconds`.
+    /// Adds a gauge, and appends `_seconds` to its name.
     pub fn seconds(&mut self, name: &str, help: &str, value: impl Into<Option<f64>>) {
-        self.register(name, help, Some(Unit::Seconds), one(MetricType::Gauge, value.into().map(Value::Number)));
+        self.register(
+            name,
+            help,
+            Some(Unit::Seconds),
+            unlabelled(MetricType::Gauge, value.into().map(SampleValue::Number)),
+        );
     }
 
     pub fn counter(&mut self, name: &str, help: &str, value: impl Into<Option<u64>>) {
-        self.register(name, help, None, one(MetricType::Counter, value.into().map(Value::Count)));
+        self.register(name, help, None, unlabelled(MetricType::Counter, value.into().map(SampleValue::Count)));
     }
 
     /// One counter for each combination of values of the `labels`.
@@ -126,18 +140,23 @@ impl Page {
         self.register(name, help, None, labelled(MetricType::Counter, labels, rows));
     }
 
-    /// The name ends in `_bytes_total`.
+    /// Adds a counter, and appends `_bytes_total` to its name.
     pub fn byte_counter(&mut self, name: &str, help: &str, value: u64) {
-        self.register(name, help, Some(Unit::Bytes), one(MetricType::Counter, Some(Value::Count(value))));
+        self.register(name, help, Some(Unit::Bytes), unlabelled(MetricType::Counter, Some(SampleValue::Count(value))));
     }
 
-    pub fn counts(&mut self, name: &str, help: &str, values: Distribution) {
-        self.register(name, help, None, one(MetricType::Histogram, Some(Value::Distribution(values))));
+    pub fn count_histogram(&mut self, name: &str, help: &str, values: Distribution) {
+        self.register(name, help, None, unlabelled(MetricType::Histogram, Some(SampleValue::Distribution(values))));
     }
 
-    /// The name ends in `_seconds`.
-    pub fn durations(&mut self, name: &str, help: &str, values: Distribution) {
-        self.register(name, help, Some(Unit::Seconds), one(MetricType::Histogram, Some(Value::Distribution(values))));
+    /// Adds a histogram, and appends `_seconds` to its name.
+    pub fn duration_histogram(&mut self, name: &str, help: &str, values: Distribution) {
+        self.register(
+            name,
+            help,
+            Some(Unit::Seconds),
+            unlabelled(MetricType::Histogram, Some(SampleValue::Distribution(values))),
+        );
     }
 
     /// One histogram of durations for each method. The name ends in `_seconds`.
@@ -146,37 +165,42 @@ impl Page {
         for (value, distribution) in values {
             let series = (format!("seedlog_{name}_seconds_bucket"), format!("method=\"{value}\""));
             self.exemplars.insert(series, distribution.exemplars.clone());
-            samples.push((vec![value.to_owned()], Value::Distribution(distribution)));
+            samples.push((vec![value.to_owned()], SampleValue::Distribution(distribution)));
         }
-        let samples = Samples { kind: MetricType::Histogram, labels: vec!["method"], samples };
+        let samples = MetricFamily { kind: MetricType::Histogram, labels: vec!["method"], samples };
         self.register(name, help, Some(Unit::Seconds), samples);
     }
 
     /// A metric without the prefix `seedlog_`, as Prometheus' own client libraries name it.
-    pub fn process(&mut self, name: &str, help: &str, unit: Option<Unit>, value: Option<f64>) {
-        self.register_without_prefix(name.to_owned(), help, unit, one(MetricType::Gauge, value.map(Value::Number)));
+    pub fn process_gauge(&mut self, name: &str, help: &str, unit: Option<Unit>, value: Option<f64>) {
+        self.register_without_prefix(
+            name.to_owned(),
+            help,
+            unit,
+            unlabelled(MetricType::Gauge, value.map(SampleValue::Number)),
+        );
     }
 
     pub fn process_cpu(&mut self, seconds: Option<f64>) {
         let help = "CPU time used by the process";
-        let samples = one(MetricType::Counter, seconds.map(Value::Number));
+        let samples = unlabelled(MetricType::Counter, seconds.map(SampleValue::Number));
         self.register_without_prefix("process_cpu".to_owned(), help, Some(Unit::Seconds), samples);
     }
 }
 
-fn one(kind: MetricType, value: Option<Value>) -> Samples {
-    Samples { kind, labels: Vec::new(), samples: value.into_iter().map(|value| (Vec::new(), value)).collect() }
+fn unlabelled(kind: MetricType, value: Option<SampleValue>) -> MetricFamily {
+    MetricFamily { kind, labels: Vec::new(), samples: value.into_iter().map(|value| (Vec::new(), value)).collect() }
 }
 
-fn labelled<const N: usize>(kind: MetricType, labels: [&'static str; N], rows: impl Rows<N>) -> Samples {
-    let samples = rows.into_iter().map(|(values, count)| (Vec::from(values), Value::Count(count)));
-    Samples { kind, labels: labels.to_vec(), samples: samples.collect() }
+fn labelled<const N: usize>(kind: MetricType, labels: [&'static str; N], rows: impl Rows<N>) -> MetricFamily {
+    let samples = rows.into_iter().map(|(values, count)| (Vec::from(values), SampleValue::Count(count)));
+    MetricFamily { kind, labels: labels.to_vec(), samples: samples.collect() }
 }
 
 /// A metric as docs/reference/metrics.md lists it.
 #[cfg(test)]
-pub struct Definition {
-    /// As in a query: with its suffixes.
+pub struct MetricDefinition {
+    /// The full name, including the suffixes for unit and type.
     pub name: String,
     pub kind: MetricType,
     pub labels: Vec<&'static str>,
@@ -184,8 +208,8 @@ pub struct Definition {
 }
 
 #[cfg(test)]
-impl Definition {
-    fn new(name: &str, help: &str, unit: Option<&Unit>, samples: &Samples) -> Definition {
+impl MetricDefinition {
+    fn new(name: &str, help: &str, unit: Option<&Unit>, samples: &MetricFamily) -> MetricDefinition {
         let unit = unit.map(|unit| format!("_{}", unit.as_str())).unwrap_or_default();
         let suffix = match samples.kind {
             MetricType::Counter => "_total",
@@ -193,6 +217,6 @@ impl Definition {
             _ => "",
         };
         let name = format!("{name}{unit}{suffix}");
-        Definition { name, kind: samples.kind, labels: samples.labels.clone(), help: help.to_owned() }
+        MetricDefinition { name, kind: samples.kind, labels: samples.labels.clone(), help: help.to_owned() }
     }
 }

@@ -1,20 +1,20 @@
-//! The node's position in the cluster: Raft, the other nodes, and gossip.
+//! Metrics about the cluster as this node sees it: its Raft state, the progress of its peers, and gossip.
 
-use super::page::Page;
-use crate::native::servers::{shown_cluster_id, shown_id};
+use super::page::MetricsPage;
+use crate::native::servers::{format_cluster_id, format_node_id};
 use crate::service::{GossipView, Service};
 use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};
 
-pub fn add(page: &mut Page, service: &Service) {
+pub fn add(page: &mut MetricsPage, service: &Service) {
     let node = service.monitor();
     let status = node.status();
-    let node_id = shown_id(status.node_id);
-    let cluster_id = shown_cluster_id(service.cluster_id());
+    let node_id = format_node_id(status.node_id);
+    let cluster_id = format_cluster_id(service.cluster_id());
     page.info("node", "The ids of this node and its cluster", ["node_id", "cluster_id"], [node_id, cluster_id]);
     add_position(page, &status);
 
-    let changes = node.measures().leader_changes();
+    let changes = node.write_metrics().leader_changes();
     page.counter("leader_changes", "Leader changes seen by this node", changes);
     let help = "Whether a majority of the voters is reachable, as far as this node or its leader knows";
     page.flag("quorum_reachable", help, node.reaches_majority());
@@ -24,7 +24,7 @@ pub fn add(page: &mut Page, service: &Service) {
     add_peers(page, &status, |node_id| node.is_reachable(node_id));
 }
 
-fn add_position(page: &mut Page, status: &Status) {
+fn add_position(page: &mut MetricsPage, status: &Status) {
     let help =
         "Whether the node is the leader, as far as it knows: a node with a stalled disk may not know its successor";
     page.flag("is_leader", help, status.role == Role::Leader);
@@ -45,26 +45,26 @@ fn add_position(page: &mut Page, status: &Status) {
     page.counter("appended_records", help, status.appended_records);
 }
 
-fn add_peers(page: &mut Page, status: &Status, is_reachable: impl Fn(u64) -> bool) {
+fn add_peers(page: &mut MetricsPage, status: &Status, is_reachable: impl Fn(u64) -> bool) {
     let is_leader = status.role == Role::Leader;
     let peers = || status.members.iter().filter(|member| is_leader && member.node_id != status.node_id);
     let end = status.last_index.map_or(0, |last| last + 1);
     let lag = |peer: &Member| end.saturating_sub(peer.matched_index.map_or(0, |matched| matched + 1));
-    let lags = peers().map(|peer| ([shown_name(peer, status)], lag(peer)));
+    let lags = peers().map(|peer| ([peer_label(peer, status)], lag(peer)));
     page.gauges("peer_lag_entries", "On the leader: how many entries a follower is behind", ["peer"], lags);
 
-    let reachable = peers().map(|peer| ([shown_name(peer, status)], is_reachable(peer.node_id).into()));
+    let reachable = peers().map(|peer| ([peer_label(peer, status)], is_reachable(peer.node_id).into()));
     page.gauges("peer_reachable", "On the leader: whether another member is reachable", ["peer"], reachable);
 }
 
 /// The member's name, or its id if it has no unique name.
-fn shown_name(member: &Member, status: &Status) -> String {
+fn peer_label(member: &Member, status: &Status) -> String {
     let is_unique = status.members.iter().filter(|other| other.name == member.name).count() == 1;
-    if is_unique && !member.name.is_empty() { member.name.clone() } else { shown_id(member.node_id) }
+    if is_unique && !member.name.is_empty() { member.name.clone() } else { format_node_id(member.node_id) }
 }
 
 /// These metrics have values only if the node gossips.
-pub fn add_gossip(page: &mut Page, view: &GossipView) {
+pub fn add_gossip(page: &mut MetricsPage, view: &GossipView) {
     let gossips = !view.servers.is_empty();
     let dropped = view.dropped.iter().map(|(reason, count)| ([(*reason).to_owned()], *count));
     let help = "Dropped gossip datagrams. The reason is `foreign` (another key or protocol), `replayed` or `garbage`";

@@ -16,7 +16,7 @@ fn section_at(metric: &str) -> Option<String> {
         "live_bytes" => "Disk\n\nSizes that come from the file system are absent while the disk is stalled.",
         "topics" => &format!(
             "Topics\n\nThe {} oldest topics have their own series. The rest are summed under `topic=\"(others)\"`.",
-            topics::NAMED_MAX
+            topics::NAMED_TOPICS_MAX
         ),
         "compaction_passes_total" => "Compaction",
         "groups" => &format!(

@@ -1,11 +1,11 @@
-//! Damage, repairs and scrubs.
+//! Metrics about damage to the log, its repair from peers, and scrubs.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use seedlog_raft::{LiveRepairs, Monitor, RepairCounts};
 use std::time::Duration;
 
-/// Damage that was found while the node runs, and its repair.
-pub fn add_live(page: &mut Page, node: &Monitor) {
+/// Adds the metrics about damage that is found and repaired while the node is running.
+pub fn add_live(page: &mut MetricsPage, node: &Monitor) {
     let LiveRepairs { segments, entries, abandoned } = node.live_repairs();
     let help = "Damaged segments that were repaired while the node was running";
     page.counter("live_repaired_segments", help, segments);
@@ -26,8 +26,8 @@ pub fn add_live(page: &mut Page, node: &Monitor) {
     page.counter("silently_lost_entries", help, node.silently_lost_entries());
 }
 
-/// The repair at startup, and the scrubs.
-pub fn add(page: &mut Page, counts: &RepairCounts) {
+/// Adds the metrics about the repair at startup and about scrubs. They are available before the log is open.
+pub fn add(page: &mut MetricsPage, counts: &RepairCounts) {
     page.flag("repairing", "Whether the node is repairing its log at startup", counts.is_repairing);
     let help = "Entries that peers sent to repair the log at startup, used or not";
     page.counter("repaired_entries", help, counts.repaired_entries);

@@ -1,8 +1,8 @@
 use super::connections::VERSION;
-use super::topics::NAMED_MAX;
+use super::topics::NAMED_TOPICS_MAX;
 use crate::call::Method;
-use crate::endpoints::{Endpoints, Stage};
-use crate::http::hosts::Hosts;
+use crate::endpoints::{Endpoints, NodeStage};
+use crate::http::hosts::AllowedHosts;
 use crate::http::response::tests::text;
 use crate::http::routes;
 use crate::testing::{serving, serving_from};
@@ -113,16 +113,16 @@ const WITH_A_LOG: [(&str, &str); 66] = [
 ];
 const AFTER_A_SCRUB: (&str, &str) = ("seedlog_scrub_ended_timestamp_seconds", "gauge");
 
-fn starting() -> Stage {
+fn starting() -> NodeStage {
     Endpoints::new("127.0.0.1:8400", "it reads its log", None).stage().borrow().clone()
 }
 
-async fn scrape(stage: Stage) -> String {
+async fn scrape(stage: NodeStage) -> String {
     ask(stage, Request::get("/metrics").body(Body::empty()).unwrap(), "application/openmetrics-text").await
 }
 
-async fn ask(stage: Stage, request: Request, content_type: &str) -> String {
-    let hosts = Hosts::new(([127, 0, 0, 1], 8080).into(), &[]);
+async fn ask(stage: NodeStage, request: Request, content_type: &str) -> String {
+    let hosts = AllowedHosts::new(([127, 0, 0, 1], 8080).into(), &[]);
     let response = routes::handle(stage, &hosts, request).await;
     let given = response.headers()[header::CONTENT_TYPE].to_str().unwrap().to_owned();
     assert!(given.starts_with(content_type), "{given}");
@@ -178,7 +178,7 @@ async fn a_starting_node_shows_that_it_is_not_ready_and_its_counters() {
 
 #[tokio::test]
 async fn other_tasks_run_between_the_pages_of_many_scrapes() {
-    let stage = Stage::Serving(serving().await);
+    let stage = NodeStage::Serving(serving().await);
     let scrapes: Vec<_> = (0..50).map(|_| tokio::spawn(scrape(stage.clone()))).collect();
     let mut before = 0;
     while before < scrapes.len() {
@@ -192,7 +192,7 @@ async fn other_tasks_run_between_the_pages_of_many_scrapes() {
 #[tokio::test]
 async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
     let service = serving().await;
-    let text = scrape(Stage::Serving(service.clone())).await;
+    let text = scrape(NodeStage::Serving(service.clone())).await;
     check(&text, &[&FROM_THE_START_ON[..], &WITH_A_LOG[..]].concat());
     let labels = format!("node_id=\"{:016x}\",cluster_id=\"{:032x}\"", 0xA, 0xC);
     assert!(text.contains(&format!("seedlog_node_info{{{labels}}} 1\n")), "{text}");
@@ -216,7 +216,7 @@ async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
         assert_eq!(value(&text, name), wanted as f64, "{name}: {text}");
     }
     service.stopping().set();
-    assert_eq!(value(&scrape(Stage::Serving(service.clone())).await, "seedlog_ready"), 0.0);
+    assert_eq!(value(&scrape(NodeStage::Serving(service.clone())).await, "seedlog_ready"), 0.0);
     service.open_cluster().unwrap().shutdown().await;
 }
 
@@ -235,7 +235,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
     for tries in 1..3 {
         let (scrubbed, lost) = service.open_cluster().unwrap().scrub(|_| {}).await.unwrap();
         assert_eq!((scrubbed.damaged, scrubbed.repaired, lost.len()), (1, 0, 1), "{lost:?}");
-        let text = scrape(Stage::Serving(service.clone())).await;
+        let text = scrape(NodeStage::Serving(service.clone())).await;
         assert_eq!(value(&text, "seedlog_scrub_damaged_segments_total"), f64::from(tries));
         assert!(value(&text, "seedlog_live_repairs_abandoned_total") >= f64::from(tries), "{text}");
         assert_eq!(value(&text, "seedlog_live_repaired_segments_total"), 0.0);
@@ -246,7 +246,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
 #[tokio::test]
 async fn a_scrub_counts_once_however_often_the_metrics_are_read() {
     let service = serving().await;
-    let seen = async || scrape(Stage::Serving(service.clone())).await;
+    let seen = async || scrape(NodeStage::Serving(service.clone())).await;
     let (scrubbed, _) = service.open_cluster().unwrap().scrub(|_| {}).await.unwrap();
     for _ in 0..2 {
         let after = seen().await;
@@ -270,18 +270,18 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
     };
     let json = "application/json";
     let two = r#"{"records":[{"value_text":"one"},{"value_text":"two"}]}"#;
-    ask(Stage::Serving(service.clone()), request("POST", "/v1/topics/default/records", two), json).await;
-    ask(Stage::Serving(service.clone()), request("GET", "/v1/topics/default/records?offset=1", ""), json).await;
-    let hosts = Hosts::new(([127, 0, 0, 1], 8080).into(), &[]);
+    ask(NodeStage::Serving(service.clone()), request("POST", "/v1/topics/default/records", two), json).await;
+    ask(NodeStage::Serving(service.clone()), request("GET", "/v1/topics/default/records?offset=1", ""), json).await;
+    let hosts = AllowedHosts::new(([127, 0, 0, 1], 8080).into(), &[]);
     for (method, uri, body) in
         [("POST", "/v1/topics/default/records", "{"), ("GET", "/v1/topics/default/records?offset=9", "")]
     {
-        let refused = routes::handle(Stage::Serving(service.clone()), &hosts, request(method, uri, body)).await;
+        let refused = routes::handle(NodeStage::Serving(service.clone()), &hosts, request(method, uri, body)).await;
         assert!(refused.status().is_client_error());
     }
     let traceparent = format!("00-{:032x}-{:016x}-01", 0xABC, 1);
     drop(service.begin_call(Method::Produce, |name| (name == TRACEPARENT).then_some(&*traceparent)));
-    let text = scrape(Stage::Serving(service.clone())).await;
+    let text = scrape(NodeStage::Serving(service.clone())).await;
     for (name, wanted) in [
         (r#"seedlog_requests_total{method="Produce",code="OK"}"#, 1.0),
         (r#"seedlog_requests_total{method="Produce",code="INVALID_ARGUMENT"}"#, 1.0),
@@ -309,7 +309,7 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
 async fn the_older_format_has_the_same_metrics() {
     let service = serving().await;
     let request = Request::get("/metrics").header(header::ACCEPT, "text/plain").body(Body::empty()).unwrap();
-    let text = ask(Stage::Serving(service.clone()), request, "text/plain; version=0.0.4").await;
+    let text = ask(NodeStage::Serving(service.clone()), request, "text/plain; version=0.0.4").await;
     let kinds = described(&text, "# TYPE ");
     for (name, kind) in [&FROM_THE_START_ON[..], &WITH_A_LOG[..]].concat() {
         let wanted = match kind {
@@ -327,16 +327,16 @@ async fn the_older_format_has_the_same_metrics() {
 async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
     let service = serving().await;
     let topics = service.open_cluster_for(seedlog_auth::Permission::ALTER).unwrap().topics();
-    for number in 1..NAMED_MAX + 2 {
+    for number in 1..NAMED_TOPICS_MAX + 2 {
         let settings = TopicChange { partitions: Some(2), ..TopicChange::default() };
         topics.create(&format!("t{number}"), settings).await.unwrap();
     }
     let partition = topics.local("t201").unwrap().partition(1).unwrap();
     partition.produce(vec!["a".into(), "b".into(), "c".into()]).await.unwrap();
     let tail = service.traffic().begin_tail(partition.id());
-    tail.is_at(1);
-    let text = scrape(Stage::Serving(service.clone())).await;
-    assert_eq!(text.matches("{topic=").count(), 7 * (NAMED_MAX + 1));
+    tail.set_next_offset(1);
+    let text = scrape(NodeStage::Serving(service.clone())).await;
+    assert_eq!(text.matches("{topic=").count(), 7 * (NAMED_TOPICS_MAX + 1));
     for (name, wanted) in [
         ("seedlog_topics", 202.0),
         ("seedlog_slowest_tail_lag_records", 2.0),
@@ -348,7 +348,7 @@ async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
         assert_eq!(value(&text, name), wanted, "{name}");
     }
     let request = Request::get("/metrics?topic=t201").body(Body::empty()).unwrap();
-    let text = ask(Stage::Serving(service.clone()), request, "application/openmetrics-text").await;
+    let text = ask(NodeStage::Serving(service.clone()), request, "application/openmetrics-text").await;
     assert_eq!(value(&text, r#"seedlog_partition_next_offset{topic="t201",partition="1"}"#), 3.0);
     service.open_cluster().unwrap().shutdown().await;
 }

@@ -1,6 +1,6 @@
-//! Topics, their partitions and their tails, as far as this node has applied the log. A scrape never asks the leader.
+//! Metrics about topics, partitions and tails. They come from this node's applied state, without asking the leader.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use crate::service::Service;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -9,18 +9,19 @@ use seedlog_state::topics::{PartitionState, TopicInfo};
 use std::collections::BTreeSet;
 
 /// The number of topics with their own series. These are the oldest topics, so a new topic never displaces a series.
-pub const NAMED_MAX: usize = 200;
+pub const NAMED_TOPICS_MAX: usize = 200;
 /// The label for the sum of the other topics. No topic can have this name.
-const OTHERS: &str = "(others)";
+const OTHERS_LABEL: &str = "(others)";
 
-/// The monitoring port has no TLS, and shows all topics. A caller with a certificate sees those that it may use.
-fn is_shown(service: &Service, topic: &TopicInfo) -> bool {
-    service.caller().identity.is_none() || service.may_see(&topic.name)
+/// Whether a scrape includes `topic`. The monitoring port, which has no TLS, shows all topics; an authenticated caller
+/// sees only those that it may describe.
+fn is_visible(service: &Service, topic: &TopicInfo) -> bool {
+    service.caller().identity.is_none() || service.may_see_topic(&topic.name)
 }
 
-pub fn add(page: &mut Page, service: &Service) {
+pub fn add(page: &mut MetricsPage, service: &Service) {
     let mut topics = service.monitor().topics();
-    topics.retain(|topic| is_shown(service, topic));
+    topics.retain(|topic| is_visible(service, topic));
     topics.sort_by_key(|topic| topic.id);
     page.gauge("topics", "Topics of the cluster", topics.len() as u64);
     page.gauge(
@@ -28,7 +29,11 @@ pub fn add(page: &mut Page, service: &Service) {
         "Partitions of all topics",
         topics.iter().map(|it| it.partitions.len() as u64).sum::<u64>(),
     );
-    page.gauge("producers", "Registered producers that the cluster remembers", service.monitor().producers() as u64);
+    page.gauge(
+        "producers",
+        "Registered producers that the cluster remembers",
+        service.monitor().producer_count() as u64,
+    );
 
     let (tails, slowest) = service.traffic().tails();
     let lag = |it: &PartitionState| slowest.get(&it.id).map_or(0, |next| it.next_offset.saturating_sub(*next));
@@ -59,19 +64,19 @@ pub fn add(page: &mut Page, service: &Service) {
     page.gauges("topic_dirty_bytes", "Size of the records of a topic that await compaction", ["topic"], dirty);
 }
 
-/// The sum of `value` over the partitions, for each label.
+/// Sums `value` over the partitions of each topic. The topics beyond [`NAMED_TOPICS_MAX`] share one row.
 fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<([String; 1], u64)> {
-    // A mirror can begin a partition at any offset.
+    // The sum can overflow, because a mirror can start a partition at any offset.
     let add = u64::saturating_add;
     let sum = |topics: &[TopicInfo]| topics.iter().flat_map(|topic| &topic.partitions).map(&value).fold(0, add);
-    let (named, others) = topics.split_at(topics.len().min(NAMED_MAX));
+    let (named, others) = topics.split_at(topics.len().min(NAMED_TOPICS_MAX));
 
     let mut rows = Vec::new();
     for topic in named {
         rows.push(([topic.name.clone()], sum(std::slice::from_ref(topic))));
     }
     if !others.is_empty() {
-        rows.push(([OTHERS.to_owned()], sum(others)));
+        rows.push(([OTHERS_LABEL.to_owned()], sum(others)));
     }
     rows
 }
@@ -83,15 +88,15 @@ fn sums(topics: &[TopicInfo], value: impl Fn(&PartitionState) -> u64) -> Vec<([S
 pub fn of_partitions(service: &Service, name: &str, headers: &HeaderMap) -> Result<Response, ApiError> {
     check_topic_name(name).map_err(|bad| ApiError::Malformed { what: bad.to_string() })?;
     let topics = service.monitor().state().topics;
-    let topic = topics.find(name).and_then(|id| topics.info(id)).filter(|topic| is_shown(service, topic));
+    let topic = topics.find(name).and_then(|id| topics.info(id)).filter(|topic| is_visible(service, topic));
     let topic = topic.ok_or_else(|| ApiError::UnknownTopic { name: name.to_owned(), similar: None })?;
 
-    let mut page = Page::default();
+    let mut page = MetricsPage::default();
     add_partitions(&mut page, name, &topic.partitions);
     Ok(page.response(headers))
 }
 
-pub fn add_partitions(page: &mut Page, name: &str, partitions: &[PartitionState]) {
+pub fn add_partitions(page: &mut MetricsPage, name: &str, partitions: &[PartitionState]) {
     let mut add = |metric, help, value: fn(&PartitionState) -> u64| {
         let values = partitions.iter().map(value).enumerate();
         let rows = values.map(|(number, value)| ([name.to_owned(), number.to_string()], value));

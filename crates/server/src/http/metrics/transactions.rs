@@ -1,11 +1,11 @@
-//! The transactions, as far as this node has applied the log.
+//! Metrics about Kafka transactions, from this node's applied state.
 
-use super::page::Page;
+use super::page::MetricsPage;
 use crate::native::transactions::age_ms;
 use seedlog_raft::Monitor;
 use std::time::Duration;
 
-pub fn add(page: &mut Page, node: &Monitor) {
+pub fn add(page: &mut MetricsPage, node: &Monitor) {
     let transactions = node.state().transactions;
     page.gauge("transactional_ids", "Transactional ids that the cluster remembers", transactions.len() as u64);
     page.gauge("transactions_open", "Transactions that have not ended", transactions.open().count() as u64);

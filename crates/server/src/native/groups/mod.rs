@@ -1,15 +1,16 @@
-//! The calls of `log.v1.GroupService`. The members of a group join through `kafka/members.rs`.
+//! The handlers of `log.v1.GroupService`, which list, describe and delete consumer groups, and read and commit their
+//! offsets. Joining a group is possible only through the Kafka protocol.
 
+mod describe;
 mod findings;
-mod shown;
 
-pub(crate) use findings::findings;
-pub(crate) use shown::{by_topic, committed};
+pub(crate) use describe::{by_topic, partition_progress};
 #[cfg(feature = "http")]
-pub(crate) use shown::{lag, owners};
+pub(crate) use describe::{lag, owners};
+pub(crate) use findings::findings;
 
 use crate::error::malformed;
-use crate::limits::LIST_BYTES;
+use crate::limits::LIST_PAGE_BYTES;
 use crate::native::bookmarks::bookmark_message;
 use crate::service::Service;
 use prost::Message as _;
@@ -21,13 +22,15 @@ use seedlog_api::v1::{
 };
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
-use seedlog_raft::ProduceError;
-use seedlog_state::groups::{Committed, Committer};
+use seedlog_raft::ProposeError;
+use seedlog_state::groups::{Committer, GroupOffset};
 use seedlog_state::refusal::Refusal;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
 impl Service {
+    /// Returns a group's committed offsets, for one topic or for all that the caller may see.
+    ///
     /// # Errors
     /// Any [`ApiError`].
     pub async fn get_offsets(&self, request: GetOffsetsRequest) -> Result<GetOffsetsResponse, ApiError> {
@@ -51,24 +54,27 @@ impl Service {
             }
             None => group.iter().flat_map(|group| group.offsets.keys()).copied().collect(),
         };
-        let shown = by_topic(
+        let visible = by_topic(
             &topics,
             partitions,
             |name| self.may(Permission::DESCRIBE_OFFSETS, name),
-            |it| committed(group, it),
+            |it| partition_progress(group, it),
         );
-        Ok(GetOffsetsResponse { topics: shown, bookmark: self.bookmark() })
+        Ok(GetOffsetsResponse { topics: visible, bookmark: self.bookmark() })
     }
 
+    /// Validates the offsets and commits them atomically.
+    ///
     /// # Errors
     /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the offsets may or may not be committed.
     pub async fn commit_offsets(&self, request: CommitOffsetsRequest) -> Result<CommitOffsetsResponse, ApiError> {
         let group = self.open_group(Permission::READ, &request.group)?;
         self.check_bookmarks(&request.bookmarks).await?;
 
-        let mut by = committer(&request)?;
+        let mut committed_by = committer(&request)?;
         let topics = request.topics;
-        // An empty element has two bytes in the request, and the call may wait for the leader with all of them.
+        // Charge the decoded lists, which stay in memory while the call waits for the leader. They can be far larger
+        // than the request, where an empty element takes two bytes.
         let elements = topics.capacity() + topics.iter().map(|topic| topic.partitions.capacity()).sum::<usize>();
         let _charge = self.caller().account.charge(elements * size_of::<TopicOffsets>());
 
@@ -77,9 +83,11 @@ impl Service {
         let mut names = Vec::new();
         for TopicOffsets { topic: name, topic_id, partitions, mirror_claim } in topics {
             let opened = self.open(Permission::READ, &name)?;
-            // With the id, this node's own state shows that the offsets are valid.
+            // Local state suffices if this call has already caught up with the leader, or if the request has the topic
+            // id and all its offsets are valid here.
             let local = opened.local(topic_id).filter(|topic| {
-                is_confirmed || (topic_id.is_some() && partitions.iter().all(|it| check(&opened, topic, it).is_ok()))
+                is_confirmed
+                    || (topic_id.is_some() && partitions.iter().all(|it| check_offset(&opened, topic, it).is_ok()))
             });
             let topic = match local {
                 Some(topic) => topic,
@@ -90,15 +98,18 @@ impl Service {
                 }
             };
 
-            if let Committer::Mirror { claims, .. } = &mut by
+            if let Committer::Mirror { claims, .. } = &mut committed_by
                 && let Some(claim) = mirror_claim
             {
                 claims.insert(topic.id(), claim);
             }
             for given in partitions {
-                let id = check(&opened, &topic, &given)?;
-                let committed =
-                    Committed { offset: given.offset.cast_signed(), metadata: given.metadata.into(), is_copied: false };
+                let id = check_offset(&opened, &topic, &given)?;
+                let committed = GroupOffset {
+                    offset: given.offset.cast_signed(),
+                    metadata: given.metadata.into(),
+                    is_copied: false,
+                };
                 if offsets.insert(id, Some(committed)).is_some() {
                     let what = format!("partition {} of {:?} has two offsets", given.partition, opened.name());
                     return Err(malformed(what));
@@ -110,34 +121,38 @@ impl Service {
             return Err(malformed("the commit has no offset"));
         }
 
-        match group.commit(by, offsets).await {
+        match group.commit(committed_by, offsets).await {
             Ok(bookmark) => Ok(CommitOffsetsResponse { bookmark: bookmark.map(bookmark_message) }),
             Err(
                 error
-                @ ProduceError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored | Refusal::StaleClaim { .. }),
-            ) => Err(self.produce_error(error, &format!("{:.500}", names.join(" or ")))),
-            Err(error) => Err(self.produce_error(error, &request.group)),
+                @ ProposeError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored | Refusal::StaleClaim { .. }),
+            ) => Err(self.propose_error(error, &format!("{:.500}", names.join(" or ")))),
+            Err(error) => Err(self.propose_error(error, &request.group)),
         }
     }
 
+    /// Returns one page of the groups that the caller may see, optionally only those that consume a given topic.
+    ///
     /// # Errors
     /// If the caller has no permission at all or none for the requested topic, or if there is no leader.
     pub async fn list_groups(&self, request: ListGroupsRequest) -> Result<ListGroupsResponse, ApiError> {
-        let only = request.topic.as_ref().map(|name| self.open(Permission::DESCRIBE, name)).transpose()?;
-        let is_shown = |topic: &str| only.as_ref().map_or_else(|| self.may_see(topic), |only| only.name() == topic);
+        let topic_filter = request.topic.as_ref().map(|name| self.open(Permission::DESCRIBE, name)).transpose()?;
+        let is_shown = |topic: &str| {
+            topic_filter.as_ref().map_or_else(|| self.may_see_topic(topic), |topic_filter| topic_filter.name() == topic)
+        };
 
         self.confirm().await?;
-        let _turn = self.turn_for_all_offsets().await;
+        let _permit = self.acquire_offset_scan_permit().await;
         let (groups, topics) = self.monitor().groups();
         let mut list = ListGroupsResponse::default();
         let mut bytes = 0;
         for (name, group) in groups.iter().filter(|(name, _)| *name > &*request.after && self.may_see_group(name)) {
-            list.has_more = bytes > LIST_BYTES;
+            list.has_more = bytes > LIST_PAGE_BYTES;
             if list.has_more {
                 break;
             }
-            let group = shown::group(name, group, &topics, false, is_shown);
-            if only.is_none() || !group.topics.is_empty() {
+            let group = describe::group(name, group, &topics, false, is_shown);
+            if topic_filter.is_none() || !group.topics.is_empty() {
                 bytes += group.encoded_len();
                 list.groups.push(group);
             }
@@ -146,6 +161,8 @@ impl Service {
         Ok(list)
     }
 
+    /// Returns a group's members, offsets and lag.
+    ///
     /// # Errors
     /// Any [`ApiError`]; [`ApiError::UnknownGroup`] if the group does not exist.
     pub async fn describe_group(&self, request: DescribeGroupRequest) -> Result<DescribeGroupResponse, ApiError> {
@@ -153,15 +170,17 @@ impl Service {
         let opened = self.open_group(Permission::DESCRIBE_GROUP, &name)?;
         self.confirm().await?;
         let waits = opened.waits_for_joins().await;
-        let _turn = self.turn_for_all_offsets().await;
+        let _permit = self.acquire_offset_scan_permit().await;
         let (groups, topics) = self.monitor().groups();
         let Some(stored) = groups.get(&name) else { return Err(ApiError::UnknownGroup { name }) };
 
-        let mut group = shown::group(&name, stored, &topics, true, |topic| self.may_see(topic));
+        let mut group = describe::group(&name, stored, &topics, true, |topic| self.may_see_topic(topic));
         group.is_rebalancing |= waits;
         Ok(DescribeGroupResponse { group: Some(group), bookmark: self.bookmark() })
     }
 
+    /// Deletes a group, or only its offsets for one topic if the request names one.
+    ///
     /// # Errors
     /// As [`Service::describe_group`]; [`ApiError::GroupRefused`] while the group has members.
     pub async fn delete_group(&self, request: DeleteGroupRequest) -> Result<DeleteGroupResponse, ApiError> {
@@ -174,7 +193,7 @@ impl Service {
                     return Err(ApiError::UnknownGroup { name: request.group.clone() });
                 }
                 let partitions = topics.get(topic).map(|topic| topic.partitions.to_vec()).unwrap_or_default();
-                let _counted = self.caller().account.charge(partitions.len() * REMOVAL_BYTES);
+                let _charge = self.caller().account.charge(partitions.len() * REMOVAL_BYTES);
                 group
                     .commit(Committer::NonMember, partitions.into_iter().map(|id| (id, None)).collect())
                     .await
@@ -182,7 +201,7 @@ impl Service {
             }
             None => group.delete().await,
         };
-        deleted.map_err(|error| self.produce_error(error, &request.group))?;
+        deleted.map_err(|error| self.propose_error(error, &request.group))?;
         tracing::info!(group = request.group, topic = request.topic, "a client has deleted the offsets of a group");
         Ok(DeleteGroupResponse {})
     }
@@ -193,7 +212,8 @@ const REMOVAL_BYTES: usize = 64;
 /// No member has a longer id.
 const MEMBER_ID_BYTES_MAX: usize = 256;
 
-/// Who commits. The caller adds the claims of a mirror, when it has the ids of the topics.
+/// Determines whether a member, a standalone consumer or a mirror commits. A mirror's claims are left empty, to be
+/// filled in once the topic ids are known.
 fn committer(request: &CommitOffsetsRequest) -> Result<Committer, ApiError> {
     let CommitOffsetsRequest { topics, member_id, generation, fencing_token, forward_only, .. } = request;
     if *forward_only && member_id.is_empty() {
@@ -223,8 +243,13 @@ fn committer(request: &CommitOffsetsRequest) -> Result<Committer, ApiError> {
     }
 }
 
-/// The id of the partition. An offset past its end is a mistake, and would make the group skip future records.
-fn check(opened: &crate::open::Opened<'_>, topic: &Topic, given: &PartitionOffset) -> Result<PartitionId, ApiError> {
+/// Checks an offset to commit, and returns the id of its partition. An offset past the end is refused, because the
+/// group would skip future records.
+fn check_offset(
+    opened: &crate::open::AuthorizedTopic<'_>,
+    topic: &Topic,
+    given: &PartitionOffset,
+) -> Result<PartitionId, ApiError> {
     let partition = opened.partition_of(topic, Some(given.partition))?.partition;
     let (first, next) = partition.local_range().map_err(|_| opened.deleted())?;
     if given.offset > next {

@@ -1,4 +1,7 @@
-//! The position of a search in one partition, in either direction.
+//! Searches one partition during one step of a search, forwards or backwards.
+//!
+//! A [`SearchCursor`] reads a window of offsets at a time, filters it, and buffers the matches until the merge in
+//! `mod.rs` takes them. At the end of the step, its remaining range is returned to the client for the next request.
 
 use super::filter::{Direction, Filter, MatchLimits, memory_of};
 use crate::error::malformed;
@@ -18,55 +21,56 @@ use tokio::sync::OwnedSemaphorePermit;
 const READ_BYTES_MIN: usize = 16 << 10;
 
 /// What the cursors of one step share.
-pub struct Step {
+pub struct SearchStep {
     pub filter: Filter,
     pub limits: MatchLimits,
-    /// The reads of a cursor start small, because a few records often fill the response.
+    /// The size of a cursor's first read. It is small, because a few records often fill the response.
     pub first_read_bytes: usize,
-    /// A blocking thread keeps the turn even if the call is cancelled.
-    pub _turn: OwnedSemaphorePermit,
+    /// Limits concurrent searches. It is stored here so that a blocking thread holds it even if the call is cancelled.
+    pub _permit: OwnedSemaphorePermit,
 }
 
-pub struct Cursor {
+pub struct SearchCursor {
     reader: Reader,
-    step: Arc<Step>,
+    step: Arc<SearchStep>,
     /// The offsets that have not been examined. The start never exceeds the end.
     unread: Range<u64>,
     /// The matches of the last read that the response does not have yet.
-    matches: VecDeque<Match>,
+    matches: VecDeque<PendingMatch>,
     /// The timestamp at which the last read ended. `None` before the first read of the whole search.
     reached_ms: Option<i64>,
-    /// No record comes before this time in the direction of the search.
+    /// The cursor's time before its first read: a bound that no timestamp precedes in the direction of the search.
     start_ms: i64,
     /// The number of offsets for the next read.
     window_offsets: u64,
     last_read_bytes: usize,
-    /// `None` if the client has chosen the end.
+    /// The partition's end and compaction revision when the search began. `None` if the client has chosen the end.
     origin: Option<SearchOrigin>,
     /// The size of the range that the step has begun with.
     initial_offsets: u64,
     /// The part of `initial_offsets` that was deleted before the search reached it.
     pub deleted_offsets: u64,
+    /// The number of requested offsets that cannot be searched yet because of an open transaction.
     pub held_back_offsets: u64,
 }
 
-struct Match {
+struct PendingMatch {
     record: Record,
-    /// Its time in the merge: of this record and those behind it, the timestamp that comes first. Otherwise one record
-    /// with an unusual timestamp would hide its whole partition.
+    /// The sort key for the merge: the earliest timestamp (the latest, when searching backwards) of this match and the
+    /// buffered ones after it. With its own timestamp, one outlier would hold up the rest of its partition.
     merge_ms: i64,
 }
 
-/// The batches with all records of some offsets.
-struct Window {
+/// A range of offsets, and the batches that cover it.
+struct ReadWindow {
     offsets: Range<u64>,
     batches: Vec<StoredBatch>,
 }
 
-impl Cursor {
+impl SearchCursor {
     /// # Errors
     /// If the range ends before its start, or if the topic was deleted.
-    pub fn new(reader: Reader, step: Arc<Step>, range: &SearchRange) -> Result<Cursor, ApiError> {
+    pub fn new(reader: Reader, step: Arc<SearchStep>, range: &SearchRange) -> Result<SearchCursor, ApiError> {
         let SearchRange { partition, first_offset, end_offset, reached_ms, origin } = *range;
         let has_end = end_offset.is_some();
         let end_offset = end_offset.unwrap_or(u64::MAX);
@@ -85,7 +89,7 @@ impl Cursor {
             Direction::Forward => i64::MIN,
             Direction::Backward => reader.timestamp_ms_max()?,
         };
-        Ok(Cursor {
+        Ok(SearchCursor {
             reader,
             unread: start..end,
             matches: VecDeque::new(),
@@ -120,7 +124,7 @@ impl Cursor {
     pub fn to_range(&self) -> Option<SearchRange> {
         let remaining = self.remaining();
         if remaining.is_empty() {
-            return self.replacements();
+            return self.range_after_compaction();
         }
         Some(SearchRange {
             partition: self.reader.number,
@@ -131,9 +135,10 @@ impl Cursor {
         })
     }
 
-    /// The new offsets, if compaction may have replaced a record by one of them before the search reached it. The search
-    /// would otherwise miss a key that has existed all the time.
-    fn replacements(&self) -> Option<SearchRange> {
+    /// Returns the offsets appended since the search began, if the partition has been compacted meanwhile. Compaction
+    /// may have removed a record in favour of one of these, so the search could otherwise miss a key that always
+    /// existed.
+    fn range_after_compaction(&self) -> Option<SearchRange> {
         let then = self.origin?;
         let now = origin_of(&self.reader.state().ok()?);
         (now.compaction_revision != then.compaction_revision && now.end_offset > then.end_offset).then_some(
@@ -161,8 +166,8 @@ impl Cursor {
         (!self.remaining().is_empty()).then_some(priority)
     }
 
-    /// Whether the priority says anything. Only a read tells how old the first record of a partition is.
-    pub fn knows_its_time(&self) -> bool {
+    /// Whether the priority is meaningful. In a forward search, the first timestamp is unknown until the first read.
+    pub fn has_known_priority(&self) -> bool {
         self.reached_ms.is_some() || self.step.filter.direction == Direction::Backward || self.remaining().is_empty()
     }
 
@@ -170,12 +175,12 @@ impl Cursor {
         self.matches.pop_front().map(|next| next.record)
     }
 
-    /// The memory of the matches that wait.
+    /// The memory that the buffered matches take.
     pub fn match_bytes(&self) -> usize {
         self.matches.iter().map(|waiting| memory_of(&waiting.record)).sum()
     }
 
-    /// What the last read has cost.
+    /// The number of bytes that the last read counts against the limit of the step.
     pub fn last_read_bytes(&self) -> usize {
         self.last_read_bytes
     }
@@ -191,7 +196,7 @@ impl Cursor {
 
         self.last_read_bytes = READ_BYTES_MIN;
         let mut charge = self.reader.service.caller().account.charge(0);
-        let Some(Window { offsets, batches }) = self.read_window(&mut charge).await? else { return Ok(()) };
+        let Some(ReadWindow { offsets, batches }) = self.read_window(&mut charge).await? else { return Ok(()) };
 
         let step = self.step.clone();
         let first_offset = offsets.start;
@@ -216,7 +221,7 @@ impl Cursor {
     ///
     /// The log can only be read forwards. To go backwards, the cursor guesses how many offsets fit into one read, and
     /// tries at most half as many if the read does not reach their end.
-    async fn read_window(&mut self, charge: &mut Charge) -> Result<Option<Window>, ApiError> {
+    async fn read_window(&mut self, charge: &mut Charge) -> Result<Option<ReadWindow>, ApiError> {
         let direction = self.step.filter.direction;
         while !self.unread.is_empty() {
             let Range { start, end } = self.unread;
@@ -246,7 +251,7 @@ impl Cursor {
             let wanted = read.batches.iter().filter(|stored| stored.first_offset < offsets.end);
             let batches =
                 wanted.map(|stored| self.reader.to_message(stored, offsets.start, shows_append_time)).collect();
-            return Ok(Some(Window { offsets, batches }));
+            return Ok(Some(ReadWindow { offsets, batches }));
         }
         Ok(None)
     }
@@ -256,13 +261,13 @@ fn origin_of(state: &PartitionState) -> SearchOrigin {
     SearchOrigin { end_offset: state.stable_end(), compaction_revision: state.compaction.revision }
 }
 
-fn with_merge_times(records: Vec<Record>, direction: Direction) -> VecDeque<Match> {
-    let mut matches: VecDeque<Match> = VecDeque::with_capacity(records.len());
+fn with_merge_times(records: Vec<Record>, direction: Direction) -> VecDeque<PendingMatch> {
+    let mut matches: VecDeque<PendingMatch> = VecDeque::with_capacity(records.len());
     for record in records.into_iter().rev() {
         let own_ms = record.timestamp_ms();
         let behind_ms = matches.front().map_or(own_ms, |behind| behind.merge_ms);
         let merge_ms = if direction == Direction::Forward { own_ms.min(behind_ms) } else { own_ms.max(behind_ms) };
-        matches.push_front(Match { record, merge_ms });
+        matches.push_front(PendingMatch { record, merge_ms });
     }
     matches
 }

@@ -1,4 +1,4 @@
-//! The conditions of a search, and the records of some batches that meet them. This module does no I/O.
+//! Matches records against the conditions of a search: key, text and time range. This module does no I/O.
 
 use crate::error::malformed;
 use bytes::Bytes;
@@ -34,13 +34,14 @@ pub struct MatchLimits {
     pub bytes_max: usize,
 }
 
+/// The matches that [`Filter::examine`] has found, and how far it got.
 #[derive(Default)]
-pub struct Examined {
-    /// In the direction of the search. They share no memory with their batches.
+pub struct FilterOutput {
+    /// The matching records in search order. They are copies, so they do not keep their batches in memory.
     pub matches: Vec<Record>,
     /// The examined offsets end here in a forward search, and begin here in a backward search.
     pub boundary: u64,
-    /// About the timestamp at the boundary. `None` if there was no batch.
+    /// The approximate timestamp at the boundary. `None` if there was no batch.
     pub reached_ms: Option<i64>,
     /// The size of the examined batches, as far as they were decompressed.
     pub bytes: usize,
@@ -85,11 +86,11 @@ impl Filter {
         mut batches: Vec<StoredBatch>,
         offsets: Range<u64>,
         limits: MatchLimits,
-    ) -> Result<Examined, BadBatch> {
+    ) -> Result<FilterOutput, BadBatch> {
         if self.direction == Direction::Backward {
             batches.reverse();
         }
-        let mut examined = Examined::default();
+        let mut examined = FilterOutput::default();
         let mut match_bytes = 0;
 
         for stored in &batches {
@@ -99,7 +100,7 @@ impl Filter {
             let batch = Batch::parse(stored.batch.clone())?;
             let newest_ms = stored.timestamp_ms(Batch::timestamp_ms_max_of(&stored.batch));
             examined.reached_ms = Some(newest_ms);
-            examined.boundary = self.past(stored.first_offset..stored.first_offset + u64::from(batch.span()));
+            examined.boundary = self.boundary_after(stored.first_offset..stored.first_offset + u64::from(batch.span()));
             if self.since_ms.is_some_and(|since_ms| newest_ms < since_ms) {
                 examined.bytes += stored.batch.len();
                 continue;
@@ -109,20 +110,20 @@ impl Filter {
             examined.bytes += records.bytes().len();
             for found in self.matches_in(stored, &records, offsets.end, limits.records_max)? {
                 let record = stored.record(found, Bytes::copy_from_slice);
-                let past_record = self.past(record.offset..record.offset + 1);
+                let past_record = self.boundary_after(record.offset..record.offset + 1);
                 examined.reached_ms = record.timestamp_ms;
                 match_bytes += memory_of(&record);
                 examined.matches.push(record);
                 if examined.matches.len() >= limits.records_max || match_bytes >= limits.bytes_max {
-                    return Ok(Examined { boundary: past_record, ..examined });
+                    return Ok(FilterOutput { boundary: past_record, ..examined });
                 }
             }
         }
-        Ok(Examined { boundary: self.past(offsets), ..examined })
+        Ok(FilterOutput { boundary: self.boundary_after(offsets), ..examined })
     }
 
     /// The boundary of a search that has just passed these offsets.
-    fn past(&self, offsets: Range<u64>) -> u64 {
+    fn boundary_after(&self, offsets: Range<u64>) -> u64 {
         match self.direction {
             Direction::Forward => offsets.end,
             Direction::Backward => offsets.start,
@@ -143,7 +144,7 @@ impl Filter {
             return Ok(found);
         }
 
-        for record in records.from(stored.skip) {
+        for record in records.iter_from(stored.skip) {
             let record = record?;
             if stored.first_offset + u64::from(record.offset_delta) >= end_offset {
                 break;

@@ -31,5 +31,5 @@ async fn write_and_commit(producer: &mut Producer) -> Result<(), Failure> {
 
     producer.link.deliver_delayed(1.0).await;
     producer.link.session.move_on();
-    producer.end(&transaction, Ending::Commit).await
+    producer.end(&transaction, TransactionEnding::Commit).await
 }

@@ -74,7 +74,7 @@ impl Member {
 
     async fn copy(&mut self, inputs: Inputs) -> Result<(), Failure> {
         if !self.has_committed && self.producer.maker().rng.random_bool(0.5) {
-            self.producer.send_end(Ending::Abort).await?;
+            self.producer.send_end(TransactionEnding::Abort).await?;
         }
 
         let mut transaction = self.producer.prepare(Some((self.membership.identity.clone(), inputs.clone())));
@@ -87,7 +87,7 @@ impl Member {
         match mishap {
             0..15 => {
                 self.has_committed = false;
-                self.producer.end(&transaction, Ending::Abort).await?;
+                self.producer.end(&transaction, TransactionEnding::Abort).await?;
                 if mishap < 8 {
                     self.producer.rewind(transaction);
                 }
@@ -145,7 +145,7 @@ impl Member {
         if failure == Failure::NotAMember {
             self.membership.partitions = None;
         }
-        if failure == Failure::EpochLost || self.producer.send_end(Ending::Abort).await.is_err() {
+        if failure == Failure::EpochLost || self.producer.send_end(TransactionEnding::Abort).await.is_err() {
             self.has_epoch = self.producer.init(Some(self.producer.epoch)).await.is_ok();
         }
     }
@@ -153,7 +153,7 @@ impl Member {
 
 async fn complete(producer: &mut Producer, mut transaction: Transaction) -> Result<(), Failure> {
     producer.advance(&mut transaction, usize::MAX).await?;
-    producer.end(&transaction, Ending::Commit).await
+    producer.end(&transaction, TransactionEnding::Commit).await
 }
 
 /// Continues a transaction some time after the zombie's `generation` has ended.
@@ -175,6 +175,6 @@ async fn haunt(mut zombie: Producer, transaction: Transaction, generation: i32) 
     match complete(&mut zombie, transaction).await {
         Ok(()) => {}
         Err(Failure::EpochLost) => world.fired("zombie_fenced"),
-        Err(Failure::NotAMember | Failure::OffsetsUnanswered) => _ = zombie.send_end(Ending::Abort).await,
+        Err(Failure::NotAMember | Failure::OffsetsUnanswered) => _ = zombie.send_end(TransactionEnding::Abort).await,
     }
 }

@@ -19,7 +19,7 @@ use changelog::view;
 use futures_util::future::join;
 use producer::{Failure, Producer};
 use reader::{Protocol, Reader};
-use seedlog_state::transactions::Ending;
+use seedlog_state::transactions::TransactionEnding;
 
 // The numbers of the clients. Each process of a member has its own.
 const OPERATOR: u32 = 2_000;
@@ -78,7 +78,7 @@ pub async fn finish(plan: Plan, world: World) {
 
     let last_transactions = async {
         let mut producer = Producer::new(maker(LAST_PRODUCER, outputs[0]), "last".to_owned(), TIMEOUT_MS);
-        for ending in [Ending::Commit, Ending::Abort] {
+        for ending in [TransactionEnding::Commit, TransactionEnding::Abort] {
             while wake_readers(&mut producer, ending).await.is_err() {}
         }
     };
@@ -103,7 +103,7 @@ async fn in_time(world: &World, wait_max: Duration, failure: &str, step: impl Fu
 }
 
 /// Ends a transaction while readers wait for its first record, and nothing else happens in their partition.
-async fn wake_readers(producer: &mut Producer, ending: Ending) -> Result<(), Failure> {
+async fn wake_readers(producer: &mut Producer, ending: TransactionEnding) -> Result<(), Failure> {
     producer.init(None).await?;
     let mut transaction = producer.prepare(None);
     producer.advance(&mut transaction, usize::MAX).await?;

@@ -134,11 +134,11 @@ impl Producer {
         Ok(())
     }
 
-    pub async fn end(&mut self, transaction: &Transaction, ending: Ending) -> Result<(), Failure> {
+    pub async fn end(&mut self, transaction: &Transaction, ending: TransactionEnding) -> Result<(), Failure> {
         let Maker { client, world, .. } = self.maker();
         let world = world.clone();
         world.event(format!("client {client} is at the end of transaction {}: {ending:?}", transaction.number));
-        if ending == Ending::Abort {
+        if ending == TransactionEnding::Abort {
             return self.send_end(ending).await;
         }
 
@@ -159,12 +159,12 @@ impl Producer {
     }
 
     /// Clients also abort a transaction of which no node knows, unless their last one has committed.
-    pub async fn send_end(&mut self, ending: Ending) -> Result<(), Failure> {
+    pub async fn send_end(&mut self, ending: TransactionEnding) -> Result<(), Failure> {
         let request = EndTxnRequest {
             transactional_id: self.name.clone(),
             producer_id: self.epoch.id.cast_signed(),
             producer_epoch: self.epoch.epoch.cast_signed(),
-            committed: ending == Ending::Commit,
+            committed: ending == TransactionEnding::Commit,
         };
         self.insist(request, TRIES_MAX, |it| it.error).await.map(drop)
     }

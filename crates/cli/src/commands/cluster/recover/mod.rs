@@ -14,7 +14,7 @@ use serde_json::json;
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use survivor::Survivor;
+use survivor::SurvivingNode;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -31,7 +31,7 @@ Examples:
   seedlog cluster recover --from /var/lib/seedlog /var/lib/seedlog.new
   mv /var/lib/seedlog /var/lib/seedlog.old
   mv /var/lib/seedlog.new /var/lib/seedlog")]
-pub struct Recover {
+pub struct RecoverArgs {
     /// Data directory of the surviving node, which must be stopped
     #[arg(long, value_name = "OLD_DIR")]
     pub from: PathBuf,
@@ -45,7 +45,7 @@ pub struct Recover {
     pub yes: bool,
 }
 
-pub fn run(args: Recover, format: Output) -> Exit {
+pub fn run(args: RecoverArgs, format: Output) -> Exit {
     let from = absolute(&args.from)?;
     let to = absolute(&args.to)?;
     let refused = |dir: &Path, why: String| Failure::usage(format!("{}: {why}; nothing was changed", dir.display()));
@@ -58,7 +58,7 @@ pub fn run(args: Recover, format: Output) -> Exit {
     let disk: Arc<dyn Disk> = Arc::new(disk);
     new_dir::check(&*disk, &to).map_err(Failure::usage)?;
 
-    let survivor = Survivor::read(&disk, &from)?;
+    let survivor = SurvivingNode::read(&disk, &from)?;
     print_message("WARN", &survivor);
     if survivor.end.open_transactions > 0 {
         let open = output::counted(survivor.end.open_transactions as u64, "open transaction");
@@ -70,15 +70,15 @@ pub fn run(args: Recover, format: Output) -> Exit {
 
     let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?;
     new.copy_log(&from).map_err(|error| new_dir::incomplete(&to, error))?;
-    let (name, rpc_addr) = survivor.place();
-    let founded = new.found(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
-    let shown = json!({
+    let (name, rpc_addr) = survivor.name_and_addr();
+    let founded = new.finish(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
+    let json_output = json!({
         "data_dir": to.display().to_string(),
         "cluster_id": format!("{:032x}", founded.cluster_id),
         "node_id": format!("{:016x}", founded.node_id),
         "survivor": survivor.as_json(),
     });
-    output::change(format, &shown, &next_steps(&to, founded, &survivor))
+    output::change(format, &json_output, &next_steps(&to, founded, &survivor))
 }
 
 fn absolute(dir: &Path) -> Result<PathBuf, Failure> {
@@ -95,7 +95,7 @@ fn confirm() -> Result<(), Failure> {
     if answer.trim() == "yes" { Ok(()) } else { Err(Failure::new("nothing was changed")) }
 }
 
-fn next_steps(dir: &Path, founded: Identity, survivor: &Survivor) -> String {
+fn next_steps(dir: &Path, founded: Identity, survivor: &SurvivingNode) -> String {
     format!(
         "\
 {dir} holds the first node of the new cluster {cluster_id:032x}, with {records} records.

@@ -1,4 +1,5 @@
-//! What the last node of a cluster has, and what may be lost without the other nodes.
+//! Inspects the data directory of the surviving node for `seedlog cluster recover`, and explains to the operator which
+//! records the new cluster will keep and which may be lost.
 
 use crate::commands::backup::report::{topics_json, topics_table};
 use crate::failure::Failure;
@@ -11,16 +12,16 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub struct Survivor {
+pub struct SurvivingNode {
     dir: PathBuf,
     identity: Identity,
     stopped: StoppedNode,
     pub end: LogEnd,
 }
 
-impl Survivor {
+impl SurvivingNode {
     /// Checks every byte of the data directory `dir`, and changes nothing.
-    pub fn read(disk: &Arc<dyn Disk>, dir: &Path) -> Result<Survivor, Failure> {
+    pub fn read(disk: &Arc<dyn Disk>, dir: &Path) -> Result<SurvivingNode, Failure> {
         let refused = |why: String| Failure::new(format!("{}: {why}; nothing was changed", dir.display()));
         let report = verify_data_dir(&**disk, dir).map_err(|error| refused(error.to_string()))?;
         let Some(end) = report.end.filter(|end| end.last.is_some()) else {
@@ -36,18 +37,18 @@ impl Survivor {
         let identity = identity.ok_or_else(|| refused("the file `identity` is missing".to_owned()))?;
         let stopped = StoppedNode::read(disk, dir, identity, &end.membership);
         let stopped = stopped.map_err(|error| refused(error.to_string()))?;
-        Ok(Survivor { dir: dir.to_owned(), identity, stopped, end })
+        Ok(SurvivingNode { dir: dir.to_owned(), identity, stopped, end })
     }
 
     /// The name and the address that the node had in the old cluster.
-    pub fn place(&self) -> (&str, &str) {
+    pub fn name_and_addr(&self) -> (&str, &str) {
         self.stopped.me.as_ref().map_or(("", ""), |me| (&me.name, &me.rpc_addr))
     }
 
     /// Which records may be lost, as a sentence.
-    fn loss(&self) -> String {
+    fn loss_text(&self) -> String {
         let stopped = &self.stopped;
-        let others = names(stopped);
+        let others = other_voter_names(stopped);
         if stopped.is_tail_lost {
             return "LOST: the disk of this node had lost the end of its log. Later records and topic changes are \
                     lost, including acknowledged ones."
@@ -73,11 +74,11 @@ impl Survivor {
     }
 
     pub fn as_json(&self) -> Value {
-        let Survivor { identity, stopped, end, .. } = self;
+        let SurvivingNode { identity, stopped, end, .. } = self;
         json!({
             "cluster_id": format!("{:032x}", identity.cluster_id),
             "node_id": format!("{:016x}", identity.node_id),
-            "name": self.place().0,
+            "name": self.name_and_addr().0,
             "last_term": end.last.map(|last| last.term),
             "last_index": end.last.map(|last| last.index),
             "topics": topics_json(&end.topics),
@@ -90,26 +91,31 @@ impl Survivor {
     }
 }
 
-fn names(stopped: &StoppedNode) -> String {
+fn other_voter_names(stopped: &StoppedNode) -> String {
     let mut names: Vec<&str> = stopped.others.iter().map(|peer| peer.name.as_str()).collect();
     names.sort_unstable();
     names.join(" and ")
 }
 
-impl fmt::Display for Survivor {
+impl fmt::Display for SurvivingNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Survivor { dir, identity, stopped, end } = self;
+        let SurvivingNode { dir, identity, stopped, end } = self;
         let LogEnd { committed_records, appended_records, topics, time_ms, .. } = end;
         let name = stopped.me.as_ref().map_or("a node that its cluster had removed", |me| &me.name);
         writeln!(f, "{} has the data of {name} ({identity}).", dir.display())?;
         if !stopped.others.is_empty() {
-            writeln!(f, "The other voters are {}.", names(stopped))?;
+            writeln!(f, "The other voters are {}.", other_voter_names(stopped))?;
         }
         if let Some(last) = end.last {
             writeln!(f, "Newest entry: term {}, index {}.", last.term, last.index)?;
         }
 
-        writeln!(f, "\nKept: these records, up to {}.\n{}", moment::shown(*time_ms as i64), topics_table(topics))?;
+        writeln!(
+            f,
+            "\nKept: these records, up to {}.\n{}",
+            moment::format_timestamp(*time_ms as i64),
+            topics_table(topics)
+        )?;
         if committed_records < appended_records {
             writeln!(
                 f,
@@ -117,9 +123,9 @@ impl fmt::Display for Survivor {
                 appended_records - committed_records
             )?;
         }
-        if let Some(lacking) = crate::commands::node::verify::lacking(end) {
+        if let Some(lacking) = crate::commands::node::verify::missing_records_text(end) {
             writeln!(f, "LOST: {lacking}")?;
         }
-        write!(f, "{}", self.loss())
+        write!(f, "{}", self.loss_text())
     }
 }

@@ -5,7 +5,7 @@ mod tree;
 
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
-use calls::{Call, Calls};
+use calls::{TracedCall, TracedCalls};
 use clap::{Args, ValueHint};
 use serde_json::json;
 use std::io::{self, BufRead as _, BufReader};
@@ -23,7 +23,7 @@ Examples:
   seedlog debug trace debug/traces-*.log                     the five slowest requests
   seedlog debug trace debug/traces-*.log --id 4bf92f35       the request with this trace id prefix
   seedlog debug trace debug/traces-1.log -n 100 --output json")]
-pub struct Trace {
+pub struct TraceArgs {
     /// Trace files
     #[arg(required = true, value_hint = ValueHint::FilePath)]
     pub files: Vec<PathBuf>,
@@ -37,15 +37,15 @@ pub struct Trace {
     pub id: Option<String>,
 }
 
-pub fn run(args: Trace, format: Output) -> Exit {
-    let mut calls = Calls::default();
+pub fn run(args: TraceArgs, format: Output) -> Exit {
+    let mut calls = TracedCalls::default();
     for file in args.files {
-        read(&file, &mut calls)?;
+        read_spans(&file, &mut calls)?;
     }
 
     let all = calls.by_id.len();
     let chosen = match &args.id {
-        Some(id) => calls.with_id(&id.to_lowercase()),
+        Some(id) => calls.with_id_prefix(&id.to_lowercase()),
         None => calls.slowest(args.count),
     };
     if chosen.is_empty() && args.count > 0 {
@@ -56,22 +56,22 @@ pub fn run(args: Trace, format: Output) -> Exit {
     if format == Output::Text && args.id.is_none() && chosen.len() < all {
         eprintln!("{} of {all} requests, slowest first", chosen.len());
     }
-    let text: Vec<String> = chosen.iter().map(tree::shown).collect();
+    let text: Vec<String> = chosen.iter().map(tree::tree_text).collect();
     output::result(format, &json!(chosen.iter().map(as_json).collect::<Vec<_>>()), &text.join("\n"))
 }
 
-fn as_json(call: &Call) -> serde_json::Value {
+fn as_json(call: &TracedCall) -> serde_json::Value {
     json!({ "trace_id": call.trace_id(), "duration_ns": call.duration_ns(), "spans": call.spans })
 }
 
 /// Reads the spans of a file.
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "not a file of the log")]
-fn read(path: &Path, calls: &mut Calls) -> Result<(), Failure> {
+fn read_spans(path: &Path, calls: &mut TracedCalls) -> Result<(), Failure> {
     let unreadable = |error: io::Error| Failure::new(format!("cannot read {}: {error}", path.display()));
     let mut file = BufReader::new(std::fs::File::open(path).map_err(unreadable)?);
     let mut line = Vec::new();
     let mut number = 0;
-    // A line without its end is one that the node did not finish.
+    // Ignore a last line without a newline: the node has not finished writing it.
     while file.read_until(b'\n', &mut line).map_err(unreadable)? > 0 && line.ends_with(b"\n") {
         number += 1;
         let no_span = |error| Failure::new(format!("line {number} of {} is not a span: {error}", path.display()));

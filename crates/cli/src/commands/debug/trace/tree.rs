@@ -1,19 +1,19 @@
-//! A call as a tree with times.
+//! Formats the spans of a traced call as an indented tree, with the node, start time and duration of each span.
 
-use super::calls::Call;
+use super::calls::TracedCall;
 use crate::table::table;
 use jiff::Timestamp;
 use seedlog_trace::SpanLine;
 use std::collections::BTreeMap;
 
-/// No call nests deeper. A damaged file may have spans that form a cycle.
+/// Bounds the recursion in case the spans of a damaged file form a cycle. Real calls are not nested this deeply.
 const DEPTH_MAX: usize = 16;
 
 type Row = [String; 4];
-/// The spans below each span, by its id.
-type Children<'a> = BTreeMap<&'a str, Vec<&'a SpanLine>>;
+/// Maps the id of each span to its children.
+type SpansByParent<'a> = BTreeMap<&'a str, Vec<&'a SpanLine>>;
 
-pub fn shown(call: &Call) -> String {
+pub fn tree_text(call: &TracedCall) -> String {
     let roots = call.roots();
     let start = roots.first().map_or(0, |root| root.start_ns);
     let at = i128::from(start);
@@ -22,18 +22,32 @@ pub fn shown(call: &Call) -> String {
     let mut rows = Vec::new();
     for root in roots {
         rows.push(row(String::new(), root, start));
-        below(&children, root, "", start, 1, &mut rows);
+        add_descendant_rows(&children, root, "", start, 1, &mut rows);
     }
     format!("trace {} at {at}\n{}", call.trace_id(), table(["STEP", "NODE", "START", "TIME"], rows))
 }
 
 /// Adds the rows of all spans below `parent`.
-fn below(spans: &Children<'_>, parent: &SpanLine, indent: &str, start: u64, depth: usize, rows: &mut Vec<Row>) {
+fn add_descendant_rows(
+    spans: &SpansByParent<'_>,
+    parent: &SpanLine,
+    indent: &str,
+    start: u64,
+    depth: usize,
+    rows: &mut Vec<Row>,
+) {
     let children = spans.get(&*parent.span_id).map_or(&[][..], |children| children);
     for (nth, child) in children.iter().enumerate().take_while(|_| depth < DEPTH_MAX) {
         let is_last = nth + 1 == children.len();
         rows.push(row(format!("{indent}{}", if is_last { "└─ " } else { "├─ " }), child, start));
-        below(spans, child, &format!("{indent}{}", if is_last { "   " } else { "│  " }), start, depth + 1, rows);
+        add_descendant_rows(
+            spans,
+            child,
+            &format!("{indent}{}", if is_last { "   " } else { "│  " }),
+            start,
+            depth + 1,
+            rows,
+        );
     }
 }
 
@@ -51,7 +65,7 @@ fn row(indent: String, span: &SpanLine, start: u64) -> Row {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::debug::trace::calls::Calls;
+    use crate::commands::debug::trace::calls::TracedCalls;
 
     /// Times in microseconds after a fixed time.
     fn span(ids: (u64, u64), node: &str, name: &str, times: (u64, u64)) -> SpanLine {
@@ -72,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_call_is_a_tree_of_its_steps_in_the_order_of_their_times() {
-        let mut calls = Calls::default();
+        let mut calls = TracedCalls::default();
         let replicate = SpanLine {
             attributes: [("peer".to_owned(), "c".into())].into(),
             error: Some("timed out".into()),
@@ -101,21 +115,21 @@ Produce                          a         0.000      2.700 ms
 │  └─ replicate to c: timed out  a         0.500     11.500 ms
 └─ apply                         a         2.500      0.100 ms
 ";
-        assert_eq!(shown(&call), wanted);
+        assert_eq!(tree_text(&call), wanted);
     }
 
     #[test]
     fn the_slowest_calls_come_first_and_an_id_may_be_short() {
         let calls = || {
-            let mut calls = Calls::default();
+            let mut calls = TracedCalls::default();
             for (id, us) in [("aa1", 5), ("aa2", 9), ("b", 7)] {
                 calls.add(SpanLine { trace_id: id.into(), ..span((1, 0), "a", "Produce", (0, us)) });
             }
             calls
         };
-        let ids = |calls: Vec<Call>| calls.iter().map(|call| call.trace_id().to_owned()).collect::<Vec<_>>();
+        let ids = |calls: Vec<TracedCall>| calls.iter().map(|call| call.trace_id().to_owned()).collect::<Vec<_>>();
         assert_eq!(ids(calls().slowest(2)), ["aa2", "b"]);
-        assert_eq!(ids(calls().with_id("aa")), ["aa1", "aa2"]);
-        assert_eq!(ids(calls().with_id("c")), Vec::<String>::new());
+        assert_eq!(ids(calls().with_id_prefix("aa")), ["aa1", "aa2"]);
+        assert_eq!(ids(calls().with_id_prefix("c")), Vec::<String>::new());
     }
 }

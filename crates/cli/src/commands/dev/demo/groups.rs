@@ -15,16 +15,20 @@ pub struct SampleGroup {
     members: usize,
     records_per_poll: usize,
     /// How long a member works on the records of one poll.
-    work: Duration,
+    processing_time: Duration,
 }
 
 /// Keeps up with its topic.
 pub const BILLING: SampleGroup =
-    SampleGroup { name: "billing", members: 3, records_per_poll: 1000, work: Duration::ZERO };
+    SampleGroup { name: "billing", members: 3, records_per_poll: 1000, processing_time: Duration::ZERO };
 
 /// Processes one record in two ticks, so its lag grows.
-pub const SHIPPING: SampleGroup =
-    SampleGroup { name: "shipping", members: 2, records_per_poll: 1, work: Duration::from_millis(4 * TICK_MS) };
+pub const SHIPPING: SampleGroup = SampleGroup {
+    name: "shipping",
+    members: 2,
+    records_per_poll: 1,
+    processing_time: Duration::from_millis(4 * TICK_MS),
+};
 
 /// Has no members, so the user can reset its offsets.
 pub const NIGHTLY_REPORT: SampleGroup = SampleGroup { name: "nightly-report", members: 0, ..BILLING };
@@ -58,7 +62,7 @@ impl SampleGroup {
         loop {
             match consumer.poll(self.records_per_poll).await {
                 Ok(records) if records.is_empty() => {}
-                Ok(_) => clock::sleep(self.work).await,
+                Ok(_) => clock::sleep(self.processing_time).await,
                 // The retention or the user has deleted records. The next poll continues after them.
                 Err(failed) if failed.error.out_of_range().is_some() => {}
                 Err(failed) => return Err(failed.error),

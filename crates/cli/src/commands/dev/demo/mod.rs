@@ -4,7 +4,7 @@ mod groups;
 mod shop;
 mod topics;
 
-use super::secured::Secured;
+use super::certs_dir::CertsDir;
 use crate::failure::Failure;
 use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, ClusterOptions, Error, Outcome};
@@ -17,8 +17,8 @@ const COMMANDS: [&str; 3] = ["consume -t orders --follow", "group list", "group 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs the demo against ready nodes until the task is dropped.
-pub fn start(nodes: &[SocketAddr], secured: Option<&Secured>) -> Result<Task<()>, Failure> {
-    let dialer = secured.map(Secured::credentials).unwrap_or_default().dialer()?;
+pub fn start(nodes: &[SocketAddr], certs_dir: Option<&CertsDir>) -> Result<Task<()>, Failure> {
+    let dialer = certs_dir.map(CertsDir::credentials).unwrap_or_default().dialer()?;
     let options = ClusterOptions { dialer, ..ClusterOptions::default() };
     let cluster = Cluster::connect_with(nodes.iter().map(SocketAddr::to_string), options)?;
     Ok(Task::spawn(async move {
@@ -47,7 +47,7 @@ async fn run_topic(cluster: &Cluster, sample: &topics::SampleTopic) {
     join(retrying(sample.name, || sample.produce(topic)), join_all(consumers)).await;
 }
 
-/// Starts `part` again after a failure of nodes, which the user may kill. Any other error ends this part of the demo.
+/// Runs `part`, and retries after errors that a killed node can cause. Logs any other error and returns `None`.
 async fn retrying<T, F: Future<Output = Result<T, Error>>>(name: &str, part: impl Fn() -> F) -> Option<T> {
     loop {
         match part().await {

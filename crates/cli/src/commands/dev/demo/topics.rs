@@ -20,12 +20,12 @@ pub struct SampleTopic {
     pub name: &'static str,
     pub groups: &'static [SampleGroup],
     partitions: u32,
-    cleanup: Cleanup,
+    cleanup: CleanupPolicy,
     /// The records of one tick.
     events: fn(u64) -> Vec<Record>,
 }
 
-enum Cleanup {
+enum CleanupPolicy {
     AfterHours(u64),
     Compact,
 }
@@ -35,18 +35,30 @@ pub static TOPICS: [SampleTopic; 4] = [
         name: "orders",
         groups: &[BILLING, SHIPPING],
         partitions: 6,
-        cleanup: Cleanup::AfterHours(24),
+        cleanup: CleanupPolicy::AfterHours(24),
         events: shop::orders,
     },
     SampleTopic {
         name: "payments",
         groups: &[NIGHTLY_REPORT],
         partitions: 3,
-        cleanup: Cleanup::AfterHours(36),
+        cleanup: CleanupPolicy::AfterHours(36),
         events: shop::payments,
     },
-    SampleTopic { name: "inventory", groups: &[], partitions: 2, cleanup: Cleanup::Compact, events: shop::inventory },
-    SampleTopic { name: "web-logs", groups: &[], partitions: 1, cleanup: Cleanup::AfterHours(6), events: shop::logs },
+    SampleTopic {
+        name: "inventory",
+        groups: &[],
+        partitions: 2,
+        cleanup: CleanupPolicy::Compact,
+        events: shop::inventory,
+    },
+    SampleTopic {
+        name: "web-logs",
+        groups: &[],
+        partitions: 1,
+        cleanup: CleanupPolicy::AfterHours(6),
+        events: shop::logs,
+    },
 ];
 
 impl SampleTopic {
@@ -54,8 +66,8 @@ impl SampleTopic {
     pub async fn create(&self, topic: &Cluster) -> Result<u32, Error> {
         let mut settings = TopicChange { partitions: Some(self.partitions), ..TopicChange::default() };
         match self.cleanup {
-            Cleanup::AfterHours(hours) => settings.age_ms_max = Some(hours * HOUR_MS),
-            Cleanup::Compact => {
+            CleanupPolicy::AfterHours(hours) => settings.age_ms_max = Some(hours * HOUR_MS),
+            CleanupPolicy::Compact => {
                 settings.cleanup_policy = Some("compact".to_owned());
                 // Otherwise the demo would show no compaction for a week.
                 settings.configs.push(ConfigChange { name: "segment.ms".to_owned(), value: Some("10000".to_owned()) });

@@ -1,39 +1,39 @@
 //! `produce --resume`: appends each line of a file once, however many runs this takes.
 //!
-//! All runs use one producer id, and give each line the same partition and the same sequence. So the log knows how many
-//! lines it has, and refuses a second copy. The log does not compare contents. Therefore a run saves the checksum of
-//! its lines *before* it sends them, and the next run refuses a file in which these lines have changed.
+//! All runs use the same producer id, and give each line the same partition and sequence number. The log therefore
+//! knows how many lines it has, and rejects duplicates. It does not compare contents, however. So a run *announces*
+//! lines before sending them, by saving their count and checksum in a state file, and the next run refuses to continue
+//! if the announced lines have changed.
 
-// These lints are for the log's files. The input and its state are the user's.
+// Only the log's files must be accessed through the runtime's disk. The input and its state are accessed directly.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
 mod position;
 mod prefix;
 mod state;
 
-use super::input::Input;
-use super::record::Parsed;
+use super::input::InputReader;
+use super::record::ParsedLine;
 use crate::failure::Failure;
 use crate::output::counted;
 use crc_fast::Digest;
-use position::Lost;
+use position::PositionError;
 use seedlog_client::{Cluster, DescribeTopicResponse, ProducerSequence, Resume, partition_of_key};
 use seedlog_runtime::{Mutex, blocking};
-use state::{State, StateFile};
+use state::{ResumeState, StateFile};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// This many lines without a key go to one partition, and the next ones to the next. Saved states depend on this
-/// number.
-const LINES_TOGETHER: u64 = 1000;
+/// Lines without a key move on to the next partition after this many lines. Changing it would break saved states.
+const KEYLESS_RUN_LINES: u64 = 1000;
 
-/// How far a file was sent.
-pub struct Progress {
-    input: PathBuf,
+/// Tracks which lines of the input file have been sent, and which of them the log already has.
+pub struct ResumeTracker {
+    input_path: PathBuf,
     file: Arc<Mutex<StateFile>>,
-    state: State,
+    state: ResumeState,
     /// The checksum of the sent lines.
     digest: Digest,
     /// The value of `--partition`.
@@ -42,32 +42,35 @@ pub struct Progress {
     to_skip: Vec<u32>,
 }
 
-impl Progress {
+impl ResumeTracker {
     /// Locks the state of the input file, and opens this file. `flags` must be the same in each run.
     ///
     /// # Errors
     /// If another run is under way, or if the flags or the sent lines have changed.
     pub async fn open(
-        input: PathBuf,
+        input_path: PathBuf,
         partition: Option<u32>,
         accepts_copy: bool,
         flags: Vec<String>,
-    ) -> Result<(Progress, Input), Failure> {
+    ) -> Result<(ResumeTracker, InputReader), Failure> {
         blocking(move || {
-            if input.as_os_str() == "-" || input.metadata().is_ok_and(|found| !found.is_file()) {
+            if input_path.as_os_str() == "-" || input_path.metadata().is_ok_and(|found| !found.is_file()) {
                 return Err(Failure::usage("--resume needs a regular file, because a later run reads it again"));
             }
-            let input = state::resolve_link(input);
-            let (file, state) = StateFile::open(&input, accepts_copy)?;
-            let state = state.unwrap_or_else(|| State { flags: flags.clone(), ..State::default() });
+            let input_path = state::resolve_link(input_path);
+            let (file, state) = StateFile::open(&input_path, accepts_copy)?;
+            let state = state.unwrap_or_else(|| ResumeState { flags: flags.clone(), ..ResumeState::default() });
             if state.flags != flags {
                 let before = state.flags.join(" ");
                 let now = flags.join(" ");
-                return Err(refused(&input, &format!("the first run had `{before}`, and this run has `{now}`")));
+                return Err(cannot_resume(
+                    &input_path,
+                    &format!("the first run had `{before}`, and this run has `{now}`"),
+                ));
             }
-            let (digest, opened) = open_unchanged(&input, &state)?;
+            let (digest, opened) = open_unchanged(&input_path, &state)?;
             let file = Arc::new(Mutex::new(file));
-            Ok((Progress { input, file, state, digest, partition, to_skip: Vec::new() }, opened))
+            Ok((ResumeTracker { input_path, file, state, digest, partition, to_skip: Vec::new() }, opened))
         })
         .await
     }
@@ -82,10 +85,11 @@ impl Progress {
     /// # Errors
     /// If the cluster does not respond, or cannot tell.
     pub async fn locate(&mut self, cluster: &Cluster, addr: &str) -> Result<(DescribeTopicResponse, Resume), Failure> {
-        let (described, sequences) = position::find(cluster, &mut self.state).await.map_err(|lost| match lost {
-            Lost::Call(error) => Failure::call(addr, error),
-            lost => refused(&self.input, &lost.to_string()),
-        })?;
+        let (described, sequences) =
+            position::find(cluster, &mut self.state).await.map_err(|position_error| match position_error {
+                PositionError::Call(error) => Failure::call(addr, error),
+                position_error => cannot_resume(&self.input_path, &position_error.to_string()),
+            })?;
         self.to_skip.clone_from(&sequences);
         // The state may have another producer or cluster now.
         if self.has_begun() {
@@ -94,7 +98,7 @@ impl Progress {
         Ok((described, Resume { producer_id: self.state.producer_id, sequences }))
     }
 
-    /// How many lines the log has. Valid between [`Progress::locate`] and the first [`Progress::route`].
+    /// How many lines the log has. Valid between [`ResumeTracker::locate`] and the first [`ResumeTracker::route`].
     pub fn lines_in_the_log(&self) -> u64 {
         self.state.earlier_lines + self.to_skip.iter().copied().map(u64::from).sum::<u64>()
     }
@@ -104,11 +108,11 @@ impl Progress {
         number > self.state.sent_lines
     }
 
-    /// Saves that these lines, the next new ones, may be sent from now on.
+    /// Records the next new lines in the state file. They may be sent only after this has succeeded.
     ///
     /// # Errors
     /// If the state cannot be written, or a partition would get more lines than a producer has sequences.
-    pub async fn announce(&mut self, lines: impl Iterator<Item = (&[u8], Parsed)>) -> Result<(), Failure> {
+    pub async fn announce(&mut self, lines: impl Iterator<Item = (&[u8], ParsedLine)>) -> Result<(), Failure> {
         let mut text = Vec::new();
         for (line, parsed) in lines {
             self.state.sent_lines += 1;
@@ -134,7 +138,7 @@ impl Progress {
     }
 
     /// The partition to which line `number` must be sent, or `None` if the log has the line. Call this for each line.
-    pub fn route(&mut self, number: u64, parsed: &Parsed) -> Option<u32> {
+    pub fn route(&mut self, number: u64, parsed: &ParsedLine) -> Option<u32> {
         assert!(!self.is_new(number), "line {number} was not announced");
         if number <= self.state.earlier_lines {
             return None;
@@ -146,11 +150,10 @@ impl Progress {
         is_missing.then_some(partition)
     }
 
-    /// Ends a run after which the log has `acked` lines.
+    /// Ends a run. If the `acked` lines are all the lines that were sent, records this in the state file.
     ///
     /// # Errors
-    /// If these are all sent lines, and the cluster was rolled back, the state cannot be written, or the file no longer
-    /// begins with them.
+    /// If the cluster was rolled back, the state cannot be written, or the sent lines have changed in the file.
     pub async fn finish(mut self, cluster: &Cluster, acked: u64) -> Result<(), Failure> {
         if acked != self.state.sent_lines {
             return Ok(());
@@ -161,15 +164,15 @@ impl Progress {
             self.state.bookmark = Some(bookmark.to_string());
             self.save().await?;
         }
-        blocking(move || open_unchanged(&self.input, &self.state).map(drop)).await
+        blocking(move || open_unchanged(&self.input_path, &self.state).map(drop)).await
     }
 
-    fn partition_of(&self, number: u64, parsed: &Parsed) -> u32 {
+    fn partition_of(&self, number: u64, parsed: &ParsedLine) -> u32 {
         let partitions = self.state.sent_records.len() as u32;
         match (self.partition.or(parsed.partition), &parsed.record.key) {
             (Some(partition), _) => partition,
             (None, Some(key)) => partition_of_key(key, partitions),
-            (None, None) => ((number - 1) / LINES_TOGETHER % u64::from(partitions)) as u32,
+            (None, None) => ((number - 1) / KEYLESS_RUN_LINES % u64::from(partitions)) as u32,
         }
     }
 
@@ -181,32 +184,35 @@ impl Progress {
 }
 
 /// Opens the file if it begins with the sent lines. Also returns their checksum. Blocks.
-fn open_unchanged(input: &Path, state: &State) -> Result<(Digest, Input), Failure> {
-    let checked = File::open(input).and_then(|file| {
+fn open_unchanged(input_path: &Path, state: &ResumeState) -> Result<(Digest, InputReader), Failure> {
+    let checked = File::open(input_path).and_then(|file| {
         let bytes = file.metadata()?.len();
         let (digest, file) = prefix::check(file, state.sent_bytes)?;
         Ok((bytes, digest, file))
     });
     match checked {
         Ok((bytes, digest, file)) if digest.finalize() == state.sent_checksum => {
-            Ok((digest, Input::new(file, Some(bytes), prefix::BLOCK_BYTES)))
+            Ok((digest, InputReader::new(file, Some(bytes), prefix::BLOCK_BYTES)))
         }
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
-            Err(Failure::new(format!("cannot read {}: {error}", input.display())))
+            Err(Failure::new(format!("cannot read {}: {error}", input_path.display())))
         }
         _ => {
             let sent = format!("{} ({} bytes)", counted(state.sent_lines, "line"), state.sent_bytes);
-            Err(refused(input, &format!("the file has changed in its first {sent}, which the log may have already")))
+            Err(cannot_resume(
+                input_path,
+                &format!("the file has changed in its first {sent}, which the log may have already"),
+            ))
         }
     }
 }
 
-fn refused(input: &Path, why: &str) -> Failure {
-    let state = state::path_of(input);
-    let input = input.display();
+fn cannot_resume(input_path: &Path, why: &str) -> Failure {
+    let state = state::path_of(input_path);
+    let input_path = input_path.display();
     let state = state.display();
     Failure::new(format!(
-        "cannot resume {input}: {why}. To append the whole file again, including lines already in the topic, delete \
+        "cannot resume {input_path}: {why}. To append the whole file again, including lines already in the topic, delete \
          {state}"
     ))
 }

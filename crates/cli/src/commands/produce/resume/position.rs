@@ -1,13 +1,14 @@
-//! Asks a cluster how many of the sent lines it has.
+//! Determines where `produce --resume` continues. The producer's next sequence number in each partition tells how many
+//! lines the log has. If the cluster no longer knows the producer, the saved cluster id and bookmark tell why.
 
-use super::state::State;
-use crate::connect::own_of;
+use super::state::ResumeState;
+use crate::connect::own_entry;
 use crate::failure::Failure;
 use seedlog_client::{ApiError, Bookmark, Cluster, DescribeTopicResponse, Error};
 
 /// Why the resume position cannot be determined.
 #[derive(Debug, thiserror::Error)]
-pub enum Lost {
+pub enum PositionError {
     #[error(transparent)]
     Call(#[from] Error),
     #[error("earlier runs wrote to the cluster {before}, and the cluster {now} does not know them")]
@@ -18,9 +19,9 @@ pub enum Lost {
         "the log has forgotten the producer of the last run, so it cannot tell which of the lines {first} to {last} it \
          has. `seedlog consume` shows them"
     )]
-    Forgotten { first: u64, last: u64 },
+    ProducerForgotten { first: u64, last: u64 },
     #[error("the producer's position in the log does not match the state file, so that file is an outdated copy")]
-    Outdated,
+    OutdatedState,
     #[error("the cluster was rolled back to an earlier copy of its data, and may have lost lines of earlier runs")]
     RolledBack,
 }
@@ -30,7 +31,7 @@ pub enum Lost {
 ///
 /// # Errors
 /// If the cluster was rolled back during the run.
-pub async fn bookmark_after_run(cluster: &Cluster, state: &State) -> Result<Option<Bookmark>, Failure> {
+pub async fn bookmark_after_run(cluster: &Cluster, state: &ResumeState) -> Result<Option<Bookmark>, Failure> {
     if state.sent_lines == state.earlier_lines {
         return Ok(None);
     }
@@ -44,17 +45,20 @@ pub async fn bookmark_after_run(cluster: &Cluster, state: &State) -> Result<Opti
     }
 }
 
-/// Returns the topic, and for each partition of the state how many records the log has from the state's producer.
-/// Puts a new producer into the state if it needs one.
-pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopicResponse, Vec<u32>), Lost> {
-    let cluster_id = own_of(&cluster.members().await?).map(|own| own.cluster_id.clone()).unwrap_or_default();
+/// Returns the topic's description and, for each partition, the number of records that the log has from the producer in
+/// `state`. Registers a new producer on the first run, or if the old one was forgotten after a complete run.
+pub async fn find(
+    cluster: &Cluster,
+    state: &mut ResumeState,
+) -> Result<(DescribeTopicResponse, Vec<u32>), PositionError> {
+    let cluster_id = own_entry(&cluster.members().await?).map(|own| own.cluster_id.clone()).unwrap_or_default();
     if state.sent_lines == 0 {
         let described = cluster.describe().await?;
         let topic = described.topic.clone().unwrap_or_default();
         state.cluster_id = cluster_id;
         state.topic_id = topic.id;
         state.sent_records = vec![0; topic.partitions.len()];
-        return Ok((described, register(cluster, state).await?));
+        return Ok((described, register_new_producer(cluster, state).await?));
     }
 
     let cluster = cluster.topic_id(state.topic_id);
@@ -64,25 +68,28 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
         Err(Error::Server(
             ApiError::ProducerForgotten { .. } | ApiError::TopicDeleted { .. } | ApiError::UnknownTopic { .. },
         )) if is_other_cluster => {
-            return Err(Lost::OtherCluster { before: state.cluster_id.clone(), now: cluster_id });
+            return Err(PositionError::OtherCluster { before: state.cluster_id.clone(), now: cluster_id });
         }
         Err(Error::Server(ApiError::TopicDeleted { name } | ApiError::UnknownTopic { name, .. })) => {
             return match check_history(&cluster, state).await {
                 Ok(())
-                | Err(Lost::Call(Error::Server(ApiError::TopicDeleted { .. } | ApiError::UnknownTopic { .. }))) => {
-                    Err(Lost::TopicDeleted { name })
-                }
-                Err(lost) => Err(lost),
+                | Err(PositionError::Call(Error::Server(
+                    ApiError::TopicDeleted { .. } | ApiError::UnknownTopic { .. },
+                ))) => Err(PositionError::TopicDeleted { name }),
+                Err(position_error) => Err(position_error),
             };
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) if state.acked_lines == state.sent_lines => {
             let described = cluster.describe().await?;
             check_history(&cluster, state).await?;
-            return Ok((described, register(&cluster, state).await?));
+            return Ok((described, register_new_producer(&cluster, state).await?));
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) => {
             check_history(&cluster, state).await?;
-            return Err(Lost::Forgotten { first: state.acked_lines.saturating_add(1), last: state.sent_lines });
+            return Err(PositionError::ProducerForgotten {
+                first: state.acked_lines.saturating_add(1),
+                last: state.sent_lines,
+            });
         }
         Err(error) => return Err(error.into()),
     };
@@ -91,10 +98,15 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
         let position = described.producer.get(partition)?;
         (position.epoch == 0 && position.next_sequence <= *sent).then_some(position.next_sequence)
     };
-    let sequences: Vec<u32> =
-        state.sent_records.iter().enumerate().map(sequence).collect::<Option<_>>().ok_or(Lost::Outdated)?;
-    // Producer ids are random. So another cluster that knows this one was restored or recovered from the first cluster.
-    // It has all that came before the registration, and may lack lines that were acknowledged later.
+    let sequences: Vec<u32> = state
+        .sent_records
+        .iter()
+        .enumerate()
+        .map(sequence)
+        .collect::<Option<_>>()
+        .ok_or(PositionError::OutdatedState)?;
+    // Producer ids are random, so another cluster that knows this producer was restored or recovered from the original.
+    // It has all lines from before the producer's registration, but may lack those acknowledged later.
     if is_other_cluster {
         state.cluster_id = cluster_id;
         state.acked_lines = state.earlier_lines;
@@ -103,20 +115,20 @@ pub async fn find(cluster: &Cluster, state: &mut State) -> Result<(DescribeTopic
     Ok((described, sequences))
 }
 
-/// Checks that the cluster has the bookmark of the state. A node checks it before it looks for the topic.
-async fn check_history(cluster: &Cluster, state: &State) -> Result<(), Lost> {
+/// Detects a rollback with the saved bookmark. This works even for a deleted topic, as nodes check the bookmark first.
+async fn check_history(cluster: &Cluster, state: &ResumeState) -> Result<(), PositionError> {
     let Some(text) = &state.bookmark else { return Ok(()) };
     let bookmark: Bookmark = text.parse().map_err(Error::Server)?;
 
     match cluster.with_bookmarks(bookmark.into()).describe().await {
-        Err(error) if error.is_other_history() => Err(Lost::RolledBack),
+        Err(error) if error.is_other_history() => Err(PositionError::RolledBack),
         Err(error) => Err(error.into()),
         Ok(_) => Ok(()),
     }
 }
 
-/// Begins a producer after the sent lines, all of which are in the log.
-async fn register(cluster: &Cluster, state: &mut State) -> Result<Vec<u32>, Error> {
+/// Registers a producer for the remaining lines, and returns its initial sequences. All sent lines must be in the log.
+async fn register_new_producer(cluster: &Cluster, state: &mut ResumeState) -> Result<Vec<u32>, Error> {
     state.producer_id = cluster.register_producer().await?;
     state.earlier_lines = state.sent_lines;
     state.sent_records.fill(0);

@@ -1,4 +1,5 @@
-//! Makes sure that a file still begins with the bytes that earlier runs have sent.
+//! Lets `produce --resume` verify that a file still begins with the bytes that earlier runs sent. This prefix is read
+//! twice: first for its checksum, and then as input. Checksums of each block detect a change between the two reads.
 
 use crc_fast::{CrcAlgorithm, Digest};
 use std::collections::VecDeque;
@@ -8,9 +9,8 @@ use std::io::{self, Read, Seek};
 pub const BLOCK_BYTES: usize = 1 << 20;
 const CRC: CrcAlgorithm = CrcAlgorithm::Crc64Nvme;
 
-/// Reads a file whose beginning was checked. It never returns other bytes than those that the check saw, even if the
-/// file changes in between. Each read needs a buffer of [`BLOCK_BYTES`].
-pub struct Checked<F> {
+/// A reader that fails if the prefix differs from what [`check`] read. Each read needs a buffer of [`BLOCK_BYTES`].
+pub struct PrefixCheckedFile<F> {
     file: F,
     /// The size and the checksum of each checked block that was not read again yet.
     blocks: VecDeque<(usize, u64)>,
@@ -20,7 +20,7 @@ pub struct Checked<F> {
 ///
 /// # Errors
 /// [`io::ErrorKind::UnexpectedEof`] if the file is shorter.
-pub fn check<F: Read + Seek>(mut file: F, mut bytes: u64) -> io::Result<(Digest, Checked<F>)> {
+pub fn check<F: Read + Seek>(mut file: F, mut bytes: u64) -> io::Result<(Digest, PrefixCheckedFile<F>)> {
     let mut digest = Digest::new(CRC);
     let mut blocks = VecDeque::new();
     let mut buffer = vec![0; BLOCK_BYTES];
@@ -32,10 +32,10 @@ pub fn check<F: Read + Seek>(mut file: F, mut bytes: u64) -> io::Result<(Digest,
         bytes -= block.len() as u64;
     }
     file.rewind()?;
-    Ok((digest, Checked { file, blocks }))
+    Ok((digest, PrefixCheckedFile { file, blocks }))
 }
 
-impl<F: Read> Read for Checked<F> {
+impl<F: Read> Read for PrefixCheckedFile<F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some((bytes, checksum)) = self.blocks.pop_front() else { return self.file.read(buffer) };
         match self.file.read_exact(&mut buffer[..bytes]) {

@@ -1,4 +1,5 @@
-//! `FILE.seedlog`: what one run of `produce --resume` leaves for the next. All functions here block.
+//! The state file `FILE.seedlog`, in which `produce --resume` records its progress for the next run. It holds JSON, is
+//! locked while in use, and is replaced atomically by a rename. All I/O here is blocking.
 
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use std::time::UNIX_EPOCH;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct State {
+pub struct ResumeState {
     /// The flags that decide which record a line becomes, and to which topic and partition it goes.
     pub flags: Vec<String>,
     /// The cluster that has acknowledged `acked_lines`.
@@ -35,11 +36,11 @@ pub struct State {
     pub saved_in: String,
 }
 
-/// The file of a [`State`]. Only one process at a time has it.
+/// The file that stores a [`ResumeState`], locked against other processes.
 #[derive(Debug)]
 pub struct StateFile {
     path: PathBuf,
-    /// The file that has the name `path` now. `None` before the first save.
+    /// The open, locked file at `path`, or `None` if no state has been saved yet.
     locked: Option<File>,
 }
 
@@ -59,7 +60,7 @@ impl StateFile {
     ///
     /// # Errors
     /// If another process has the state, if it cannot be read or is damaged, or if it is a copy that is not accepted.
-    pub fn open(input: &Path, accepts_copy: bool) -> Result<(StateFile, Option<State>), Failure> {
+    pub fn open(input: &Path, accepts_copy: bool) -> Result<(StateFile, Option<ResumeState>), Failure> {
         let path = path_of(input);
         let file = match lock(&path, &mut File::options()) {
             Ok(file) => file,
@@ -72,7 +73,7 @@ impl StateFile {
         let damaged = |why: String| {
             Failure::new(format!("{} is damaged, so it is unknown which lines the log has: {why}", path.display()))
         };
-        let state: State =
+        let state: ResumeState =
             serde_json::from_reader(BufReader::new(&file)).map_err(|error| damaged(error.to_string()))?;
         let records: u64 = state.sent_records.iter().copied().map(u64::from).sum();
         if state.sent_records.is_empty() || state.earlier_lines.checked_add(records) != Some(state.sent_lines) {
@@ -90,7 +91,7 @@ impl StateFile {
         }
 
         // The last run may have been killed between its rename and its sync.
-        sync_name(&path).map_err(|error| Failure::new(format!("cannot sync {}: {error}", path.display())))?;
+        sync_parent_dir(&path).map_err(|error| Failure::new(format!("cannot sync {}: {error}", path.display())))?;
         Ok((StateFile { path, locked: Some(file) }, Some(state)))
     }
 
@@ -98,12 +99,12 @@ impl StateFile {
     ///
     /// # Errors
     /// If the directory cannot be written, or another process has saved a first state meanwhile.
-    pub fn save(&mut self, state: State) -> Result<(), Failure> {
+    pub fn save(&mut self, state: ResumeState) -> Result<(), Failure> {
         self.replace(state).map_err(|error| Failure::new(format!("cannot write {}: {error}", self.path.display())))
     }
 
-    fn replace(&mut self, mut state: State) -> io::Result<()> {
-        // The new file is locked before it gets the name, so the name never belongs to an unlocked file.
+    fn replace(&mut self, mut state: ResumeState) -> io::Result<()> {
+        // Lock the new file before renaming it, so that the file at `path` is locked at all times.
         let temporary = self.path.with_added_extension("new");
         let mut new = lock(&temporary, File::options().create(true))?;
         if self.path.try_exists()? && !self.locked.as_ref().is_some_and(|file| has_name(file, &self.path)) {
@@ -117,7 +118,7 @@ impl StateFile {
         new.sync_all()?;
         std::fs::rename(&temporary, &self.path)?;
         self.locked = Some(new);
-        sync_name(&self.path)
+        sync_parent_dir(&self.path)
     }
 }
 
@@ -132,7 +133,8 @@ fn lock(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
     }
 }
 
-/// The inode, its number of names, and its time of creation if the file system has one. A rename changes none of them.
+/// Identifies a file by its inode, link count and creation time (if available). A copy or a hard link changes the
+/// result, but a rename does not.
 fn identity(file: &File) -> io::Result<String> {
     let file = file.metadata()?;
     let created = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
@@ -143,7 +145,7 @@ fn has_name(file: &File, path: &Path) -> bool {
     matches!((file.metadata(), path.metadata()), (Ok(open), Ok(named)) if open.ino() == named.ino())
 }
 
-fn sync_name(path: &Path) -> io::Result<()> {
+fn sync_parent_dir(path: &Path) -> io::Result<()> {
     File::open(path.with_file_name("."))?.sync_all()
 }
 
@@ -159,7 +161,7 @@ mod tests {
     fn of_two_first_runs_only_one_saves_and_it_keeps_the_lock_over_its_saves() {
         let dir = tempfile::tempdir().unwrap();
         let input = dir.path().join("a.log");
-        let state = |producer_id| State { producer_id, sent_records: vec![0], ..State::default() };
+        let state = |producer_id| ResumeState { producer_id, sent_records: vec![0], ..ResumeState::default() };
         let is_in_use = |failure: Failure| failure.to_string().ends_with("uses it");
         // A killed run has left this file.
         std::fs::write(dir.path().join("a.log.seedlog.new"), [b'x'; 5000]).unwrap();
@@ -169,7 +171,7 @@ mod tests {
             assert!(
                 is_in_use(second.save(state(9)).unwrap_err()) && is_in_use(StateFile::open(&input, false).unwrap_err())
             );
-            let saved: State = serde_json::from_slice(&std::fs::read(path_of(&input)).unwrap()).unwrap();
+            let saved: ResumeState = serde_json::from_slice(&std::fs::read(path_of(&input)).unwrap()).unwrap();
             assert_eq!(saved.producer_id, producer_id);
         }
         drop(first);

@@ -1,4 +1,5 @@
-//! [`Changes`] tells tasks of other crates that the leader, the membership or the progress of a peer has changed.
+//! Lets tasks of other crates, such as the autopilot, wait for changes of the leader, the membership or the replication
+//! progress.
 
 use crate::membership::Membership;
 use crate::stop::StopReason;
@@ -12,25 +13,27 @@ use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 
-/// `rare` changes with the leader and the membership. `all` also changes with every record.
-pub struct Changes {
-    rare: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
-    all: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
+/// A subscription to changes of the cluster, as seen by this node.
+pub struct ClusterWatcher {
+    /// Changes rarely, for example with the leader or the membership.
+    server_metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    /// Changes with every entry.
+    full_metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
 }
 
 impl Membership {
     /// Reports the changes from now on.
-    pub fn changes(&self) -> Changes {
-        Changes { rare: self.node.raft().server_metrics(), all: self.node.raft().metrics() }
+    pub fn changes(&self) -> ClusterWatcher {
+        ClusterWatcher { server_metrics: self.node.raft().server_metrics(), full_metrics: self.node.raft().metrics() }
     }
 
-    /// The other members that have not responded to this leader for longer than `for_long`. Leaves out members that
+    /// The other members that have not responded to this leader for longer than `silence_min`. Leaves out members that
     /// have never responded to it. Empty if another node leads.
-    pub fn silent_members(&self, for_long: Duration) -> BTreeSet<u64> {
+    pub fn silent_members(&self, silence_min: Duration) -> BTreeSet<u64> {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let heartbeats = metrics.heartbeat.iter().flatten().filter(|(node_id, _)| **node_id != metrics.id);
-        let silent = heartbeats.filter(|(_, last)| last.is_some_and(|last| last.elapsed() > for_long));
+        let silent = heartbeats.filter(|(_, last)| last.is_some_and(|last| last.elapsed() > silence_min));
         silent.map(|(node_id, _)| *node_id).collect()
     }
 
@@ -38,14 +41,15 @@ impl Membership {
     ///
     /// # Errors
     /// If the node stops first.
-    pub async fn committed_member(&self) -> Result<(), StopReason> {
-        let mut rare = self.node.raft().server_metrics();
+    pub async fn wait_until_committed_member(&self) -> Result<(), StopReason> {
+        let mut server_metrics = self.node.raft().server_metrics();
         while !self.is_committed_member() {
             // The membership may be committed and not applied yet.
-            let committed = rare.borrow_watched().committed_membership_config.log_id().as_ref().map(types::entry_id);
+            let committed =
+                server_metrics.borrow_watched().committed_membership_config.log_id().as_ref().map(types::entry_id);
             select! {
                 reason = self.node.stopped() => return Err(reason),
-                changed = rare.changed() => if changed.is_err() {
+                changed = server_metrics.changed() => if changed.is_err() {
                     return Err(self.node.stopped().await);
                 },
                 _ = self.node.progress().wait_for(|applied| applied.last >= committed),
@@ -56,26 +60,27 @@ impl Membership {
     }
 }
 
-impl Changes {
+impl ClusterWatcher {
     /// Returns when the leader or the membership has changed and [`Monitor::status`] shows it. Does not return after
     /// openraft has ended.
     pub async fn cluster_changed(&mut self) {
-        if self.rare.changed().await.is_err() {
+        if self.server_metrics.changed().await.is_err() {
             pending().await
         }
         // openraft updates the metrics behind [`Monitor::status`] a little later.
         loop {
-            let rare = self.rare.borrow_watched().clone();
+            let server_metrics = self.server_metrics.borrow_watched().clone();
             let is_updated = {
-                let all = self.all.borrow_watched();
-                (all.state, all.current_leader) == (rare.state, rare.current_leader)
-                    && all.membership_config == rare.membership_config
+                let full_metrics = self.full_metrics.borrow_watched();
+                (full_metrics.state, full_metrics.current_leader)
+                    == (server_metrics.state, server_metrics.current_leader)
+                    && full_metrics.membership_config == server_metrics.membership_config
             };
 
             if is_updated {
                 return;
             }
-            if self.all.changed().await.is_err() {
+            if self.full_metrics.changed().await.is_err() {
                 pending().await
             }
         }
@@ -83,7 +88,7 @@ impl Changes {
 
     /// Returns when anything has changed, for example the progress of a peer. Under load this happens often.
     pub async fn anything_changed(&mut self) {
-        if self.all.changed().await.is_err() {
+        if self.full_metrics.changed().await.is_err() {
             pending().await
         }
     }

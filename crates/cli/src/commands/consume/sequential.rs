@@ -1,28 +1,31 @@
-//! [`InTurn`]: reads one partition after the other. A tail connects when its turn comes.
+//! [`SequentialReader`] reads partitions one after another for `seedlog consume`. Each partition has its own tail,
+//! which does not connect until the previous partitions are finished.
 
 use seedlog_client::{ClusterTail, Record, TailError};
 use std::collections::VecDeque;
 
-pub struct InTurn {
-    parts: VecDeque<Part>,
+pub struct SequentialReader {
+    parts: VecDeque<PartitionTail>,
     /// Whether the current partition has returned a record.
     has_begun: bool,
 }
 
 /// What is left to read of a partition.
-pub struct Part {
+pub struct PartitionTail {
     pub number: u32,
     pub tail: ClusterTail,
-    /// `None` with `--follow`. It grows after a gap, because later records may have replaced the missing ones.
+    /// The offset at which to stop, or `None` with `--follow`. It is raised after a gap in the offsets, because
+    /// compaction may have removed those records in favour of newer ones beyond the original end.
     pub end: Option<u64>,
-    /// The user wants the earliest record, whichever this is when the partition's turn comes.
+    /// Whether the user asked for `--from earliest`. A trim before the first read then moves the start forward instead
+    /// of causing an error.
     pub seeks_earliest: bool,
 }
 
-impl InTurn {
+impl SequentialReader {
     /// The tails of the `parts` must share their bookmarks, so that they detect a rollback between two partitions.
-    pub fn new(parts: VecDeque<Part>) -> InTurn {
-        InTurn { parts, has_begun: false }
+    pub fn new(parts: VecDeque<PartitionTail>) -> SequentialReader {
+        SequentialReader { parts, has_begun: false }
     }
 
     /// Drops the rest of the current partition.
@@ -31,10 +34,10 @@ impl InTurn {
         self.has_begun = false;
     }
 
-    /// `None` is the end of the last partition.
+    /// Returns the next record, or `None` after the end of the last partition.
     ///
     /// # Errors
-    /// Those of a tail.
+    /// If the tail of the current partition fails.
     pub async fn next(&mut self) -> Result<Option<Record>, TailError> {
         while let Some(part) = self.parts.front_mut() {
             let next = part.tail.next_before(part.end.unwrap_or(u64::MAX)).await;
@@ -52,14 +55,15 @@ impl InTurn {
                 }
                 Err(error) => error,
             };
-            // A tail that has waited at the end has missed the trimmed records.
+            // Skip trimmed records only at the start. With `--follow`, a tail that already has an offset was waiting
+            // for these records, so their loss must be reported.
             let may_seek =
                 part.seeks_earliest && !self.has_begun && (part.end.is_some() || part.tail.offset().is_none());
             let partition = part.number;
             let asked = part.tail.offset();
             match error.out_of_range() {
                 Some(kept) if may_seek && asked < Some(kept.start) => {
-                    // Not an error: retention trims a busy topic all the time, so no such read would ever succeed.
+                    // Only warn: retention trims a busy topic constantly, so an error would fail every read.
                     if let (Some(asked), Some(end)) = (asked, part.end) {
                         let first = kept.start.min(end);
                         tracing::warn!(partition, "offsets {asked}..{first} were deleted before this read");

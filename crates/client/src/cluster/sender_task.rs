@@ -1,15 +1,16 @@
-//! The task of a producer: sends batches over a stream to the leader, and opens a new stream when the old one ends.
+//! The background task of a producer. It takes batches from the pipeline, sends them over a produce stream to the
+//! leader, and passes the responses back. When the stream fails or the leader changes, it opens a new one.
 
 use super::options::ProducerOptions;
 use super::pipeline::Pipeline;
-use super::resolver::{Picked, Resolver};
-use super::tries::{BACKOFF_MIN, next_backoff};
+use super::resolver::{ChosenNode, Resolver};
+use super::retries::{BACKOFF_MIN, next_backoff};
 use crate::bookmarks::Bookmarks;
 use crate::client::Client;
 use crate::error::Error;
 use crate::produce_stream::{ProduceResults, ProduceSender};
 use crate::target::Target;
-use crate::topics::present;
+use crate::topics::require_topic;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_trace::Context;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,24 +19,24 @@ use tokio::sync::Notify;
 
 /// What a producer shares with its task.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct ProducerState {
     pub pipeline: Mutex<Pipeline>,
     /// Notified when there is more to send, and when the producer is dropped.
-    pub work: Notify,
+    pub work_available: Notify,
     /// The producer was dropped.
     pub closed: AtomicBool,
     /// Notified when the pipeline may have ended.
-    pub over: Notify,
+    pub maybe_ended: Notify,
     pub options: ProducerOptions,
 }
 
-impl Shared {
+impl ProducerState {
     pub fn pipeline(&self) -> MutexGuard<'_, Pipeline> {
         self.pipeline.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until there is something to send. Returns false if the producer was dropped and has nothing left.
-    async fn has_work(&self) -> bool {
+    async fn wait_for_work(&self) -> bool {
         loop {
             if !self.pipeline().is_empty() {
                 return true;
@@ -43,15 +44,15 @@ impl Shared {
             if self.closed.load(Ordering::Acquire) {
                 return false;
             }
-            self.work.notified().await;
+            self.work_available.notified().await;
         }
     }
 }
 
-pub(super) struct Sending {
+pub(super) struct SenderTask {
     resolver: Arc<Resolver>,
-    shared: Arc<Shared>,
-    /// Has the id of the topic from the first description on.
+    shared: Arc<ProducerState>,
+    /// The topic. Its id is filled in when the topic is first described.
     target: Target,
     trace: Option<Context>,
     bookmarks: Bookmarks,
@@ -60,7 +61,7 @@ pub(super) struct Sending {
 }
 
 /// Ends the pipeline when the task ends for any reason, so that no caller waits forever.
-impl Drop for Sending {
+impl Drop for SenderTask {
     fn drop(&mut self) {
         let unsettled = self.shared.pipeline().len();
         if unsettled > 0 {
@@ -70,19 +71,19 @@ impl Drop for Sending {
             );
         }
         self.shared.pipeline().end(&Error::StreamEnded);
-        self.shared.over.notify_one();
+        self.shared.maybe_ended.notify_one();
     }
 }
 
-impl Sending {
+impl SenderTask {
     pub fn new(
         resolver: Arc<Resolver>,
-        shared: Arc<Shared>,
+        shared: Arc<ProducerState>,
         target: Target,
         trace: Option<Context>,
         bookmarks: Bookmarks,
-    ) -> Sending {
-        Sending { resolver, shared, target, trace, bookmarks, describe_at: None }
+    ) -> SenderTask {
+        SenderTask { resolver, shared, target, trace, bookmarks, describe_at: None }
     }
 
     pub async fn run(mut self) {
@@ -91,22 +92,22 @@ impl Sending {
         // The number of failures since the last acknowledgement.
         let mut failures = 0;
         let mut last_error = Error::NoServer { why: "timed out before contacting a node".to_owned() };
-        while shared.has_work().await {
+        while shared.wait_for_work().await {
             shared.pipeline().expire(clock::now(), &last_error);
             let Some(deadline) = shared.pipeline().next_deadline() else { continue };
 
             let mut acked = false;
-            let result = self.attempt(deadline, &last_error, &mut acked).await;
+            let result = self.send_to_one_node(deadline, &last_error, &mut acked).await;
             if acked {
                 failures = 0;
                 pause = BACKOFF_MIN;
             }
             if let Err(error) = result {
                 failures += 1;
-                let once_more = failures < self.resolver.count();
-                shared.pipeline().broken(&error, clock::now(), once_more);
-                shared.over.notify_one();
-                last_error = shared.pipeline().most_informative(&error);
+                let has_untried_node = failures < self.resolver.address_count();
+                shared.pipeline().handle_stream_error(&error, clock::now(), has_untried_node);
+                shared.maybe_ended.notify_one();
+                last_error = shared.pipeline().most_informative_error(&error);
             }
             if !acked {
                 clock::sleep(next_backoff(&mut pause)).await;
@@ -114,33 +115,34 @@ impl Sending {
         }
     }
 
-    /// Uses one node for as long as possible.
-    async fn attempt(&mut self, deadline: Instant, last_error: &Error, acked: &mut bool) -> Result<(), Error> {
-        let Picked { address, client } = self.resolver.for_produce(deadline).await?;
-        let result = match self.open(client).await {
-            Ok(stream) => self.stream(&address, stream, last_error, acked).await,
+    /// Opens a stream to the preferred node, and sends until the stream fails or must be closed. Sets `acked` if the
+    /// node acknowledges a batch.
+    async fn send_to_one_node(&mut self, deadline: Instant, last_error: &Error, acked: &mut bool) -> Result<(), Error> {
+        let ChosenNode { address, client } = self.resolver.pick_for_write(deadline).await?;
+        let result = match self.open_stream(client).await {
+            Ok(stream) => self.run_stream(&address, stream, last_error, acked).await,
             Err(error) => Err(error),
         };
-        self.resolver.noted(&address, result)
+        self.resolver.note_result(&address, result)
     }
 
     fn needs_description(&self, pipeline: &Pipeline) -> bool {
         pipeline.needs_description() || (!pipeline.is_empty() && self.describe_at.is_some_and(|at| at <= clock::now()))
     }
 
-    /// Asks for the partitions and for an id as far as they are needed, and opens a stream.
-    async fn open(&mut self, client: Client) -> Result<(ProduceSender, ProduceResults), Error> {
+    /// Describes the topic and registers a producer id, if necessary, and then opens a stream.
+    async fn open_stream(&mut self, client: Client) -> Result<(ProduceSender, ProduceResults), Error> {
         let client = client.with_bookmarks(Some(self.bookmarks.clone()));
 
         if self.needs_description(&self.shared.pipeline()) {
             let described = client.clone().with_target(self.target.clone()).describe_for_produce(None).await?;
-            let topic = present(described.topic)?;
+            let topic = require_topic(described.topic)?;
             self.target.topic_id = Some(topic.id);
             let may_grow = !self.target.is_default() && self.shared.options.resume.is_none();
             self.describe_at = may_grow.then(|| clock::now() + self.resolver.refresh_every());
 
             let mut pipeline = self.shared.pipeline();
-            pipeline.described(&topic.name, topic.partitions.len(), described.batch_bytes_max);
+            pipeline.apply_description(&topic.name, topic.partitions.len(), described.batch_bytes_max);
             if let Some(why) = pipeline.ended() {
                 return Err(why.clone());
             }
@@ -148,7 +150,7 @@ impl Sending {
 
         if self.shared.pipeline().needs_id() {
             let id = client.register_producer().await?;
-            self.shared.pipeline().registered(id);
+            self.shared.pipeline().set_producer_id(id);
         }
 
         client.with_target(self.target.clone()).in_span(self.trace.clone()).produce_stream().await
@@ -156,7 +158,7 @@ impl Sending {
 
     /// Sends batches and reads responses over one stream. Returns without an error only while no batch is in flight.
     /// `last_error` is the error for records whose deadline ends in the meantime.
-    async fn stream(
+    async fn run_stream(
         &self,
         address: &str,
         (sender, mut results): (ProduceSender, ProduceResults),
@@ -170,14 +172,14 @@ impl Sending {
                 shared.pipeline().handle_response(response, clock::now())?;
                 *acked |= is_written;
                 // Another batch may be sent now, perhaps to another node.
-                shared.work.notify_one();
+                shared.work_available.notify_one();
             }
             Err(results.take_ended_idle().unwrap_or(Error::StreamEnded))
         };
 
-        // Batches in flight have a deadline for their response. Records that are not in flight need this one.
+        // Enforce the delivery timeout of queued records. Batches in flight are covered by the response timeout.
         let expiring = async {
-            if !shared.pipeline().expires() {
+            if !shared.pipeline().has_record_deadlines() {
                 std::future::pending::<()>().await;
             }
             loop {
@@ -189,39 +191,41 @@ impl Sending {
                 }
                 shared.pipeline().expire(clock::now(), last_error);
                 // The expired record may have been the last one.
-                shared.work.notify_one();
+                shared.work_available.notify_one();
             }
         };
 
         seedlog_runtime::select! {
-            result = self.send(address, sender) => result,
+            result = self.send_batches(address, sender) => result,
             result = receiving => result,
             never = expiring => never,
         }
     }
 
-    /// Sends batches until the producer is done, another node is the leader, or [`Sending::open`] has something to ask.
-    async fn send(&self, address: &str, mut sender: ProduceSender) -> Result<(), Error> {
+    /// Sends batches until the producer is done, another node is preferred, or a new topic description or producer id
+    /// is needed, which [`SenderTask::open_stream`] fetches.
+    async fn send_batches(&self, address: &str, mut sender: ProduceSender) -> Result<(), Error> {
         let shared = &self.shared;
-        // Each stream sends what is ready when it opens, however long the opening took.
+        // Send the batches that are ready now even if the next description is already due. Otherwise a producer whose
+        // streams open slowly would make no progress.
         let mut has_waited = false;
         loop {
-            let is_best = self.resolver.best_for_produce().is_none_or(|best| best == address);
+            let is_best = self.resolver.preferred_write_address().is_none_or(|best| best == address);
             let next = {
                 let mut pipeline = shared.pipeline();
                 let is_done = shared.closed.load(Ordering::Acquire) && pipeline.is_empty();
                 let needs_description = self.needs_description(&pipeline);
                 let must_close = !is_best || is_done || pipeline.needs_id();
-                let old_only = must_close || (needs_description && has_waited);
+                let resends_only = must_close || (needs_description && has_waited);
 
-                let next = pipeline.next(old_only);
+                let next = pipeline.next_batch(resends_only);
                 if (must_close || needs_description) && pipeline.is_idle() {
                     return Ok(());
                 }
                 next
             };
             let Some(batch) = next else {
-                shared.work.notified().await;
+                shared.work_available.notified().await;
                 has_waited = true;
                 continue;
             };
@@ -232,9 +236,9 @@ impl Sending {
             sender.set_partition(batch.partition);
             let request = batch.conditions.request(&batch.records, shared.options.compression)?;
             if let Err(error) = sender.send_request(request).await {
-                shared.pipeline().not_taken();
+                shared.pipeline().put_back_last_batch();
                 if error == Error::StreamEnded {
-                    // The result of an earlier request has the reason.
+                    // Let the receiving half report why the stream has ended.
                     std::future::pending::<()>().await;
                 }
                 return Err(error);

@@ -8,32 +8,32 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// The CA, and the certificate and the key of a client that may do everything.
-const CLIENT: [&str; 3] = ["ca.pem", "root-client.pem", "root-client-key.pem"];
+const ROOT_CLIENT_FILES: [&str; 3] = ["ca.pem", "root-client.pem", "root-client-key.pem"];
 
 /// A directory as `seedlog certs init` makes it.
-pub struct Secured {
+pub struct CertsDir {
     pub dir: PathBuf,
 }
 
-impl Secured {
+impl CertsDir {
     /// Uses the certificates in the data directory, and creates them at the first start.
-    pub fn choose(data_dir: &Path) -> Result<Secured, Failure> {
+    pub fn open_or_create(data_dir: &Path) -> Result<CertsDir, Failure> {
         let dir = data_dir.join("certs");
         if !dir.join("ca.pem").exists() {
             certs::create(&dir)?;
         }
-        Ok(Secured { dir })
+        Ok(CertsDir { dir })
     }
 
     /// The flags with which a client may do everything.
     pub fn credentials(&self) -> Credentials {
-        let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name));
+        let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| self.dir.join(name));
         Credentials::of_certificate(ca, TlsFiles { cert, key })
     }
 
     /// Lines to copy into a shell: all client commands then use TLS.
     fn exports(&self) -> String {
-        let [ca, cert, key] = CLIENT.map(|name| self.dir.join(name).display().to_string());
+        let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| self.dir.join(name).display().to_string());
         format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
     }
 }
@@ -45,12 +45,12 @@ pub struct NodeAddrs {
 }
 
 /// Commands that append a record on one node and read it from another.
-pub fn curl_lines(append: NodeAddrs, read: NodeAddrs, secured: Option<&Secured>) -> String {
-    let curl = |NodeAddrs { rpc, http }| match secured {
+pub fn curl_lines(append: NodeAddrs, read: NodeAddrs, certs_dir: Option<&CertsDir>) -> String {
+    let curl = |NodeAddrs { rpc, http }| match certs_dir {
         Some(_) => format!("--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY https://{rpc}"),
         None => http.to_string(),
     };
-    let exports = secured.map_or_else(String::new, |secured| format!("  {}\n", secured.exports()));
+    let exports = certs_dir.map_or_else(String::new, |certs_dir| format!("  {}\n", certs_dir.exports()));
     format!(
         "{exports}  curl -X POST {} -d '{{\"record\":{{\"value\":\"TGV0J3MgR28gIzEK\"}}}}'\n  \
          curl -X GET {} -d '{{\"offset\":0}}'\n",

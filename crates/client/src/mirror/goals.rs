@@ -1,34 +1,37 @@
-//! The records that a mirror must copy before it may finish successfully.
+//! The offsets that a mirror with [`ends_at_end`](super::MirrorOptions::ends_at_end) must reach before it finishes.
+//! These are the ends of the source partitions when the mirror started, extended where compaction requires it. A
+//! continuous mirror has no goals.
 
 use super::MirrorError;
-use super::failures::Failures;
-use super::pair::Pair;
+use super::failures::RoundFailures;
+use super::pair::TopicPair;
 use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The source topics as the mirror first saw them, by id.
-pub(super) struct FirstEnds(BTreeMap<u32, Goal>);
+/// The goal of each source topic, by topic id.
+pub(super) struct CopyGoals(BTreeMap<u32, TopicGoal>);
 
-struct Goal {
-    first: Topic,
-    /// For each partition of `first`, the offset that its copy must reach.
+struct TopicGoal {
+    /// The source topic when the mirror started.
+    initial: Topic,
+    /// For each partition of `initial`, the offset that its copy must reach.
     ends: Vec<AtomicU64>,
     /// The copy had reached the `ends` at the last check.
     is_copied: bool,
 }
 
-fn end(topic: Option<&Topic>, partition: u32) -> u64 {
+fn next_offset_of(topic: Option<&Topic>, partition: u32) -> u64 {
     topic.and_then(|topic| topic.partitions.get(partition as usize)).map_or(0, |it| it.next_offset)
 }
 
-impl FirstEnds {
-    pub fn of(topics: impl IntoIterator<Item = Topic>) -> FirstEnds {
-        let goals = topics.into_iter().map(|first| {
-            let ends = first.partitions.iter().map(|partition| partition.next_offset.into()).collect();
-            (first.id, Goal { first, ends, is_copied: false })
+impl CopyGoals {
+    pub fn of(topics: impl IntoIterator<Item = Topic>) -> CopyGoals {
+        let goals = topics.into_iter().map(|initial| {
+            let ends = initial.partitions.iter().map(|partition| partition.next_offset.into()).collect();
+            (initial.id, TopicGoal { initial, ends, is_copied: false })
         });
-        FirstEnds(goals.collect())
+        CopyGoals(goals.collect())
     }
 
     /// The offset that the copy of the partition must reach.
@@ -36,8 +39,8 @@ impl FirstEnds {
         self.find(topic_id, partition).map_or(0, |end| end.load(Ordering::Relaxed))
     }
 
-    /// Notes that a compacted partition ended at `end_offset` when it was read. The copy must get that far: any record
-    /// before this offset may have replaced one that the read lacks.
+    /// Raises the goal of a compacted partition to `end_offset`, its end at the time of a read. The read may lack
+    /// records that compaction has removed, and the newer records with their keys can be anywhere before this offset.
     pub fn extend(&self, topic_id: u32, partition: u32, end_offset: u64) {
         if let Some(end) = self.find(topic_id, partition) {
             end.fetch_max(end_offset, Ordering::Relaxed);
@@ -52,26 +55,26 @@ impl FirstEnds {
     ///
     /// # Errors
     /// If a partition of the source has become shorter.
-    pub fn update(&mut self, pairs: &[Pair], failures: &Failures) -> Result<(), MirrorError> {
-        let pairs: BTreeMap<u32, &Pair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
-        for (id, Goal { first, ends, is_copied }) in &mut self.0 {
-            let topic = first.name.clone();
+    pub fn update(&mut self, pairs: &[TopicPair], failures: &RoundFailures) -> Result<(), MirrorError> {
+        let pairs: BTreeMap<u32, &TopicPair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
+        for (id, TopicGoal { initial, ends, is_copied }) in &mut self.0 {
+            let topic = initial.name.clone();
             let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
                 Some(pair) => pair,
                 None if *is_copied => continue,
                 None => {
-                    failures.add(&first.name, MirrorError::Unfinished { topic });
+                    failures.add(&initial.name, MirrorError::Unfinished { topic });
                     continue;
                 }
             };
 
             *is_copied = true;
             for (partition, before) in (0..).zip(ends.iter_mut().map(|end| *end.get_mut())) {
-                let now = end(Some(&pair.source), partition);
+                let now = next_offset_of(Some(&pair.source), partition);
                 if now < before {
                     return Err(MirrorError::SourceWentBack { topic, partition, before, now });
                 }
-                *is_copied &= before <= end(pair.copy.as_ref(), partition);
+                *is_copied &= before <= next_offset_of(pair.copy.as_ref(), partition);
             }
         }
         Ok(())
@@ -99,11 +102,11 @@ mod tests {
             (None, Some(topic(8, 5)), "Unfinished"),
             (None, Some(topic(7, 4)), "SourceWentBack"),
         ] {
-            let pair = |source| Pair::new("a", source, copied.map(|end| topic(1, end)));
-            let first = [pair(topic(7, 5))];
-            let mut ends = FirstEnds::of([topic(7, 5)]);
-            let failures = Failures::default();
-            ends.update(&first, &failures).unwrap();
+            let pair = |source| TopicPair::new("a", source, copied.map(|end| topic(1, end)));
+            let initial = [pair(topic(7, 5))];
+            let mut ends = CopyGoals::of([topic(7, 5)]);
+            let failures = RoundFailures::default();
+            ends.update(&initial, &failures).unwrap();
             let updated = ends.update(later.map(pair).as_slice(), &failures);
             let updated = failures.topics().pop_first().map_or(updated, |(_, error)| Err(error));
             assert!(format!("{updated:?}").contains(wanted), "{wanted}: {updated:?}");

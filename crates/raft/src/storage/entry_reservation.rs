@@ -4,37 +4,37 @@
 //! or dropped, and its caller has the response. So a disk that finishes no write holds back new calls, although the
 //! other voters still commit the entries. A small part of the memory stays with the entry's responder until the commit.
 
-use super::disk_space::Reservation;
+use super::disk_space::DiskReservation;
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// Each clone keeps the whole reservation.
+/// The memory and disk space of an entry. They are released when the last clone is dropped.
 #[derive(Clone, Default)]
-pub struct Reserved(Option<Arc<Parts>>);
+pub struct EntryReservation(Option<Arc<HeldResources>>);
 
-struct Parts {
+struct HeldResources {
     _memory: Option<OwnedSemaphorePermit>,
-    _disk_space: Option<Reservation>,
+    _disk_space: Option<DiskReservation>,
 }
 
-impl Reserved {
-    pub fn new(memory: Option<OwnedSemaphorePermit>, disk_space: Option<Reservation>) -> Reserved {
+impl EntryReservation {
+    pub fn new(memory: Option<OwnedSemaphorePermit>, disk_space: Option<DiskReservation>) -> EntryReservation {
         let is_empty = memory.is_none() && disk_space.is_none();
-        Reserved((!is_empty).then(|| Arc::new(Parts { _memory: memory, _disk_space: disk_space })))
+        EntryReservation((!is_empty).then(|| Arc::new(HeldResources { _memory: memory, _disk_space: disk_space })))
     }
 }
 
 /// Entries are equal if their contents are, whatever is reserved for them.
-impl PartialEq for Reserved {
-    fn eq(&self, _: &Reserved) -> bool {
+impl PartialEq for EntryReservation {
+    fn eq(&self, _: &EntryReservation) -> bool {
         true
     }
 }
 
-impl Eq for Reserved {}
+impl Eq for EntryReservation {}
 
-impl fmt::Debug for Reserved {
+impl fmt::Debug for EntryReservation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0.is_some() { "reserved" } else { "nothing reserved" })
     }

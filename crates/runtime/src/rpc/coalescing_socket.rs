@@ -9,7 +9,7 @@ use super::caller::Caller;
 use super::socket::Socket;
 use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection};
 use crate::clock;
-use crate::memory::{Counted, Transport};
+use crate::memory::{ChargedSocket, TransportMemory};
 use futures_util::future::BoxFuture;
 use std::io;
 use std::io::IoSlice;
@@ -21,54 +21,61 @@ use tonic::transport::server::Connected;
 /// The length of the text with which each HTTP/2 connection begins.
 const PREFACE_BYTES: usize = 24;
 
-pub struct Gathering {
-    socket: Counted<Socket>,
+pub struct CoalescingSocket {
+    socket: ChargedSocket<Socket>,
     connection: OpenConnection,
     caller: Caller,
     /// How many bytes the client must still send before the deadline.
-    awaited: usize,
+    missing_preface_bytes: usize,
     deadline: BoxFuture<'static, ()>,
     /// Whether the other tasks have run since the last write.
-    waited: bool,
+    has_yielded: bool,
 }
 
-impl Gathering {
-    pub fn new(socket: Socket, connection: OpenConnection, caller: Caller) -> Gathering {
+impl CoalescingSocket {
+    pub fn new(socket: Socket, connection: OpenConnection, caller: Caller) -> CoalescingSocket {
         let deadline = Box::pin(clock::sleep(FIRST_REQUEST_DEADLINE));
-        let socket = Counted::new(socket, &caller.account);
-        Gathering { socket, connection, caller, awaited: PREFACE_BYTES, deadline, waited: false }
+        let socket = ChargedSocket::new(socket, &caller.account);
+        CoalescingSocket {
+            socket,
+            connection,
+            caller,
+            missing_preface_bytes: PREFACE_BYTES,
+            deadline,
+            has_yielded: false,
+        }
     }
 
     /// Returns `Pending` the first time, and puts this task at the end of the queue.
     fn yield_once(&mut self, context: &Context<'_>) -> Poll<()> {
-        if self.waited {
+        if self.has_yielded {
             return Poll::Ready(());
         }
 
-        self.waited = true;
+        self.has_yielded = true;
         context.waker().wake_by_ref();
         Poll::Pending
     }
 }
 
-impl Connected for Gathering {
-    type ConnectInfo = (Caller, Transport);
+impl Connected for CoalescingSocket {
+    type ConnectInfo = (Caller, TransportMemory);
 
-    fn connect_info(&self) -> (Caller, Transport) {
+    fn connect_info(&self) -> (Caller, TransportMemory) {
         (self.caller.clone(), self.socket.transport().clone())
     }
 }
 
-impl AsyncRead for Gathering {
+impl AsyncRead for CoalescingSocket {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let gathering = self.get_mut();
+        let this = self.get_mut();
         let before = into.filled().len();
-        let read = Pin::new(&mut gathering.socket).poll_read(context, into);
+        let read = Pin::new(&mut this.socket).poll_read(context, into);
 
-        if gathering.awaited > 0 {
-            gathering.awaited = gathering.awaited.saturating_sub(into.filled().len() - before);
-            if read.is_pending() && gathering.deadline.as_mut().poll(context).is_ready() {
-                gathering.connection.was_silent();
+        if this.missing_preface_bytes > 0 {
+            this.missing_preface_bytes = this.missing_preface_bytes.saturating_sub(into.filled().len() - before);
+            if read.is_pending() && this.deadline.as_mut().poll(context).is_ready() {
+                this.connection.count_as_silent();
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }
@@ -76,7 +83,7 @@ impl AsyncRead for Gathering {
     }
 }
 
-impl AsyncWrite for Gathering {
+impl AsyncWrite for CoalescingSocket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
@@ -86,11 +93,11 @@ impl AsyncWrite for Gathering {
         context: &mut Context<'_>,
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let gathering = self.get_mut();
-        ready!(gathering.yield_once(context));
-        let written = Pin::new(&mut gathering.socket).poll_write_vectored(context, bytes);
+        let this = self.get_mut();
+        ready!(this.yield_once(context));
+        let written = Pin::new(&mut this.socket).poll_write_vectored(context, bytes);
         if written.is_ready() && bytes.first().is_some_and(|first| has_enhance_your_calm(first)) {
-            gathering.connection.was_flooding();
+            this.connection.count_as_flooding();
         }
         written
     }
@@ -101,9 +108,9 @@ impl AsyncWrite for Gathering {
 
     /// Everything is written, so the next write waits again.
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let gathering = self.get_mut();
-        gathering.waited = false;
-        Pin::new(&mut gathering.socket).poll_flush(context)
+        let this = self.get_mut();
+        this.has_yielded = false;
+        Pin::new(&mut this.socket).poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -138,12 +145,12 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
 
-    async fn pair() -> (Gathering, TcpStream) {
+    async fn pair() -> (CoalescingSocket, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (near, far) = tokio::join!(TcpStream::connect(listener.local_addr().unwrap()), listener.accept());
         let near = near.unwrap();
         let connection = OpenConnection::new(&near);
-        (Gathering::new(Socket::Left(near), connection, Caller::default()), far.unwrap().0)
+        (CoalescingSocket::new(Socket::Left(near), connection, Caller::default()), far.unwrap().0)
     }
 
     #[tokio::test]

@@ -1,16 +1,18 @@
-//! A stream of requests that its sender can end.
+//! Lets the sender of a gRPC request stream end it after handing it to the transport. `forward.rs` uses this when it
+//! abandons a stream to the leader.
 
 use futures_util::stream::{self, Stream, StreamExt as _};
 use seedlog_runtime::select;
 use tokio::sync::oneshot;
 
-/// Ends a stream of requests when it is dropped, even if the transport still holds the stream. So an old session does
-/// not take requests that belong to the next one.
-pub struct Session {
+/// Ends a request stream when dropped, even if the transport still holds the stream. This keeps an abandoned stream
+/// from consuming requests that belong to its replacement.
+pub struct StreamGuard {
     _open: oneshot::Sender<std::convert::Infallible>,
 }
 
-pub fn cancellable<S>(requests: S) -> (Session, impl Stream<Item = S::Item> + Send + 'static)
+/// Wraps `requests` in a stream that ends when the returned guard is dropped.
+pub fn cancellable<S>(requests: S) -> (StreamGuard, impl Stream<Item = S::Item> + Send + 'static)
 where
     S: Stream + Send + 'static,
     S::Item: Send,
@@ -25,5 +27,5 @@ where
         };
         next.map(|next| (next, Some((requests, closed))))
     });
-    (Session { _open: open }, requests)
+    (StreamGuard { _open: open }, requests)
 }

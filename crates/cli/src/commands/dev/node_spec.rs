@@ -4,12 +4,12 @@ use crate::failure::Failure;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// From the ports of one node to those of the next. The gossip port is the gRPC port + 1. The ports after 8080 stay
-/// free for a schema registry, a REST proxy and Kafka Connect.
-const PORTS_APART: u16 = 10;
+/// The distance between the ports of consecutive nodes. It leaves room for the gossip port (the gRPC port + 1), and
+/// keeps the ports after 8080 free for a schema registry, a REST proxy and Kafka Connect.
+const PORT_STEP: u16 = 10;
 
 /// Where a node of the cluster keeps its data and listens.
-pub struct Place {
+pub struct NodeSpec {
     pub name: String,
     pub data_dir: PathBuf,
     pub rpc_port: u16,
@@ -17,54 +17,54 @@ pub struct Place {
     pub http_addr: SocketAddr,
     /// The name that the user gave for the HTTP address.
     http_host: Option<String>,
-    /// The names and the gossip addresses of all nodes. So a node that lost its directory joins the others again.
-    all: Vec<(String, SocketAddr)>,
+    /// The names and gossip addresses of all nodes, so that any node can rejoin after losing its directory.
+    all_nodes: Vec<(String, SocketAddr)>,
     /// The flags of a node with TLS.
     pub security: Option<Vec<String>>,
     /// The flags for traces.
     pub telemetry: Vec<String>,
 }
 
-/// The places of `nodes` nodes. The first node gets `rpc_port` and `http_addr`.
+/// Assigns names, directories and ports to `nodes` nodes. The first node gets `rpc_port` and `http_addr`.
 ///
 /// # Errors
 /// If there are not enough ports.
-pub fn places(
+pub fn specs(
     nodes: u16,
     rpc_port: u16,
     http_addr: SocketAddr,
     http_host: Option<String>,
     dir: &Path,
-) -> Result<Vec<Place>, Failure> {
+) -> Result<Vec<NodeSpec>, Failure> {
     let name = |number: u16| format!("node-{}", number + 1);
     let gossip_addr = |number: u16| {
-        let port = rpc_port.checked_add(PORTS_APART * number)?.checked_add(1)?;
+        let port = rpc_port.checked_add(PORT_STEP * number)?.checked_add(1)?;
         Some(SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
     };
-    let all: Option<Vec<_>> = (0..nodes).map(|number| Some((name(number), gossip_addr(number)?))).collect();
-    let place = |number: u16| {
-        Some(Place {
+    let all_nodes: Option<Vec<_>> = (0..nodes).map(|number| Some((name(number), gossip_addr(number)?))).collect();
+    let spec = |number: u16| {
+        Some(NodeSpec {
             name: name(number),
             data_dir: dir.join(name(number)),
-            rpc_port: rpc_port.checked_add(PORTS_APART * number)?,
+            rpc_port: rpc_port.checked_add(PORT_STEP * number)?,
             gossip_addr: gossip_addr(number)?,
-            http_addr: SocketAddr::new(http_addr.ip(), http_addr.port().checked_add(PORTS_APART * number)?),
+            http_addr: SocketAddr::new(http_addr.ip(), http_addr.port().checked_add(PORT_STEP * number)?),
             http_host: http_host.clone(),
-            all: all.clone()?,
+            all_nodes: all_nodes.clone()?,
             security: None,
             telemetry: Vec::new(),
         })
     };
-    let places: Option<Vec<Place>> = (0..nodes).map(place).collect();
-    places.filter(|_| rpc_port > 0 && http_addr.port() > 0).ok_or_else(|| {
+    let specs: Option<Vec<NodeSpec>> = (0..nodes).map(spec).collect();
+    specs.filter(|_| rpc_port > 0 && http_addr.port() > 0).ok_or_else(|| {
         Failure::usage(format!(
-            "{nodes} nodes need a gRPC port and an HTTP port each, {PORTS_APART} apart, starting at --rpc-port \
+            "{nodes} nodes need a gRPC port and an HTTP port each, {PORT_STEP} apart, starting at --rpc-port \
              {rpc_port} and --http-addr {http_addr}; the first port cannot be 0 and the last cannot be above 65535"
         ))
     })
 }
 
-impl Place {
+impl NodeSpec {
     /// The arguments of `seedlog` that start this node, also after the node has stopped.
     pub fn arguments(&self) -> Vec<String> {
         let mut arguments = vec!["agent".to_owned()];
@@ -79,7 +79,7 @@ impl Place {
         }
 
         let (names, addrs): (Vec<String>, Vec<String>) =
-            self.all.iter().map(|(name, addr)| (name.clone(), addr.to_string())).unzip();
+            self.all_nodes.iter().map(|(name, addr)| (name.clone(), addr.to_string())).unzip();
         add("--bootstrap-expect", names.join(","));
         add("--start-join-addrs", addrs.join(","));
         arguments.extend(self.telemetry.iter().cloned());
@@ -105,9 +105,9 @@ mod tests {
     use super::*;
 
     fn arguments(nodes: u16, rpc_port: u16, http_addr: &str) -> Result<Vec<String>, String> {
-        let places = places(nodes, rpc_port, http_addr.parse().unwrap(), None, Path::new("/d"));
-        places
-            .map(|places| places.iter().map(|place| place.arguments().join(" ")).collect())
+        let specs = specs(nodes, rpc_port, http_addr.parse().unwrap(), None, Path::new("/d"));
+        specs
+            .map(|specs| specs.iter().map(|spec| spec.arguments().join(" ")).collect())
             .map_err(|failure| failure.to_string())
     }
 

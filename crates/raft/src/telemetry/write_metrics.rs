@@ -1,5 +1,5 @@
-//! [`Measures`]: what a node measures while it writes, commits and applies entries, for the metrics. They begin empty
-//! at each start of a node.
+//! Histograms and counters for writing, committing and applying entries. The server exports them as metrics. They are
+//! reset when the node starts.
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
@@ -8,10 +8,10 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Each sync counts for this part of the average.
+/// Each new sync has a weight of `1 / RECENT_SYNCS` in the moving average of the sync time.
 const RECENT_SYNCS: u64 = 16;
 
-pub struct Measures {
+pub struct WritePathMetrics {
     /// How many entries a write batch has.
     pub batch_entries: Histogram,
     /// How long the write of a write batch takes, without its sync.
@@ -31,9 +31,9 @@ pub struct Measures {
     appended: Mutex<VecDeque<(u64, Instant)>>,
 }
 
-impl Default for Measures {
-    fn default() -> Measures {
-        Measures {
+impl Default for WritePathMetrics {
+    fn default() -> WritePathMetrics {
+        WritePathMetrics {
             batch_entries: Histogram::of_counts(),
             writes: Histogram::of_durations(),
             syncs: Histogram::of_durations(),
@@ -47,8 +47,8 @@ impl Default for Measures {
     }
 }
 
-impl Measures {
-    /// How often this node has seen another leader than before.
+impl WritePathMetrics {
+    /// How many changes of the leader this node has seen.
     pub fn leader_changes(&self) -> u64 {
         self.leader_changes.load(Ordering::Relaxed)
     }
@@ -58,9 +58,9 @@ impl Measures {
         self.queued.load(Ordering::Relaxed)
     }
 
-    /// Only the disk writer calls this.
-    pub(crate) fn synced(&self, took: Duration) {
-        self.syncs.took(took);
+    /// Records the duration of a sync. Only the writer calls this, so the average need not be updated atomically.
+    pub(crate) fn record_sync(&self, took: Duration) {
+        self.syncs.record_duration(took);
         let took = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX).max(1);
         let before = self.recent_sync.load(Ordering::Relaxed);
         let now = if before == 0 { took } else { before - before / RECENT_SYNCS + took / RECENT_SYNCS };
@@ -73,12 +73,12 @@ impl Measures {
         (nanos > 0).then_some(Duration::from_nanos(nanos))
     }
 
-    pub(crate) fn leader_changed(&self) {
+    pub(crate) fn record_leader_change(&self) {
         self.leader_changes.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Notes that openraft has appended the entries from `first` to `last`. They replace any later ones.
-    pub(crate) fn appended(&self, first: u64, last: u64) {
+    pub(crate) fn record_append(&self, first: u64, last: u64) {
         let mut appended = self.appended.lock();
         while appended.pop_back_if(|(before, _)| *before >= first).is_some() {}
         appended.push_back((last, clock::now()));
@@ -86,12 +86,12 @@ impl Measures {
 
     /// Notes that all entries up to `last` are applied. They were committed at `began`. `proposed_here`: this node has
     /// proposed them as leader.
-    pub(crate) fn applied(&self, last: u64, began: Instant, proposed_here: bool) {
-        self.applies.took(began.elapsed());
+    pub(crate) fn record_apply(&self, last: u64, began: Instant, proposed_here: bool) {
+        self.applies.record_duration(began.elapsed());
         let mut appended = self.appended.lock();
         while let Some((_, since)) = appended.pop_front_if(|(upto, _)| *upto <= last) {
             if proposed_here {
-                self.commits.took(began - since);
+                self.commits.record_duration(began - since);
             }
         }
     }
@@ -103,47 +103,47 @@ mod tests {
 
     #[test]
     fn the_recent_syncs_forget_a_slow_start() {
-        let measures = Measures::default();
-        assert_eq!(measures.recent_sync(), None);
+        let metrics = WritePathMetrics::default();
+        assert_eq!(metrics.recent_sync(), None);
         let ms = Duration::from_millis;
-        measures.synced(ms(250));
-        assert_eq!(measures.recent_sync(), Some(ms(250)));
+        metrics.record_sync(ms(250));
+        assert_eq!(metrics.recent_sync(), Some(ms(250)));
         for _ in 0..100 {
-            measures.synced(ms(5));
+            metrics.record_sync(ms(5));
         }
-        assert!((ms(5)..ms(6)).contains(&measures.recent_sync().unwrap()), "{:?}", measures.recent_sync());
+        assert!((ms(5)..ms(6)).contains(&metrics.recent_sync().unwrap()), "{:?}", metrics.recent_sync());
         for _ in 0..100 {
-            measures.synced(ms(260));
+            metrics.record_sync(ms(260));
         }
-        assert!((ms(255)..ms(261)).contains(&measures.recent_sync().unwrap()), "{:?}", measures.recent_sync());
+        assert!((ms(255)..ms(261)).contains(&metrics.recent_sync().unwrap()), "{:?}", metrics.recent_sync());
     }
 
     #[tokio::test]
     async fn the_leader_measures_each_append_once_when_all_its_entries_are_committed() {
-        let measures = Measures::default();
-        let committed = || measures.commits.now().count();
-        measures.appended(1, 3);
-        measures.appended(4, 4);
+        let metrics = WritePathMetrics::default();
+        let committed = || metrics.commits.now().count();
+        metrics.record_append(1, 3);
+        metrics.record_append(4, 4);
         let later = clock::now() + Duration::from_secs(3);
-        measures.applied(2, later, true);
+        metrics.record_apply(2, later, true);
         assert_eq!(committed(), 0);
-        measures.applied(4, later, true);
+        metrics.record_apply(4, later, true);
         assert_eq!(committed(), 2);
-        assert!(measures.commits.now().sum >= 6.0);
-        measures.applied(4, later, true);
-        assert_eq!((committed(), measures.applies.now().count()), (2, 3));
+        assert!(metrics.commits.now().sum >= 6.0);
+        metrics.record_apply(4, later, true);
+        assert_eq!((committed(), metrics.applies.now().count()), (2, 3));
     }
 
     #[tokio::test]
     async fn entries_that_another_leader_replaced_are_not_measured() {
-        let measures = Measures::default();
-        measures.appended(1, 2);
-        measures.appended(3, 9);
-        measures.appended(3, 3);
-        measures.applied(9, clock::now(), true);
-        assert_eq!(measures.commits.now().count(), 2);
-        measures.appended(10, 10);
-        measures.applied(10, clock::now(), false);
-        assert_eq!(measures.commits.now().count(), 2, "a follower measures no commits");
+        let metrics = WritePathMetrics::default();
+        metrics.record_append(1, 2);
+        metrics.record_append(3, 9);
+        metrics.record_append(3, 3);
+        metrics.record_apply(9, clock::now(), true);
+        assert_eq!(metrics.commits.now().count(), 2);
+        metrics.record_append(10, 10);
+        metrics.record_apply(10, clock::now(), false);
+        assert_eq!(metrics.commits.now().count(), 2, "a follower measures no commits");
     }
 }
