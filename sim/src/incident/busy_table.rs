@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
-const VALUE_BYTES: usize = 4 << 10;
+const VALUE_BYTES: usize = 512;
+const BATCH_RECORDS: u32 = 8;
 /// Longer than a small partition waits for its pass.
 const PASS_WAIT: Duration = Duration::from_secs(40);
 
@@ -42,23 +43,24 @@ async fn keep_maximum_lag(stage: &Stage) -> Checked {
 
 async fn expire_tombstones(stage: &mut Stage) -> Checked {
     let table = stage.create("table", 1, &[COMPACT, ("segment.ms", "100"), ("delete.retention.ms", "100")]).await?;
-    let keys = stage.rng.random_range(280..350);
+    let keys = BATCH_RECORDS * stage.rng.random_range(280..350);
     let tombstone = |key| Record { tombstone: true, ..record(key, 0) };
     table.produce_batch(vec![tombstone(keys)]).await?;
-    for key in 0..keys {
-        table.produce_batch(vec![record(key, VALUE_BYTES)]).await?;
+    for first in (0..keys).step_by(BATCH_RECORDS as usize) {
+        table.produce_batch((first..first + BATCH_RECORDS).map(|key| record(key, VALUE_BYTES)).collect()).await?;
     }
 
     let began = Instant::now();
     let mut client_bytes = 0;
     while began.elapsed() < PASS_WAIT {
-        table.produce_batch(vec![tombstone(stage.rng.random_range(0..keys))]).await?;
+        // A pass rewrites only the parts that change, so the deletions must reach all of them.
+        table.produce_batch((0..5).map(|_| tombstone(stage.rng.random_range(0..keys))).collect()).await?;
         client_bytes += 200;
         sleep(Duration::from_millis(200)).await;
     }
 
     // The first pass and the last one are not paid for yet.
-    let table_bytes = u64::from(keys) * (VALUE_BYTES as u64 + 200);
+    let table_bytes = u64::from(keys) * (VALUE_BYTES as u64 + 40);
     let bound_bytes = 2 * table_bytes + 9 * client_bytes + (64 << 10) * PASS_WAIT.as_secs();
     let (rewritten_bytes, _) = stage.leader()?.node().monitor().relocated();
     if rewritten_bytes > bound_bytes {
