@@ -143,7 +143,7 @@ pub enum TopicCommand {
     Consume(Box<crate::commands::consume::args::ConsumeArgs>),
     /// The same as `seedlog produce --topic TOPIC`
     #[command(hide = true)]
-    Produce(Box<crate::habits::TopicProduce>),
+    Produce(Box<crate::other_tools::TopicProduce>),
 }
 
 #[derive(Debug, Subcommand)]

@@ -11,7 +11,6 @@ mod credentials;
 mod escapes;
 mod failure;
 mod foreground_node;
-mod habits;
 mod host_names;
 mod host_port;
 mod http_server;
@@ -20,6 +19,7 @@ mod local_path;
 mod logs;
 mod moment;
 mod new_dir;
+mod other_tools;
 mod output;
 mod own_trace;
 mod password;
@@ -51,7 +51,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     host_names::look_up_without_modules();
-    let matches = args::command().try_get_matches().unwrap_or_else(|error| habits::with_hint(error).exit());
+    let matches = args::command().try_get_matches().unwrap_or_else(|error| other_tools::with_hint(error).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let is_service = matches!(cli.command, Command::Agent(_) | Command::Mirror(_) | Command::K8sHook(_));
     let logs = match Logs::start(cli.log.as_deref().unwrap_or_default(), cli.log_format, is_service) {

@@ -1,4 +1,4 @@
-//! The parameters of SWIM. All of them follow from the interval at which each node probes another one.
+//! The parameters of foca, the SWIM library. They follow from the interval at which each node probes another one.
 //!
 //! If a member does not respond to a probe, three other members probe it within the same interval. If they get no
 //! response either, it is *suspected*. All nodes hear of this, and the member has [`SUSPICION_PROBES`] intervals to

@@ -18,8 +18,8 @@
 use crate::output::Output;
 use bytes::Bytes;
 
-/// The maximum number of array elements and tagged fields in a request, per GiB of the node's memory. It is enough to
-/// change every setting of every topic, as MirrorMaker does.
+/// The default limit for the array elements and tagged fields of a request. The server allows this many per GiB of
+/// memory, which is enough to change every setting of every topic, as MirrorMaker does.
 pub const ELEMENTS_MAX: usize = 40_000;
 
 /// Why bytes are not a valid message.

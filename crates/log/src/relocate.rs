@@ -35,9 +35,9 @@ pub struct SpaceUsage {
     /// Trimmed and relocated records, refused batches, and commands.
     pub dead_bytes: u64,
     /// The index after the oldest segment. `None` if this segment is still open.
-    pub oldest_end: Option<u64>,
+    pub oldest_segment_end_index: Option<u64>,
     /// The live records of the oldest segment, in the order in which they must be relocated.
-    pub needs: Vec<LiveRange>,
+    pub live_ranges: Vec<LiveRange>,
 }
 
 /// Consecutive live records of a partition that must be relocated before the oldest segment can be purged.
@@ -86,11 +86,11 @@ impl TrimmedBytes {
 /// Collects the live records of the oldest segment.
 struct LiveRangeCollector<'a> {
     topics: &'a Topics,
-    /// See [`SpaceUsage::oldest_end`].
-    oldest_end: Option<u64>,
+    /// See [`SpaceUsage::oldest_segment_end_index`].
+    oldest_segment_end_index: Option<u64>,
     /// A partition's last extent is merged with the next records if they have fewer bytes than this together.
     merged_bytes_max: u64,
-    needs: Vec<LiveRange>,
+    live_ranges: Vec<LiveRange>,
 }
 
 impl LiveRangeCollector<'_> {
@@ -102,7 +102,8 @@ impl LiveRangeCollector<'_> {
             self.topics.first_unrelocated_offset(partition)..end.next_offset.min(partition.next_offset);
         let in_place_bytes = extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes.cast_signed();
 
-        let is_in_oldest = |span: &ExtentSpan<'_>| self.oldest_end.is_none_or(|end| span.extent.index() < end);
+        let is_in_oldest =
+            |span: &ExtentSpan<'_>| self.oldest_segment_end_index.is_none_or(|end| span.extent.index() < end);
         let merges = |span: &ExtentSpan<'_>| {
             let is_last = span.offsets.end == in_place_offsets.start && !in_place_offsets.is_empty();
             is_last && bytes_between(span.bytes.start..in_place_bytes.end) < self.merged_bytes_max
@@ -119,14 +120,19 @@ impl LiveRangeCollector<'_> {
 
             let live_bytes = bytes_between(bytes.start.max(trimmed_bytes)..bytes.end);
             let bytes = live_bytes.saturating_add(EXTENT_OVERHEAD_BYTES);
-            match self.needs.last_mut() {
+            match self.live_ranges.last_mut() {
                 Some(last) if last.partition == partition.id && last.offsets.end == offsets.start => {
                     last.offsets.end = offsets.end;
                     last.bytes = last.bytes.saturating_add(bytes);
                 }
                 _ => {
                     let offsets = offsets.start.max(partition.first_offset)..offsets.end;
-                    self.needs.push(LiveRange { partition: partition.id, offsets, bytes, merged: merged.clone() });
+                    self.live_ranges.push(LiveRange {
+                        partition: partition.id,
+                        offsets,
+                        bytes,
+                        merged: merged.clone(),
+                    });
                 }
             }
         }
@@ -162,7 +168,7 @@ impl Reader {
         trimmed: &mut TrimmedBytes,
     ) -> Result<SpaceUsage, ReadError> {
         let with_records = topics.partitions().filter(|partition| partition.kept_records() > 0);
-        let (oldest_end, after_oldest, log_bytes) = self.segments.with_table(|table| {
+        let (oldest_segment_end_index, after_oldest, log_bytes) = self.segments.with_table(|table| {
             let end = table.segments[..table.count_begun_by(index)].get(1).map(|second| second.first_index);
             let after_oldest = with_records.clone().map(|partition| match end {
                 Some(_) => self.segments.end_before(table, 1, partition.id),
@@ -179,7 +185,8 @@ impl Reader {
             extents if extents > extents_max / 2 => MERGED_BYTES_MAX / 16,
             _ => 0,
         };
-        let mut builder = LiveRangeCollector { topics, oldest_end, merged_bytes_max, needs: Vec::new() };
+        let mut builder =
+            LiveRangeCollector { topics, oldest_segment_end_index, merged_bytes_max, live_ranges: Vec::new() };
 
         let mut live_bytes = topics.extent_count() as u64 * EXTENT_OVERHEAD_BYTES;
         for (partition, end) in with_records.zip(after_oldest) {
@@ -198,8 +205,8 @@ impl Reader {
         Ok(SpaceUsage {
             live_bytes,
             dead_bytes: log_bytes.saturating_sub(live_bytes),
-            oldest_end,
-            needs: builder.needs,
+            oldest_segment_end_index,
+            live_ranges: builder.live_ranges,
         })
     }
 

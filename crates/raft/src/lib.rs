@@ -14,7 +14,7 @@
 //!
 //! Life cycle:
 //!
-//! - `startup/` starts a node from the configuration in `settings.rs`, and `stop.rs` signals that it has stopped.
+//! - `startup/` starts a node from the configuration in `config.rs`, and `stop.rs` signals that it has stopped.
 //! - `node.rs` and `process.rs` hold the state of a running node.
 //!
 //! Requests:
@@ -39,6 +39,7 @@
 
 mod backup;
 mod bookmarks;
+mod config;
 mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
@@ -54,7 +55,6 @@ mod read;
 mod readiness;
 mod repair;
 mod rt;
-mod settings;
 mod startup;
 mod stop;
 mod storage;
@@ -62,6 +62,7 @@ mod telemetry;
 mod types;
 
 pub use backup::BackupPart;
+pub use config::{HEARTBEAT_MS, NodeConfig};
 pub use error::{ChangeError, LeaderHint, ProposeError, ReadError, StartError, StoppedBeforeReady};
 pub use leader::{AttemptError, KnownLeader};
 pub use membership::lagging::AwaitedMember;
@@ -85,7 +86,6 @@ pub use repair::context::{StartContext, StartupRepairStatus};
 pub use repair::counters::{RepairCounters, RepairCounts};
 pub use repair::queue::LiveRepairs;
 pub use repair::scrub::ScrubProgress;
-pub use settings::{HEARTBEAT_MS, NodeConfig};
 pub use startup::found_cluster::{FoundClusterError, found_cluster};
 pub use startup::stopped_node::StoppedNode;
 pub use stop::StopReason;

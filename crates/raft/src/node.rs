@@ -1,6 +1,7 @@
 //! [`Node`], the handle to a running Raft node, with its accessors and its shutdown. `startup/` creates it, and most
 //! other modules of this crate add methods to it.
 
+use crate::config::NodeConfig;
 use crate::membership::MembershipState;
 use crate::peer::Peers;
 use crate::peer::addresses::{Addresses, peer_addresses};
@@ -8,7 +9,6 @@ use crate::process::ProcessState;
 use crate::propose::proposer::Proposer;
 use crate::readiness::ReadinessFlags;
 use crate::repair::tail_lost::TailLostMarker;
-use crate::settings::NodeConfig;
 use crate::stop::StopReason;
 use crate::storage::applied::ApplyProgress;
 use crate::storage::disk_space::DiskSpace;

@@ -1,10 +1,10 @@
 //! The parts of a node that exist once per process. They are kept apart from the state of the Raft group in `node.rs`,
 //! because several groups would share them. At present, a node has only one group.
 
+use crate::config::NodeConfig;
 use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
 use crate::repair::counters::RepairCounters;
-use crate::settings::NodeConfig;
 use crate::stop::StopSignal;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::sync_latency::SyncLatency;

@@ -1,8 +1,8 @@
 //! The entries of the log, and the deterministic state machine that applies them.
 //!
 //! [`State::apply`] turns each entry into an [`Outcome`]. It uses no clock, no randomness and no I/O, so every replica
-//! computes the same state. Each feature has its rules in one module here, its tasks in the module of the same name in
-//! `seedlog-broker`, and its handlers in `seedlog-server`.
+//! computes the same state. Most features have their rules in a module here, their tasks in the module of the same name
+//! in `seedlog-broker`, and their handlers in `seedlog-server`.
 
 pub mod access;
 pub mod checkpoint;

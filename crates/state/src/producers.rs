@@ -29,13 +29,15 @@ pub struct Producers {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct ProducerSizes {
     all: usize,
-    by_active_ms: OrdMap<u64, usize>,
+    by_last_active_ms: OrdMap<u64, usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Producer {
-    /// The sum of the time counts at the producer's last appended batch, or at its registration.
-    active_ms: u64,
+    /// The counted time (the log's own clock: the sum of all time counts) at the producer's last appended batch, or at
+    /// its registration.
+    #[serde(rename = "active_ms")]
+    last_active_ms: u64,
     /// False if the producer was created implicitly by a batch. It may then have sent earlier batches that have been
     /// forgotten.
     is_registered: bool,
@@ -85,16 +87,16 @@ impl Producer {
 }
 
 impl ProducerSizes {
-    fn add(&mut self, active_ms: u64, bytes: usize) {
+    fn add(&mut self, last_active_ms: u64, bytes: usize) {
         self.all += bytes;
-        *self.by_active_ms.entry(active_ms).or_default() += bytes;
+        *self.by_last_active_ms.entry(last_active_ms).or_default() += bytes;
     }
 
-    fn remove(&mut self, active_ms: u64, bytes: usize) {
+    fn remove(&mut self, last_active_ms: u64, bytes: usize) {
         self.all -= bytes;
-        self.by_active_ms[&active_ms] -= bytes;
-        if self.by_active_ms[&active_ms] == 0 {
-            self.by_active_ms.remove(&active_ms);
+        self.by_last_active_ms[&last_active_ms] -= bytes;
+        if self.by_last_active_ms[&last_active_ms] == 0 {
+            self.by_last_active_ms.remove(&last_active_ms);
         }
     }
 }
@@ -119,12 +121,12 @@ impl Producers {
 
     /// The bytes charged for the producers that have been active since the counted time `since_ms`.
     pub fn active_bytes(&self, since_ms: u64) -> usize {
-        self.sizes.by_active_ms.range(since_ms..).map(|(_, bytes)| bytes).sum()
+        self.sizes.by_last_active_ms.range(since_ms..).map(|(_, bytes)| bytes).sum()
     }
 
     /// The id and size of each producer that has been active since the counted time `since_ms`.
     pub(crate) fn active(&self, since_ms: u64) -> impl Iterator<Item = (u64, usize)> {
-        self.by_id.iter().filter(move |(_, it)| it.active_ms >= since_ms).map(|(id, it)| (*id, it.bytes()))
+        self.by_id.iter().filter(move |(_, it)| it.last_active_ms >= since_ms).map(|(id, it)| (*id, it.bytes()))
     }
 
     /// The earliest cutoff for [`Producers::forget`] that leaves at most `bytes_max`, but no later than `latest_ms`.
@@ -132,12 +134,12 @@ impl Producers {
     pub(crate) fn cutoff_ms(&self, bytes_max: usize, latest_ms: u64) -> Option<u64> {
         let mut left = self.bytes();
         let mut cutoff = None;
-        for (active_ms, bytes) in self.sizes.by_active_ms.range(..latest_ms) {
+        for (last_active_ms, bytes) in self.sizes.by_last_active_ms.range(..latest_ms) {
             if left <= bytes_max {
                 break;
             }
             left -= bytes;
-            cutoff = Some(active_ms + 1);
+            cutoff = Some(last_active_ms + 1);
         }
         cutoff
     }
@@ -156,8 +158,8 @@ impl Producers {
         }
     }
 
-    /// The epoch and the next sequence of a producer in a partition. `None` if the state machine does not know the
-    /// producer.
+    /// The epoch and the next sequence of a producer in a partition. `None` if the producer is unknown, or is
+    /// unregistered and has not written to this partition.
     pub fn position(&self, id: u64, partition: PartitionId) -> Option<ProducerSequence> {
         self.row(id, partition).map(|row| ProducerSequence { id, epoch: row.epoch, sequence: row.next_sequence })
     }
@@ -169,8 +171,9 @@ impl Producers {
         found.or_else(|| producer.is_registered.then(SequenceRow::default))
     }
 
-    /// Whether the state machine cannot know with which sequence a Kafka client continues in the partition.
-    pub fn is_untracked(&self, id: u64, partition: PartitionId) -> bool {
+    /// True if the producer has no row for the partition, and is unknown, unregistered, or may be writing to a
+    /// recreated topic.
+    pub fn is_next_sequence_unknown(&self, id: u64, partition: PartitionId) -> bool {
         let Some(producer) = self.by_id.get(&id) else { return true };
         let may_be_recreated = producer.recreated_from.is_some_and(|from| partition >= from);
         let starts_at_0 = producer.is_registered && !may_be_recreated;
@@ -181,7 +184,9 @@ impl Producers {
         if self.contains(id) {
             return Err(Refusal::ProducerExists);
         }
-        self.change(id, |new| *new = Producer { active_ms: counted_ms, is_registered: true, ..Producer::default() });
+        self.change(id, |new| {
+            *new = Producer { last_active_ms: counted_ms, is_registered: true, ..Producer::default() }
+        });
         Ok(())
     }
 
@@ -200,6 +205,7 @@ impl Producers {
         }
 
         let row = if epoch > row.epoch { SequenceRow::default() } else { row };
+        // Sequences wrap, so a batch that is ahead gives a very large number.
         let behind = producer.records_until(row.next_sequence);
         if behind == 0 {
             return Ok(None);
@@ -222,10 +228,10 @@ impl Producers {
         })
     }
 
-    /// Notes an appended batch. `counted_ms` is the sum of the time counts.
+    /// Notes an appended batch. `counted_ms` is the counted time.
     pub(crate) fn note_batch(&mut self, sent: ProducerSequence, placement: Placement, counted_ms: u64) {
         self.change(sent.id, |producer| {
-            producer.active_ms = counted_ms;
+            producer.last_active_ms = counted_ms;
             let row = producer.row_mut(placement.partition);
             if row.epoch != sent.epoch {
                 *row = SequenceRow { partition: row.partition, epoch: sent.epoch, ..SequenceRow::default() };
@@ -257,16 +263,16 @@ impl Producers {
         }
     }
 
-    /// Removes the producers that were last active before the sum of the time counts reached `before_ms`.
+    /// Removes the producers that were last active before the counted time reached `before_ms`.
     pub(crate) fn forget(&mut self, before_ms: u64) {
-        for (id, _) in self.by_id.clone().iter().filter(|(_, producer)| producer.active_ms < before_ms) {
+        for (id, _) in self.by_id.clone().iter().filter(|(_, producer)| producer.last_active_ms < before_ms) {
             self.remove(*id);
         }
     }
 
     pub(crate) fn remove(&mut self, id: u64) {
         if let Some(removed) = self.by_id.remove(&id) {
-            self.sizes.remove(removed.active_ms, removed.bytes());
+            self.sizes.remove(removed.last_active_ms, removed.bytes());
         }
     }
 
@@ -275,16 +281,16 @@ impl Producers {
         let Some(producer) = self.by_id.get_mut(&id) else {
             let mut new = Producer::default();
             change(&mut new);
-            self.sizes.add(new.active_ms, new.bytes());
+            self.sizes.add(new.last_active_ms, new.bytes());
             self.by_id.insert(id, new.into());
             return;
         };
 
-        let old_ms = producer.active_ms;
+        let old_ms = producer.last_active_ms;
         let old_bytes = producer.bytes();
         change(Arc::make_mut(producer));
-        if producer.active_ms != old_ms || producer.bytes() != old_bytes {
-            self.sizes.add(producer.active_ms, producer.bytes());
+        if producer.last_active_ms != old_ms || producer.bytes() != old_bytes {
+            self.sizes.add(producer.last_active_ms, producer.bytes());
             self.sizes.remove(old_ms, old_bytes);
         }
     }
@@ -305,7 +311,7 @@ impl Producers {
     /// Computes the fields that a checkpoint does not store.
     pub(crate) fn with_derived(mut self) -> Producers {
         for producer in self.by_id.values() {
-            self.sizes.add(producer.active_ms, producer.bytes());
+            self.sizes.add(producer.last_active_ms, producer.bytes());
         }
         self
     }

@@ -319,7 +319,7 @@ async fn changes_of_topics_and_trims_leave_a_part_of_the_reserve() {
     let disk = Arc::new(SimDisk::new(1));
     let agent = start(&disk).await;
     let node = agent.node();
-    Partition::of_default_topic(&node).produce(vec![vec![0].into()]).await.unwrap();
+    Partition::of_default_topic(node).produce(vec![vec![0].into()]).await.unwrap();
     let set = || Command::SetTopic { topic: 0, change: Default::default() };
     let trim = || Command::Trim(vec![(0, 1)]);
     let is_refused = async |command| matches!(node.submit_command(command).await, Err(ProposeError::DiskFull { .. }));

@@ -4,6 +4,9 @@
 //! Records are *live* until they are trimmed, deleted or compacted away; the rest of the log is *dead*. Segments are
 //! purged oldest first, so without relocation one old record would keep the dead bytes of all later segments on disk.
 //!
+//! A small relocation also *copies ahead*: it takes later records of its partition along, which saves extents. When a
+//! disk is nearly full, the leader *drains* the oldest segment instead: it compacts these records while it copies them.
+//!
 //! The state machine uses the newest copy of a record, so it is harmless if two leaders relocate the same records. It
 //! refuses a copy that was read before a compaction.
 
@@ -49,7 +52,7 @@ pub(crate) struct Relocator {
     /// Whether an entry has forced all nodes to start a new segment since disk space became short.
     has_rolled_segment: bool,
     measured: LiveBytesMeasurement,
-    rotation: DrainRotation,
+    sweep: DrainSweep,
     oversize: Option<OversizedLog>,
 }
 
@@ -59,11 +62,11 @@ struct OversizedLog {
     report: HeldBackSpace,
 }
 
-/// One sweep over the log that drains each segment once (see `compaction/drain.rs`). Another rotation starts only when
+/// One sweep over the log that drains each segment once (see `compaction/drain.rs`). Another sweep starts only when
 /// there are new dirty records, because it would otherwise remove nothing.
 #[derive(Default)]
-struct DrainRotation {
-    /// The index after the last entry when the rotation began.
+struct DrainSweep {
+    /// The index after the last entry when the sweep began.
     end_index: u64,
     /// The [`DirtyBacklog::ends`] at that time.
     ends: BTreeMap<PartitionId, u64>,
@@ -151,7 +154,7 @@ impl Relocator {
             trimmed: TrimmedBytes::default(),
             has_rolled_segment: false,
             measured: LiveBytesMeasurement::default(),
-            rotation: DrainRotation::default(),
+            sweep: DrainSweep::default(),
             oversize: None,
         }
     }
@@ -202,11 +205,11 @@ impl Relocator {
             return None;
         }
 
-        let has_new_records = backlog.ends().any(|(id, end)| Some(&end) > self.rotation.ends.get(&id));
+        let has_new_records = backlog.ends().any(|(id, end)| Some(&end) > self.sweep.ends.get(&id));
         if has_new_records {
-            self.rotation = DrainRotation { end_index: input.applied_index() + 1, ends: backlog.ends().collect() };
+            self.sweep = DrainSweep { end_index: input.applied_index() + 1, ends: backlog.ends().collect() };
         }
-        (self.node.log_reader().first_index() < self.rotation.end_index).then_some(backlog)
+        (self.node.log_reader().first_index() < self.sweep.end_index).then_some(backlog)
     }
 
     /// Compacts the records of the oldest segment, and relocates those that cannot be compacted.
@@ -217,8 +220,8 @@ impl Relocator {
         backlog: DirtyBacklog,
     ) -> Result<RelocationOutcome, StepError> {
         let space = self.measure(input).await?;
-        let begins_segment = space.oldest_end.is_none() || !self.has_rolled_segment;
-        if !compactor.drain(backlog, &space.needs, begins_segment).await {
+        let begins_segment = space.oldest_segment_end_index.is_none() || !self.has_rolled_segment;
+        if !compactor.drain(backlog, &space.live_ranges, begins_segment).await {
             return self.relocate(input, space, true).await;
         }
 
@@ -288,17 +291,17 @@ impl Relocator {
         space: SpaceUsage,
         is_space_short: bool,
     ) -> Result<RelocationOutcome, StepError> {
-        let SpaceUsage { live_bytes, dead_bytes, oldest_end, needs } = space;
+        let SpaceUsage { live_bytes, dead_bytes, oldest_segment_end_index, live_ranges } = space;
         // Without live records, the purge is about to remove the segment.
-        if needs.is_empty() {
+        if live_ranges.is_empty() {
             return Ok(RelocationOutcome::Idle(None));
         }
         if !is_space_short && let Some(member) = self.node.awaited_member() {
             return Ok(input.held_back(CleanerObstacle::Member { node_id: member.node_id }, dead_bytes, Vec::new()));
         }
 
-        let sizes: Vec<_> = needs.iter().map(|need| (need.partition, need.bytes)).collect();
-        let needed_bytes = needs.iter().map(|need| need.bytes).fold(0, u64::saturating_add);
+        let sizes: Vec<_> = live_ranges.iter().map(|range| (range.partition, range.bytes)).collect();
+        let needed_bytes = live_ranges.iter().map(|range| range.bytes).fold(0, u64::saturating_add);
         let room_bytes = input.disks.freeing_room_bytes;
         let Some(left_bytes) = room_bytes.checked_sub(needed_bytes) else {
             return Ok(input.held_back(CleanerObstacle::NoRoom { needed_bytes, room_bytes }, dead_bytes, sizes));
@@ -307,19 +310,20 @@ impl Relocator {
         // Relocation is falling behind if the dead bytes are an eighth above their threshold. It then takes larger
         // steps.
         let is_late = is_space_short || dead_bytes / 9 > input.dead_bytes_min.max(live_bytes) / 8;
-        // Reading ahead must leave enough room to relocate the next segment, which may be entirely live.
-        let oldest_bytes = self.node.log_reader().bytes_before(oldest_end.unwrap_or(input.applied_index()));
-        let kept_bytes = self.node.monitor().relocation_room_bytes().saturating_sub(oldest_bytes);
-        let left_bytes = left_bytes.saturating_sub(kept_bytes);
-        // Read ahead even on a full disk. Otherwise each small extent would be copied again for every segment, which
+        // Copying ahead must leave enough room to relocate the next segment, which may be entirely live.
+        let oldest_bytes =
+            self.node.log_reader().bytes_before(oldest_segment_end_index.unwrap_or(input.applied_index()));
+        let next_segment_bytes = self.node.monitor().relocation_room_bytes().saturating_sub(oldest_bytes);
+        let left_bytes = left_bytes.saturating_sub(next_segment_bytes);
+        // Copy ahead even on a full disk. Otherwise each small extent would be copied again for every segment, which
         // takes more space than it frees.
         let spare_bytes = if is_space_short { left_bytes / 2 } else { left_bytes.min(input.disks.room_bytes) };
-        let limits = self.step_limits(&input.state, live_bytes, needs.len(), is_late, spare_bytes);
-        let begins_segment = oldest_end.is_none() || (is_space_short && !self.has_rolled_segment);
+        let limits = self.step_limits(&input.state, live_bytes, live_ranges.len(), is_late, spare_bytes);
+        let begins_segment = oldest_segment_end_index.is_none() || (is_space_short && !self.has_rolled_segment);
 
         let reader = self.node.log_reader().clone();
         let state = input.state.clone();
-        let payloads = blocking(move || build_payloads(&reader, state, needs, limits, begins_segment)).await;
+        let payloads = blocking(move || build_payloads(&reader, state, live_ranges, limits, begins_segment)).await;
         let payloads = match self.wait_for_repair_on_error(payloads).await {
             Err(error) if error.damaged_index().is_some() => {
                 return Ok(input.held_back(CleanerObstacle::Damage, dead_bytes, sizes));
@@ -354,33 +358,42 @@ impl Relocator {
         let members = self.node.monitor().status().members;
         let full = self.node.monitor().full_followers();
         let first_index = self.node.log_reader().first_index();
-        let keeps_its_log = members.iter().filter(|it| it.matched_index.is_some_and(|last| last + 1 >= first_index));
-        keeps_its_log
+        let members_within_leader_log =
+            members.iter().filter(|it| it.matched_index.is_some_and(|last| last + 1 >= first_index));
+        members_within_leader_log
             .filter_map(|it| full.get(&it.node_id))
             .any(|it| it.log_bytes / 4 * 3 > live_bytes + worth_freeing_bytes)
     }
 
-    /// Computes the limits of one step. `needs` is the number of offset ranges to relocate, and `spare_bytes` is the
-    /// disk space available for reading ahead.
-    fn step_limits(&self, state: &State, live_bytes: u64, needs: usize, is_late: bool, spare_bytes: u64) -> StepLimits {
+    /// Computes the limits of one step. `live_ranges` is the number of offset ranges to relocate, and `spare_bytes` is the
+    /// disk space available for copying ahead.
+    fn step_limits(
+        &self,
+        state: &State,
+        live_bytes: u64,
+        range_count: usize,
+        is_late: bool,
+        spare_bytes: u64,
+    ) -> StepLimits {
         let config = self.node.config();
         let step_max = step_bytes_max(config);
         let entry_bytes_max = entry_bytes(config, state.topics.extent_count(), live_bytes);
         let extents = config.limits.extents;
         let are_extents_scarce = state.topics.extent_count() > extents / 2;
 
-        let share = entry_bytes_max.min(spare_bytes / needs as u64);
-        let read_ahead_bytes = if are_extents_scarce && share < 2 * MERGED_BYTES_MAX {
+        let bytes_per_range = entry_bytes_max.min(spare_bytes / range_count as u64);
+        // Small extents can be merged later. If extents are scarce, copying only a little ahead would prevent that.
+        let copy_ahead_bytes = if are_extents_scarce && bytes_per_range < 2 * MERGED_BYTES_MAX {
             0
         } else if are_extents_scarce || is_late {
-            share
+            bytes_per_range
         } else {
-            share.min(config.log.segment_bytes_max / 4 / needs as u64)
+            bytes_per_range.min(config.log.segment_bytes_max / 4 / range_count as u64)
         };
         StepLimits {
             step_bytes: if is_late { step_max } else { entry_bytes_max },
             entry_bytes_max,
-            read_ahead_bytes,
+            copy_ahead_bytes,
             extents,
         }
     }
@@ -419,17 +432,17 @@ struct StepLimits {
     entry_bytes_max: u64,
     /// A smaller entry is filled up to this size with later records of its partition, although they need no relocation
     /// yet. Otherwise each segment would add an extent for each partition.
-    read_ahead_bytes: u64,
+    copy_ahead_bytes: u64,
     /// The maximum number of extents, summed over all partitions.
     extents: usize,
 }
 
-/// Reads the records in `needs`, and builds the entry payloads for one step. Each payload is first applied to a copy of
+/// Reads the records in `live_ranges`, and builds the entry payloads for one step. Each payload is first applied to a copy of
 /// `state`, to check that the state machine accepts it and that it respects the extent limit.
 fn build_payloads(
     reader: &Reader,
     mut state: State,
-    needs: Vec<LiveRange>,
+    live_ranges: Vec<LiveRange>,
     limits: StepLimits,
     mut begins_segment: bool,
 ) -> Result<Vec<Bytes>, ReadError> {
@@ -437,25 +450,25 @@ fn build_payloads(
     let mut payloads = Vec::new();
     let mut bytes = 0;
     let mut last: Option<Relocation> = None;
-    for mut need in needs {
-        let next_offset = topics.partition(need.partition).map_or(0, |partition| partition.next_offset);
+    for mut range in live_ranges {
+        let next_offset = topics.partition(range.partition).map_or(0, |partition| partition.next_offset);
         loop {
-            let done = last.as_ref().filter(|last| last.partition == need.partition).map_or(0, |last| last.to);
-            need.offsets.start = need.offsets.start.max(done);
-            if need.offsets.is_empty() || bytes >= limits.step_bytes || payloads.len() == STEP_ENTRIES_MAX {
+            let done = last.as_ref().filter(|last| last.partition == range.partition).map_or(0, |last| last.to);
+            range.offsets.start = range.offsets.start.max(done);
+            if range.offsets.is_empty() || bytes >= limits.step_bytes || payloads.len() == STEP_ENTRIES_MAX {
                 break;
             }
 
-            let (end, bytes_max) = if need.bytes < limits.read_ahead_bytes {
-                (next_offset, limits.read_ahead_bytes)
+            let (end, bytes_max) = if range.bytes < limits.copy_ahead_bytes {
+                (next_offset, limits.copy_ahead_bytes)
             } else {
-                (need.offsets.end, limits.entry_bytes_max)
+                (range.offsets.end, limits.entry_bytes_max)
             };
-            let wanted = LiveRange { offsets: need.offsets.start..end, ..need.clone() };
+            let wanted = LiveRange { offsets: range.offsets.start..end, ..range.clone() };
             let (relocation, body) = reader.relocation(&topics, wanted, last.as_ref(), bytes_max as usize)?;
-            if !need.is_reduced_by(&relocation) {
+            if !range.is_reduced_by(&relocation) {
                 // The entry is too small to merge these extents, so skip them.
-                need.offsets.start = need.merged.end;
+                range.offsets.start = range.merged.end;
                 continue;
             }
 
@@ -467,7 +480,7 @@ fn build_payloads(
             }
             state = after;
             bytes += body.len() as u64;
-            need.bytes = need.bytes.saturating_sub(body.len() as u64);
+            range.bytes = range.bytes.saturating_sub(body.len() as u64);
             let command = Relocation { begins_segment, ..relocation.clone() };
             payloads.push(command.payload(&body));
             begins_segment = false;

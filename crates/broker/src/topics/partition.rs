@@ -40,8 +40,8 @@ impl Partition {
 
     /// Whether the applied state cannot tell which sequence number this producer will send next. See
     /// [`seedlog_state::entry::Conditions::any_start`].
-    pub fn is_untracked(&self, producer: u64) -> bool {
-        self.node.applied().state.sequences_of(producer).is_untracked(producer, self.id)
+    pub fn is_next_sequence_unknown(&self, producer: u64) -> bool {
+        self.node.applied().state.sequences_of(producer).is_next_sequence_unknown(producer, self.id)
     }
 
     /// The epoch and the next sequence of the producer with this id, in the applied state of this node.

@@ -55,10 +55,10 @@ impl Logs {
         let lines = output_layer(is_json, is_terminal, recent.clone());
         tracing_subscriber::registry().with(filter).with(lines).init();
         if is_service {
-            stderr::write_behind();
+            stderr::enable_write_behind();
         }
         if is_json {
-            stderr::print_in_json();
+            stderr::enable_json();
             std::panic::set_hook(Box::new(|panic| print_message("ERROR", panic)));
         }
         Ok(Logs { filter: handle, recent })

@@ -18,7 +18,7 @@ const QUEUED_BYTES_MAX: usize = 64 << 10;
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 /// [`write`] blocks while more than this many bytes are queued. The initial 0 makes writes synchronous.
-static BACKLOG_BYTES_MAX: AtomicUsize = AtomicUsize::new(0);
+static BLOCK_ABOVE_BYTES: AtomicUsize = AtomicUsize::new(0);
 static QUEUE: Mutex<LineQueue> =
     Mutex::new(LineQueue { lines: VecDeque::new(), bytes: 0, dropped: 0, is_stalled: false });
 static LINE_QUEUED: Condvar = Condvar::new();
@@ -35,12 +35,12 @@ struct LineQueue {
 }
 
 /// From now on, [`write`] returns before its line is written, so that a service does not wait for the thread.
-pub fn write_behind() {
-    BACKLOG_BYTES_MAX.store(QUEUED_BYTES_MAX, Ordering::Relaxed);
+pub fn enable_write_behind() {
+    BLOCK_ABOVE_BYTES.store(QUEUED_BYTES_MAX, Ordering::Relaxed);
 }
 
 /// From now on, [`print_message`] writes JSON.
-pub fn print_in_json() {
+pub fn enable_json() {
     IS_JSON.store(true, Ordering::Relaxed);
 }
 
@@ -70,7 +70,7 @@ pub fn write(line: &[u8]) {
     }
     queue.push(line.to_vec());
     LINE_QUEUED.notify_one();
-    wait_for_backlog(queue, BACKLOG_BYTES_MAX.load(Ordering::Relaxed));
+    wait_for_backlog(queue, BLOCK_ABOVE_BYTES.load(Ordering::Relaxed));
 }
 
 /// Waits until all lines are written, or until stderr stalls.

@@ -6,8 +6,8 @@
 //! still be resent so that later batches keep their sequence numbers.
 
 mod batch;
+mod partitioning;
 mod queue;
-mod route;
 
 pub use batch::Delivered;
 pub(super) use batch::{DeliveryResult, PendingRecord, WaitingCaller};

@@ -33,7 +33,7 @@ struct Caches {
 }
 
 impl OffsetTables {
-    /// The caches take about 1/64 of `memory_bytes`, and at most 64 MiB.
+    /// The caches take about 1/64 of `memory_bytes`, and at most 64 MiB, plus a quarter for computed tables.
     pub fn new(memory_bytes: u64) -> OffsetTables {
         let bytes = (memory_bytes / 64).min(64 << 20) as usize;
         OffsetTables(Mutex::new(Caches {

@@ -16,7 +16,7 @@ const SEALS_MAX: usize = 1024;
 pub struct Scrub {
     repairer: SegmentRepairer,
     /// The next segment is the first one that starts at or after this index.
-    next_index: u64,
+    next_segment_from: u64,
     current: Option<SegmentScrub>,
 }
 
@@ -27,7 +27,7 @@ pub enum ScrubOutcome {
     Sound { bytes: u64 },
     /// The segment that contains the entry `index`, or the empty one that begins with it, is damaged. The next step
     /// continues with the next segment.
-    Unsound { index: u64 },
+    Damaged { index: u64 },
     /// The pass is complete.
     End,
 }
@@ -39,7 +39,7 @@ struct SegmentScrub {
     /// Position of the next batch header or frame.
     position: u64,
     next_index: u64,
-    batch: u64,
+    batch_number: u64,
     /// Index after the last entry that the segment had when the scrub reached it.
     end: u64,
     /// Whether the segment was already closed when the scrub reached it.
@@ -50,7 +50,7 @@ struct SegmentScrub {
 
 impl Scrub {
     pub fn new(repairer: SegmentRepairer) -> Scrub {
-        Scrub { repairer, next_index: 0, current: None }
+        Scrub { repairer, next_segment_from: 0, current: None }
     }
 
     /// Reads about `bytes_max` bytes, and never more than one segment.
@@ -61,9 +61,9 @@ impl Scrub {
             Some(current) => current,
             None => {
                 let table = self.repairer.reader.segments.table();
-                let at = table.segments.partition_point(|segment| segment.first_index < self.next_index);
+                let at = table.segments.partition_point(|segment| segment.first_index < self.next_segment_from);
                 let Some(segment) = table.segments.get(at) else { return ScrubOutcome::End };
-                self.next_index = segment.first_index + 1;
+                self.next_segment_from = segment.first_index + 1;
                 let is_closed = at + 1 < table.segments.len();
                 match SegmentScrub::start(&self.repairer, *segment, table.end_of(at), is_closed) {
                     Some(current) => current,
@@ -91,7 +91,7 @@ impl Scrub {
     fn report_damage(&self, segment: &SegmentInfo, entry: Option<u64>) -> ScrubOutcome {
         let table = self.repairer.reader.segments.table();
         if table.position(segment).is_some_and(|at| entry.is_none_or(|index| index < table.end_of(at))) {
-            ScrubOutcome::Unsound { index: entry.unwrap_or(segment.first_index) }
+            ScrubOutcome::Damaged { index: entry.unwrap_or(segment.first_index) }
         } else {
             ScrubOutcome::Sound { bytes: 0 }
         }
@@ -99,7 +99,7 @@ impl Scrub {
 }
 
 impl SegmentScrub {
-    /// `None` if the state or the store's header is missing or damaged.
+    /// `None` if the `.state` file or the store's header is missing or damaged.
     fn start(repairer: &SegmentRepairer, segment: SegmentInfo, end: u64, is_closed: bool) -> Option<SegmentScrub> {
         let SegmentRepairer { disk, dir, .. } = repairer;
         for kind in ["store", "state"] {
@@ -116,7 +116,7 @@ impl SegmentScrub {
             return None;
         }
 
-        // Recovery reads only the newest states, so nobody else would notice that this one is damaged.
+        // Recovery reads only the newest `.state` files, so nobody else would notice that this one is damaged.
         repairer.reader.segments.wait_for_state(first_index);
         let state_bytes = check_state(&**disk, dir, first_index)?;
         Some(SegmentScrub {
@@ -124,7 +124,7 @@ impl SegmentScrub {
             file,
             position: STORE_HEADER_BYTES,
             next_index: first_index,
-            batch: 0,
+            batch_number: 0,
             end,
             is_closed,
             state_bytes,
@@ -139,16 +139,16 @@ impl SegmentScrub {
             let at = (self.position - start) as usize;
             let rest = bytes.slice(at.min(bytes.len())..);
             if let Some(batch) = BatchHeader::decode(&rest, self.segment.salt, self.position)
-                && batch.number > self.batch
+                && batch.number > self.batch_number
                 && batch.first_index == self.next_index
             {
-                self.batch = batch.number;
+                self.batch_number = batch.number;
                 self.position += BATCH_HEADER_BYTES as u64;
                 continue;
             }
 
             match Frame::decode(&rest, self.segment.salt, self.position) {
-                Ok(Frame { header, .. }) if header.id.index == self.next_index && header.batch == self.batch => {
+                Ok(Frame { header, .. }) if header.id.index == self.next_index && header.batch == self.batch_number => {
                     self.position += header.frame_length() as u64;
                     self.next_index += 1;
                 }
@@ -177,10 +177,11 @@ impl SegmentScrub {
         let bytes = self.read(self.position, SEALS_MAX * BATCH_HEADER_BYTES)?;
         let is_sound = |at: usize| {
             let seal = BatchHeader::decode(&bytes[at..], self.segment.salt, self.position + at as u64);
-            seal.is_some_and(|seal| seal.number > self.batch && seal.first_index == self.end)
+            seal.is_some_and(|seal| seal.number > self.batch_number && seal.first_index == self.end)
         };
-        let mut after_the_sound = (0..bytes.len()).step_by(BATCH_HEADER_BYTES).map(is_sound).skip_while(|sound| *sound);
-        if after_the_sound.any(|sound| sound) { Err(()) } else { Ok(()) }
+        let mut from_first_bad_seal =
+            (0..bytes.len()).step_by(BATCH_HEADER_BYTES).map(is_sound).skip_while(|sound| *sound);
+        if from_first_bad_seal.any(|sound| sound) { Err(()) } else { Ok(()) }
     }
 
     fn read(&self, position: u64, length: usize) -> Result<Bytes, ()> {

@@ -44,7 +44,7 @@ impl Index {
             Err(error) if error.kind() == io::ErrorKind::NotFound => disk.open(path, OpenMode::CreateNew)?,
             file => {
                 let file = file?;
-                match read_pages(&*file, bytes as u64) {
+                match check_readable(&*file, bytes as u64) {
                     Ok(()) => file,
                     Err(error) => {
                         tracing::warn!(%error, "an index file cannot be read; rebuilding it from the store");
@@ -98,7 +98,7 @@ impl Index {
 
 /// Reads all pages of the first `bytes` bytes. If one of them cannot be read, an access through a map would end the
 /// process with SIGBUS, and again after each restart.
-fn read_pages(file: &dyn File, bytes: u64) -> io::Result<()> {
+fn check_readable(file: &dyn File, bytes: u64) -> io::Result<()> {
     let mut buffer = vec![0; READ_BYTES.min((bytes as usize).next_multiple_of(PAGE_BYTES))];
     let mut position = 0;
     while position < bytes {

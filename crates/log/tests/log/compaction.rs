@@ -108,7 +108,7 @@ impl Compacted {
     fn drain(&mut self, entry_bytes_max: usize) {
         let index = self.log.reader.next_index() - 1;
         let space = self.log.reader.space(&self.log.writer.state().topics, index, 1000, &mut Default::default());
-        let Some(need) = space.unwrap().needs.pop() else { return };
+        let Some(need) = space.unwrap().live_ranges.pop() else { return };
         let mut pass = CompactionPass::partial(&self.partition(), self.plan(5, entry_bytes_max), need.offsets);
         while self.step(&mut pass) {}
     }

@@ -47,7 +47,7 @@ impl InUse {
         for _ in 0..10_000 {
             match scrub.step(bytes_max) {
                 ScrubOutcome::Sound { .. } => {}
-                ScrubOutcome::Unsound { index } => unsound.push(index),
+                ScrubOutcome::Damaged { index } => unsound.push(index),
                 ScrubOutcome::End => return unsound,
             }
         }

@@ -103,8 +103,8 @@ fn a_segment_goes_when_no_topic_needs_it_and_the_records_that_keep_it_are_known(
         write(&mut log, EntryKind::Command, command.encode());
         let topics = &log.writer.state().topics;
         let start = log.reader.checkpoint_for_trim(topics, LAST).unwrap().map(|start| start.next_index());
-        let needs = log.reader.space(topics, LAST, EXTENTS_MAX, &mut Default::default()).unwrap().needs;
-        (start, needs.into_iter().map(|need| (need.partition, need.offsets)).collect::<Vec<_>>())
+        let live_ranges = log.reader.space(topics, LAST, EXTENTS_MAX, &mut Default::default()).unwrap().live_ranges;
+        (start, live_ranges.into_iter().map(|need| (need.partition, need.offsets)).collect::<Vec<_>>())
     };
     assert_eq!(after(Command::Trim(vec![(0, 5)])), (None, vec![(0, 5..7), (THIN, 0..2)]));
     assert_eq!(after(Command::Trim(vec![(0, 50), (THIN, 1)])), (None, vec![(THIN, 1..2)]));
@@ -121,7 +121,8 @@ fn relocate(log: &mut OpenedLog, until: u64, bytes_max: usize) {
             log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
             continue;
         }
-        let need = log.reader.space(&topics, index, EXTENTS_MAX, &mut Default::default()).unwrap().needs.remove(0);
+        let need =
+            log.reader.space(&topics, index, EXTENTS_MAX, &mut Default::default()).unwrap().live_ranges.remove(0);
         let (relocation, body) = log.reader.relocation(&topics, need, None, bytes_max).unwrap();
         write(log, EntryKind::Command, relocation.payload(&body));
     }
@@ -258,14 +259,14 @@ fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the
         log.writer.write(&entries).unwrap();
         log.writer.sync().unwrap();
     };
-    let needs = |log: &OpenedLog| {
+    let live_ranges = |log: &OpenedLog| {
         let topics = &log.writer.state().topics;
         let last = log.reader.next_index() - 1;
-        log.reader.space(topics, last, EXTENTS_MAX, &mut Default::default()).unwrap().needs
+        log.reader.space(topics, last, EXTENTS_MAX, &mut Default::default()).unwrap().live_ranges
     };
-    let relocate = |log: &mut OpenedLog, needs: Vec<LiveRange>, bytes_max| {
+    let relocate = |log: &mut OpenedLog, live_ranges: Vec<LiveRange>, bytes_max| {
         let read = |need| log.reader.relocation(&log.writer.state().topics, need, None, bytes_max).unwrap();
-        let payloads = needs.into_iter().map(read).map(|(relocation, body)| relocation.payload(&body)).collect();
+        let payloads = live_ranges.into_iter().map(read).map(|(relocation, body)| relocation.payload(&body)).collect();
         write_all(log, EntryKind::Command, payloads);
     };
     let settings = TopicChange { partitions: Some(100), ..TopicChange::default() };
@@ -273,14 +274,14 @@ fn a_small_last_extent_is_relocated_again_with_the_next_records_once_half_of_the
     let record = |at: u32| Append { partition: 1 + at % 100, ..vec![Bytes::new()].into() }.encode();
     write_all(&mut log, EntryKind::Records, (0..12_700).map(record).collect());
     for round in 0..126 {
-        let needs = needs(&log);
-        assert_eq!(needs[0].offsets, round..127);
-        relocate(&mut log, needs, 1);
+        let live_ranges = live_ranges(&log);
+        assert_eq!(live_ranges[0].offsets, round..127);
+        relocate(&mut log, live_ranges, 1);
     }
-    let merged = needs(&log);
+    let merged = live_ranges(&log);
     assert_eq!(merged[0].offsets, 125..127);
     relocate(&mut log, merged, 1 << 20);
-    assert_eq!((log.writer.state().topics.extent_count(), needs(&log)), (12_600, Vec::new()));
+    assert_eq!((log.writer.state().topics.extent_count(), live_ranges(&log)), (12_600, Vec::new()));
 }
 
 /// The encoding follows from the declarations of the state's types, so it can change by mistake.

@@ -134,7 +134,7 @@ fn a_state_that_is_damaged_in_use_is_computed_from_the_segment_before() {
         match scrub.step(1 << 20) {
             ScrubOutcome::End => break,
             ScrubOutcome::Sound { .. } => {}
-            ScrubOutcome::Unsound { index } => {
+            ScrubOutcome::Damaged { index } => {
                 let SegmentCondition::Damaged(damaged) = repairer.examine(index).unwrap() else {
                     panic!("entry {index}")
                 };

@@ -17,16 +17,17 @@ pub struct StartContext {
     pub was_member: bool,
     /// The state of the start-up repair; `None` if there is none.
     pub repairing: watch::Sender<Option<StartupRepairStatus>>,
-    /// The counters, for the whole life of the node.
+    /// The repair counters, which continue to count after the start.
     pub counters: RepairCounters,
 }
 
-/// The state of a start-up repair.
+/// The progress of a start-up repair, and what the node needs to serve its intact entries to peers meanwhile.
 #[derive(Clone)]
 pub struct StartupRepairStatus {
     /// A message for operators that says which entries are missing and what the peers responded.
     pub description: String,
     pub(crate) me: Identity,
+    /// Reads the intact entries.
     pub(crate) source: Arc<EntrySource>,
     pub(crate) counters: RepairCounters,
 }

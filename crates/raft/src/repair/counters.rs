@@ -45,7 +45,7 @@ impl RepairCounters {
         let mut counts = self.lock();
         match step {
             ScrubOutcome::Sound { bytes } => counts.scrubbed_bytes += bytes,
-            ScrubOutcome::Unsound { .. } => counts.scrub_damaged_segments += 1,
+            ScrubOutcome::Damaged { .. } => counts.scrub_damaged_segments += 1,
             ScrubOutcome::End => {
                 counts.scrub_ended_ms = Some(clock::wall_ms());
                 counts.scrub_passes += 1;

@@ -48,7 +48,7 @@ async fn run_pass(node: &Node, rate: u64) -> Result<(), StopReason> {
     loop {
         match run_step(node, &mut scrub).await? {
             ScrubOutcome::End => return Ok(()),
-            ScrubOutcome::Unsound { index } => {
+            ScrubOutcome::Damaged { index } => {
                 tracing::warn!(index, "the scrub found damage in the segment of this entry");
                 node.log_store().repair_queue().report(index);
             }
@@ -97,7 +97,7 @@ impl Node {
             match run_step(self, &mut scrub).await? {
                 ScrubOutcome::End => break,
                 ScrubOutcome::Sound { bytes } => progress.bytes += bytes,
-                ScrubOutcome::Unsound { index } => {
+                ScrubOutcome::Damaged { index } => {
                     tracing::warn!(index, "the requested scrub found damage in the segment of this entry");
                     progress.damaged += 1;
                     self.log_store().repair_queue().report(index);

@@ -4,10 +4,10 @@
 //! node with a new address first asks at its earlier addresses whether the original still runs there. The check cannot
 //! tell a copy from a node that has moved while the original is down or out of reach.
 
+use crate::config::NodeConfig;
 use crate::error::StartError;
 use crate::peer::Peers;
 use crate::peer::addresses::Addresses;
-use crate::settings::NodeConfig;
 use crate::types::Membership;
 use seedlog_log::{Identity, atomic_file};
 use seedlog_runtime::blocking;

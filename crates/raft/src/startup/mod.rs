@@ -4,6 +4,7 @@ pub(crate) mod copies;
 pub(crate) mod found_cluster;
 pub(crate) mod stopped_node;
 
+use crate::config::NodeConfig;
 use crate::error::StartError;
 use crate::membership::{MembershipState, lagging, transfer};
 use crate::node::{Node, RaftGroup, stop_reason_of};
@@ -16,7 +17,6 @@ use crate::repair::context::StartContext;
 use crate::repair::startup::{LogOpener, RecoveredStorage};
 use crate::repair::tail_lost::{TailLostFile, TailLostMarker};
 use crate::repair::{live, scrub, tail_recovery};
-use crate::settings::NodeConfig;
 use crate::stop::{StopReason, StopSignal};
 use crate::storage::applied::ApplyProgress;
 use crate::storage::disk_space::DiskSpace;

@@ -121,7 +121,7 @@ impl DiskSpace {
     }
 
     /// Updates the sizes of the checkpoint and the log, on which the reserve depends. Reads no file.
-    pub fn note_log(&self, log: &Reader) {
+    pub fn update_log_sizes(&self, log: &Reader) {
         self.checkpoint_bytes.store(log.checkpoint_bytes(), Ordering::Relaxed);
 
         let copy_bytes_max = self.copy_bytes_max.load(Ordering::Relaxed);
@@ -147,7 +147,7 @@ impl DiskSpace {
 
     /// Switches to the grown reserve if it fits, or has fitted before, and returns whether it did. So an upgrade does
     /// not make a node read-only, and a restart does not give the reserve of a full disk to the clients. Blocking.
-    pub fn adopt_grown_reserve(&self) -> bool {
+    pub fn try_grow_reserve(&self) -> bool {
         let marker = self.dir.join(RESERVE_GROWN_FILE);
         if !self.disk.exists(&marker).unwrap_or(false) {
             if self.measure() <= self.grown_reserve_bytes() {
@@ -350,7 +350,7 @@ mod tests {
             disk.set_space_bytes(Some(free_bytes));
             let space = DiskSpace::new(disk.clone(), "/raft/0".into(), 8_000);
             space.set_relocation_needs(0, 20_000);
-            space.adopt_grown_reserve();
+            space.try_grow_reserve();
             space.reserve_bytes()
         };
         assert_eq!([10_000, 40_000, 10_000].map(reserve_after_start), [8_000, 32_000, 32_000]);

@@ -17,20 +17,20 @@ const OVERHEAD_CAP_DIVISOR: u64 = 8;
 /// Keeps the reserve up to date. The caller drops this future when the node stops.
 pub(crate) async fn run(node: Node) {
     let space = node.disk_space();
-    let mut may_lack_room = node.config().reserve_grows;
+    let mut is_growth_pending = node.config().reserve_grows;
     let mut has_warned = false;
     loop {
         let reader = node.log_reader();
         let segment_bytes = node.monitor().segment_bytes();
         let largest_bytes = reader.segment_sizes().fold(segment_bytes, u64::max);
         space.set_relocation_needs(2 * largest_bytes, overhead_bytes(&node, segment_bytes));
-        space.note_log(reader);
+        space.update_log_sizes(reader);
 
-        if may_lack_room {
-            let checked = space.clone();
-            may_lack_room = !blocking(move || checked.adopt_grown_reserve()).await;
+        if is_growth_pending {
+            let space = space.clone();
+            is_growth_pending = !blocking(move || space.try_grow_reserve()).await;
         }
-        if may_lack_room && !std::mem::replace(&mut has_warned, true) {
+        if is_growth_pending && !std::mem::replace(&mut has_warned, true) {
             tracing::warn!(
                 wanted_bytes = space.grown_reserve_bytes(),
                 reserve_bytes = space.reserve_bytes(),
@@ -49,8 +49,10 @@ fn overhead_bytes(node: &Node, segment_bytes: u64) -> u64 {
     let segments = live_bytes.div_ceil(segment_bytes);
 
     let unused_extents = node.config().limits.extents.saturating_sub(topics.extent_count()) as u64;
+    // One extent for each partition in each segment, and one more for each full relocation entry.
     let new_extents = segments.saturating_mul(partitions).saturating_add(live_bytes / RELOCATION_TARGET_BYTES_MIN);
     let new_extents = new_extents.min(unused_extents);
+    // On average, a checkpoint holds half of the new extents.
     let mean_checkpoint_bytes = node.log_reader().checkpoint_bytes() + new_extents * EXTENT_CHECKPOINT_BYTES / 2;
 
     let overhead_bytes =

@@ -1,5 +1,5 @@
-//! Measures at each start how long a sync takes, and compares it with the heartbeat. A follower responds to a heartbeat
-//! with records only after a sync. If a sync takes most of a heartbeat, a healthy leader can look dead. A slow disk
+//! Measures at each start how long a sync takes, and compares it with the heartbeat. A follower acknowledges
+//! new entries only after a sync. If a sync takes most of a heartbeat, a healthy leader can look dead. A slow disk
 //! does not prevent the start: the node logs a warning and shows the value in its status.
 
 use seedlog_runtime::disk::{Disk, File, OpenMode};

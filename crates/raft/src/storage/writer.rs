@@ -130,7 +130,7 @@ impl Writer {
     async fn run(mut self) {
         self.schedule_tick();
         while let Some(request) = self.next().await {
-            self.disk_space.note_log(&self.reader);
+            self.disk_space.update_log_sizes(&self.reader);
             if self.failure.is_some() {
                 if let Some(done) = self.refuse(request) {
                     drop(done);

@@ -33,10 +33,7 @@ fn record(number: u64) -> Bytes {
 
 async fn produce(node: &Node, numbers: std::ops::Range<u64>) {
     for number in numbers {
-        assert_eq!(
-            Partition::of_default_topic(&node).produce(vec![record(number)]).await.unwrap().first_offset,
-            number
-        );
+        assert_eq!(Partition::of_default_topic(node).produce(vec![record(number)]).await.unwrap().first_offset, number);
     }
 }
 
@@ -44,7 +41,7 @@ async fn assert_holds(node: &Node, offsets: std::ops::Range<u64>) {
     let mut at = offsets.start;
     while at < offsets.end {
         for read in
-            seedlog_log::values(&Partition::of_default_topic(&node).read(at, 7, 1 << 20).await.unwrap().batches, at)
+            seedlog_log::values(&Partition::of_default_topic(node).read(at, 7, 1 << 20).await.unwrap().batches, at)
         {
             assert_eq!((read.offset, read.bytes), (at, record(at)));
             at += 1;

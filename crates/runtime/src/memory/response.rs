@@ -1,7 +1,7 @@
 //! [`ResponseBody`]: a wrapper for the body of an HTTP response. It charges the bytes to the connection's memory
 //! account until they are written to the socket, so that a client that does not read cannot exhaust the node's memory.
 
-use super::transport::FRAME_BYTES;
+use super::transport::QUEUED_FRAME_OVERHEAD_BYTES;
 use super::{Charge, charge_headers};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -77,7 +77,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for ResponseBody<B> {
             }
 
             call_charge.account().add_unsent(bytes.len().cast_signed());
-            let charge = call_charge.account().charge(FRAME_BYTES + bytes.len());
+            let charge = call_charge.account().charge(QUEUED_FRAME_OVERHEAD_BYTES + bytes.len());
             Bytes::from_owner(UnsentFrame { bytes, charge })
         });
         Poll::Ready(Some(Ok(counted)))

@@ -84,7 +84,7 @@ fn buffer_bytes(socket: RawFd) -> usize {
     unread as usize + unsent as usize
 }
 
-/// Only Linux has containers.
+/// Not measured: only Linux has `SO_MEMINFO`.
 #[cfg(not(target_os = "linux"))]
 fn buffer_bytes(_socket: RawFd) -> usize {
     0

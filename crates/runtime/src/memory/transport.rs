@@ -14,7 +14,7 @@ use tonic::codegen::http::Request;
 /// The tasks of a call, and the first buffers of its request and its response.
 const CALL_BYTES: usize = 24 << 10;
 /// The bytes that the HTTP/2 library needs for each frame in its queues.
-pub(super) const FRAME_BYTES: usize = 512;
+pub(super) const QUEUED_FRAME_OVERHEAD_BYTES: usize = 512;
 /// The library never shrinks its queue of received frames, so this part of each frame stays with the connection.
 const KEPT_FRAME_BYTES: usize = 320;
 /// The stream and the task of a call that has not begun, without its headers.
@@ -24,6 +24,7 @@ const HEADER_BYTES: usize = 128;
 const HEADERS_BYTES_MAX: usize = 64 << 10;
 /// A frame with headers may never become a call, for example if it is invalid. It counts for this time at most.
 const WAITING_CALL_AGE_MAX: Duration = Duration::from_secs(5);
+const FRAME_HEADER_BYTES: usize = 9;
 /// The types of frames.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -54,8 +55,9 @@ struct QueuedInput {
     unread_frames: usize,
     unread_frames_peak: usize,
     /// How many calls may have unread bytes.
-    calls_behind: usize,
-    /// The arrival and the memory of each call whose task has not run yet. The library decodes all heads that it gets.
+    calls_with_unread_bytes: usize,
+    /// The arrival time and the memory of each call whose task has not run yet. The library decodes request headers on
+    /// arrival.
     waiting_calls: VecDeque<(Instant, usize)>,
     waiting_bytes: usize,
     frames: FrameScanner,
@@ -73,7 +75,7 @@ impl TransportMemory {
             queued.unread_bytes += bytes.len();
             queued.frames.scan(bytes, |kind, length| match kind {
                 DATA => {
-                    queued.unread_bytes += FRAME_BYTES;
+                    queued.unread_bytes += QUEUED_FRAME_OVERHEAD_BYTES;
                     queued.unread_frames += 1;
                 }
                 HEADERS | CONTINUATION => {
@@ -98,7 +100,7 @@ impl TransportMemory {
     /// Called after each flush of the socket. Resets the unread bytes if all calls have read everything.
     pub fn record_flush(&self) {
         self.update_estimate(|queued| {
-            if queued.calls_behind == 0 {
+            if queued.calls_with_unread_bytes == 0 {
                 queued.unread_bytes = 0;
                 queued.unread_frames = 0;
             }
@@ -108,9 +110,10 @@ impl TransportMemory {
     /// Records that a call has read a frame of this length, if any. A call is *behind* while it may have unread bytes.
     pub(super) fn record_body_read(&self, frame: Option<usize>, was_behind: bool, is_behind: bool) {
         self.update_estimate(|queued| {
-            queued.calls_behind = queued.calls_behind + usize::from(is_behind) - usize::from(was_behind);
+            queued.calls_with_unread_bytes =
+                queued.calls_with_unread_bytes + usize::from(is_behind) - usize::from(was_behind);
             if let Some(bytes) = frame {
-                queued.unread_bytes = queued.unread_bytes.saturating_sub(FRAME_BYTES + bytes);
+                queued.unread_bytes = queued.unread_bytes.saturating_sub(QUEUED_FRAME_OVERHEAD_BYTES + bytes);
                 queued.unread_frames = queued.unread_frames.saturating_sub(1);
             }
         });
@@ -136,8 +139,8 @@ impl TransportMemory {
 /// Finds the frames in the bytes of a client. Source: RFC 9113, sections 3.4 and 4.1.
 #[derive(Default)]
 struct FrameScanner {
-    head: Vec<u8>,
-    /// The bytes before the next head.
+    frame_header: Vec<u8>,
+    /// The bytes before the next frame header.
     bytes_to_skip: usize,
     has_seen_preface: bool,
 }
@@ -151,9 +154,9 @@ impl FrameScanner {
             bytes = &bytes[bytes_to_skip..];
             self.bytes_to_skip -= bytes_to_skip;
 
-            let (head, rest) = bytes.split_at(bytes.len().min(9 - self.head.len()));
-            self.head.extend_from_slice(head);
-            let [a, b, c, kind, _, _, _, _, _] = self.head[..] else { return };
+            let (frame_header, rest) = bytes.split_at(bytes.len().min(FRAME_HEADER_BYTES - self.frame_header.len()));
+            self.frame_header.extend_from_slice(frame_header);
+            let [a, b, c, kind, _, _, _, _, _] = self.frame_header[..] else { return };
 
             if self.has_seen_preface {
                 let length = u32::from_be_bytes([0, a, b, c]) as usize;
@@ -161,14 +164,14 @@ impl FrameScanner {
                 self.bytes_to_skip = length;
             } else {
                 self.has_seen_preface = true;
-                self.bytes_to_skip = match PREFACE.strip_prefix(&self.head[..]) {
+                self.bytes_to_skip = match PREFACE.strip_prefix(&self.frame_header[..]) {
                     Some(rest_of_preface) => rest_of_preface.len(),
                     // HTTP/1 has no frames.
                     None => usize::MAX,
                 };
             }
             bytes = rest;
-            self.head.clear();
+            self.frame_header.clear();
         }
     }
 }

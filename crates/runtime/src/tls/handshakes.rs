@@ -68,7 +68,7 @@ impl Handshakes {
         if self.by_age.len() >= HANDSHAKES_MAX {
             self.by_age.retain(|handshake| !handshake.task.is_finished());
             for has_client_hello in [false, true] {
-                self.abort_oldest(has_client_hello);
+                self.abort_oldest_if_full(has_client_hello);
             }
         }
 
@@ -78,7 +78,7 @@ impl Handshakes {
     }
 
     /// Makes room for one more handshake of this kind.
-    fn abort_oldest(&mut self, has_client_hello: bool) {
+    fn abort_oldest_if_full(&mut self, has_client_hello: bool) {
         let mut same_stage = self
             .by_age
             .iter()

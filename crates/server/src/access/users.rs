@@ -16,6 +16,7 @@ impl Service {
     /// Creates a user. The password of an existing user is changed only if the request sets `replace`.
     pub(crate) async fn set_user(&self, request: SetUserRequest) -> Result<SetUserResponse, ApiError> {
         let SetUserRequest { name, password, replace } = request;
+        // Check the permission before the costly key derivation.
         self.open_cluster()?;
         check_user_name(&name).map_err(malformed)?;
         let password = Password::new(name.clone(), password.into_bytes()).map_err(malformed)?;
@@ -46,6 +47,7 @@ impl Service {
         let mut rng = rng("salt");
         let derive = move |mechanism| {
             let salt = scram::random_text(&rng.random());
+            // Paired credentials come from one password, so they are revoked together.
             Credential { is_paired: true, ..password.credential(mechanism, salt.as_bytes(), iterations) }
         };
         blocking(move || [Mechanism::Sha512, Mechanism::Sha256].map(derive)).await

@@ -71,7 +71,7 @@ static FILES: &[EmbeddedFile] = embed![
 ];
 
 /// Returns the file that a request asks for, if any. A `GET /` that has a body or does not accept HTML is not for the
-/// web UI but for the API in `chapter_1.rs`.
+/// web UI but for the book's API (`chapter_1.rs`), where `GET /` reads a record.
 pub fn requested_file(parts: &Parts, body: &Body) -> Option<&'static EmbeddedFile> {
     if parts.method != Method::GET || !body::is_empty(body) {
         return None;

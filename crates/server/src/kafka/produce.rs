@@ -190,7 +190,7 @@ impl ProducePipeline {
             Box::pin(check_transactional_id(handler, transactional_id, producer)).await?;
         }
 
-        let any_start = producer.is_some_and(|producer| partition.is_untracked(producer.id));
+        let any_start = producer.is_some_and(|producer| partition.is_next_sequence_unknown(producer.id));
         let _charge;
         if any_start {
             // A client that does not read its responses can prolong this wait indefinitely. Release the reservation,

@@ -154,7 +154,7 @@ impl State {
         let transactional = self.transactions.check_batch_producer(producer, append.is_transactional, partition.id)?;
         let producers = if transactional.is_some() { self.transactions.sequences() } else { &self.producers };
 
-        let may_start_anywhere = |id| conditions.any_start && producers.is_untracked(id, partition.id);
+        let may_start_anywhere = |id| conditions.any_start && producers.is_next_sequence_unknown(id, partition.id);
         let repeated = match producer {
             Some(producer) if !may_start_anywhere(producer.id) => producers.check(producer, partition.id, count),
             _ => Ok(None),

@@ -37,16 +37,21 @@ impl Compactor {
 
     /// Runs at most one partial pass for each partition in `backlog`, and returns whether any of them completed.
     ///
-    /// `needs` lists the offset ranges that keep the oldest segment alive; a pass covers the first range of its
+    /// `live_ranges` lists the offset ranges that keep the oldest segment alive; a pass covers the first range of its
     /// partition. If `begins_segment` is set, the first entry written starts a new segment.
-    pub async fn drain(&mut self, mut backlog: DirtyBacklog, needs: &[LiveRange], mut begins_segment: bool) -> bool {
+    pub async fn drain(
+        &mut self,
+        mut backlog: DirtyBacklog,
+        live_ranges: &[LiveRange],
+        mut begins_segment: bool,
+    ) -> bool {
         let mut has_drained = false;
-        for need in needs {
-            let Some((partition, cleanable)) = backlog.0.remove(&need.partition) else { continue };
+        for range in live_ranges {
+            let Some((partition, cleanable)) = backlog.0.remove(&range.partition) else { continue };
             // Abandon the ordinary pass, if one is running: there is memory for only one key map.
             self.running = None;
 
-            let pass = CompactionPass::partial(&partition, self.pass_plan(cleanable.end, 0), need.offsets.clone());
+            let pass = CompactionPass::partial(&partition, self.pass_plan(cleanable.end, 0), range.offsets.clone());
             match self.run_partial(pass.into(), &mut begins_segment).await {
                 Ok(()) => has_drained = true,
                 Err(PassFailure::Read(_) | PassFailure::Propose(_)) => break,
