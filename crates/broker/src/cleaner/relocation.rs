@@ -365,8 +365,8 @@ impl Relocator {
             .any(|it| it.log_bytes / 4 * 3 > live_bytes + worth_freeing_bytes)
     }
 
-    /// Computes the limits of one step. `live_ranges` is the number of offset ranges to relocate, and `spare_bytes` is the
-    /// disk space available for copying ahead.
+    /// Computes the limits of one step. `live_ranges` is the number of offset ranges to relocate, and `spare_bytes` is
+    /// the disk space available for copying ahead.
     fn step_limits(
         &self,
         state: &State,
@@ -437,8 +437,8 @@ struct StepLimits {
     extents: usize,
 }
 
-/// Reads the records in `live_ranges`, and builds the entry payloads for one step. Each payload is first applied to a copy of
-/// `state`, to check that the state machine accepts it and that it respects the extent limit.
+/// Reads the records in `live_ranges`, and builds the entry payloads for one step. Each payload is first applied to a
+/// copy of `state`, to check that the state machine accepts it and that it respects the extent limit.
 fn build_payloads(
     reader: &Reader,
     mut state: State,

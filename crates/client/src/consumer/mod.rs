@@ -145,7 +145,9 @@ impl Consumer {
                     return Ok(Vec::new());
                 }
                 Some(error) = self.transient_errors.recv() => return Err(failed(error)),
-                item = self.tail.next_item(), if has_session => item.inspect_err(|failed| self.seek_to_valid_offset(failed))?,
+                item = self.tail.next_item(), if has_session => {
+                    item.inspect_err(|failed| self.seek_to_valid_offset(failed))?
+                }
                 _ = session_end.changed(), if !has_session => continue,
             };
             let first = match item {

@@ -61,8 +61,8 @@ impl Membership {
 }
 
 impl ClusterWatcher {
-    /// Returns when the leader or the membership has changed and [`Monitor::status`] shows it. Does not return after
-    /// openraft has ended.
+    /// Returns when the leader or the membership has changed and [`crate::Monitor::status`] shows it. Does not return
+    /// after openraft has ended.
     pub async fn cluster_changed(&mut self) {
         if self.server_metrics.changed().await.is_err() {
             pending().await

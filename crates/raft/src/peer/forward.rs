@@ -165,7 +165,9 @@ async fn run(peers: Peers, leader: LeaderHint, response_timeout: Duration, queue
     let (_session, requests): (StreamGuard, _) = cancellable(requests);
     let ended = select! {
         ended = exchange(&peers, &leader, requests, &pending, &in_flight) => ended,
-        () = in_flight.wait_until_overdue(response_timeout) => Status::deadline_exceeded(format!("no response for {response_timeout:?}")),
+        () = in_flight.wait_until_overdue(response_timeout) => {
+            Status::deadline_exceeded(format!("no response for {response_timeout:?}"))
+        }
     };
     let reason =
         format!("the leader, node {:016x} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());

@@ -333,7 +333,9 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             let peer_timeout = self.peers.peer_timeout;
             let responses = select! {
                 responses = client.append(requests) => responses,
-                () = in_flight.wait_until_overdue(peer_timeout) => return Err(self.timeout_error(RPCTypes::AppendEntries, peer_timeout)),
+                () = in_flight.wait_until_overdue(peer_timeout) => {
+                    return Err(self.timeout_error(RPCTypes::AppendEntries, peer_timeout));
+                }
                 failure = self.overtaken_by_purge(&in_flight) => return Err(failure),
             };
             let responses = responses.map_err(|status| self.note_failure(&status))?.into_inner();

@@ -12,7 +12,7 @@ use seedlog_state::checkpoint::Checkpoint;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-/// The state at the last applied entry. [`AppliedSummary`](super::record_apply::AppliedSummary) has the part that is
+/// The state at the last applied entry. [`AppliedSummary`](super::applied::AppliedSummary) has the part that is
 /// read often.
 pub type SharedState = Arc<Mutex<Checkpoint>>;
 

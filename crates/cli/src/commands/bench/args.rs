@@ -1,5 +1,6 @@
 //! The flags of `seedlog bench`, and which of them can be combined.
 
+use crate::commands::topic::parse_name;
 use crate::credentials::Credentials;
 use crate::failure::Failure;
 use clap::{Args, ValueEnum};
@@ -59,7 +60,7 @@ pub struct BenchArgs {
     pub data_dir: Option<PathBuf>,
 
     /// Topic to use; created if it does not exist
-    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = crate::commands::topic::parse_name)]
+    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = parse_name)]
     pub topic: String,
 
     /// Partition count for a new topic; an existing topic must match it

@@ -3,6 +3,7 @@
 use super::format::FormatString;
 use super::start::StartPosition;
 use super::until::EndPosition;
+use crate::commands::topic::parse_name;
 use crate::connect::ClusterConnection;
 use crate::moment::Age;
 use crate::own_trace::OwnTrace;
@@ -62,11 +63,11 @@ Examples:
   seedlog consume --from 2026-11-24T10:00:00Z --json | jq -r .value_text")]
 pub struct ConsumeArgs {
     /// The same as --topic
-    #[arg(value_name = "TOPIC", value_parser = crate::commands::topic::parse_name, conflicts_with = "topic")]
+    #[arg(value_name = "TOPIC", value_parser = parse_name, conflicts_with = "topic")]
     pub positional_topic: Option<String>,
 
     /// Topic to consume from
-    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
+    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = parse_name)]
     pub topic: String,
 
     /// Read only this partition [default: all]

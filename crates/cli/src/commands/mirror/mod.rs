@@ -3,6 +3,7 @@
 
 mod metrics;
 
+use crate::commands::topic::parse_name;
 use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
 use crate::credentials::Credentials;
 use crate::failure::{Exit, Failure, INTERRUPTED};
@@ -83,7 +84,7 @@ pub struct MirrorArgs {
     pub from_password_file: Option<PathBuf>,
 
     /// Comma-separated topics to mirror [default: all, including topics created later]
-    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = crate::commands::topic::parse_name)]
+    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = parse_name)]
     pub topics: Vec<String>,
 
     /// Comma-separated patterns of topics to leave out

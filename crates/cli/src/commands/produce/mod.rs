@@ -10,6 +10,7 @@ mod resume;
 mod send;
 mod summary;
 
+use crate::commands::topic::parse_name;
 use crate::connect::{self, ClusterConnection};
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, counted};
@@ -72,7 +73,7 @@ pub struct ProduceArgs {
     pub file: PathBuf,
 
     /// Topic to produce to; created with one partition on the first write, if the cluster allows it
-    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
+    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = parse_name)]
     pub topic: String,
 
     /// Send all records to this partition [default: see below]
