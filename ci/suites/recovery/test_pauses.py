@@ -14,10 +14,14 @@ from fixtures.wire import Api, after, array, frame, string
 
 TOPIC = "orders"
 NOT_LEADER_OR_FOLLOWER = 6
+# COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR
+COORDINATOR_ERRORS = (15, 16)
 LATEST = -1
 DELETE_ALL = array(string(TOPIC) + array(struct.pack(">iq", 0, LATEST))) + struct.pack(">i", 3000)
 # Longer than the shortest pause that a node notices.
 PAUSE_SECONDS = 1.5
+# For this long, a follower repeats a request that the leader refuses.
+FOLLOWER_RETRY_SECONDS = 5
 
 
 def join_request(rebalance_timeout_ms: int) -> bytes:
@@ -98,26 +102,23 @@ def test_a_command_behind_a_slow_request_is_refused_and_its_repetition_succeeds(
 
 
 def test_a_join_that_a_follower_has_forwarded_to_a_paused_leader_is_not_carried_out():
-    # With two voters, the paused node remains the leader.
-    with SeedlogCluster(2, ["--heartbeat-ms=400"]) as cluster:
+    # With such slow heartbeats, the paused node remains the leader.
+    with SeedlogCluster(2, ["--heartbeat-ms=3000"]) as cluster:
         leader = cluster.wait_until_ready()
         [follower] = [node for node in cluster.nodes if node is not leader]
 
-        with connect(follower) as abandoned, paused(leader):
-            abandoned.sendall(join_request(1000))
-            read_response(abandoned)
+        with connect(follower) as member:
 
-        generations = []
+            def join_error() -> int:
+                return struct.unpack_from(">h", read_response(member), 8)[0]
 
-        def join() -> bool:
-            with connect(leader) as member:
+            # The first join opens the connection between the nodes.
+            member.sendall(join_request(1000))
+            assert join_error() == 0
+            with paused(leader):
                 member.sendall(join_request(1000))
-                error, generation = struct.unpack_from(">hi", read_response(member), 8)
-            generations.append(generation)
-            return error == 0
-
-        until("a new member has joined", join)
-        assert generations[-1] == 1
+                time.sleep(FOLLOWER_RETRY_SECONDS)
+            assert join_error() in COORDINATOR_ERRORS
 
 
 def test_a_pipelined_http_command_behind_a_slow_request_is_not_carried_out():
