@@ -3,11 +3,12 @@
 
 use crate::action::Action;
 use crate::rules::Rules;
+use seedlog_runtime::buggify::Threshold;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
 /// Clients choose topic names, so the cache limits their number and size.
-const CACHED_MAX: usize = 10_000;
+const CACHED_MAX: Threshold = Threshold::new(10_000, "small_caches", 3);
 const OBJECT_BYTES_MAX: usize = 256;
 
 /// The rules of one policy with their cache. Both are replaced together, so a cached decision is never stale.
@@ -49,7 +50,7 @@ impl DecisionCache {
     }
 
     fn insert(&mut self, subject: &str, action: Action, object: &str, allowed: bool) {
-        if self.len >= CACHED_MAX {
+        if self.len >= CACHED_MAX.get() {
             *self = DecisionCache::default();
         }
 
@@ -83,7 +84,7 @@ mod tests {
         assert!(decisions.allow("root", Action::Produce, &"n".repeat(OBJECT_BYTES_MAX + 1)));
         assert_eq!(decisions.cached.read().unwrap().len, 2);
         let mut cached = DecisionCache::default();
-        for number in 0..CACHED_MAX + 5 {
+        for number in 0..CACHED_MAX.get() + 5 {
             cached.insert("root", Action::Produce, &number.to_string(), true);
         }
         assert_eq!(cached.len, 5);

@@ -13,13 +13,14 @@ use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_log::format::crc32c;
 use seedlog_log::{CHECKPOINTS_PER_SEGMENT, put_frame, take_frames};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::Entry;
 use seedlog_state::{FeatureLevel, Outcome};
 
 const MAGIC: [u8; 8] = *b"SLCHUNK2";
 /// The usual size of a chunk. The next backup reads the last chunk again, to continue from its state.
-const CHUNK_BYTES: usize = 32 << 20;
+const CHUNK_BYTES: Threshold = Threshold::new(32 << 20, "small_writes", 4 << 10);
 
 /// Log entries, and the state before and after them.
 pub struct Chunk {
@@ -75,7 +76,7 @@ impl ChunkBuilder {
     /// Whether the chunk should be written now. As with segments, a large checkpoint raises the size limit, so that
     /// checkpoints remain a small part of the backup.
     pub fn is_full(&self) -> bool {
-        self.bytes.len() >= CHUNK_BYTES.max(CHECKPOINTS_PER_SEGMENT as usize * self.checkpoint_bytes)
+        self.bytes.len() >= CHUNK_BYTES.get().max(CHECKPOINTS_PER_SEGMENT as usize * self.checkpoint_bytes)
     }
 
     /// # Errors

@@ -13,6 +13,7 @@ use crate::until::RestorePoint;
 use rand::Rng as _;
 use seedlog_log::{Config, WriteError, Writer};
 use seedlog_runtime::blocking;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::format_timestamp;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
@@ -31,7 +32,7 @@ const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 
 /// The writer syncs after this many entries, or about this many bytes.
 const BATCH_ENTRIES_MAX: usize = 16 << 10;
-const BATCH_BYTES: usize = 8 << 20;
+const BATCH_BYTES: Threshold = Threshold::new(8 << 20, "small_writes", 4 << 10);
 
 /// Describes a restored log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -254,7 +255,7 @@ fn append(writer: &mut Writer, entries: &[Entry]) -> Result<(), WriteError> {
     while !rest.is_empty() {
         let mut count = 0;
         let mut bytes = 0;
-        while count < rest.len().min(BATCH_ENTRIES_MAX) && bytes < BATCH_BYTES {
+        while count < rest.len().min(BATCH_ENTRIES_MAX) && bytes < BATCH_BYTES.get() {
             bytes += rest[count].payload.len();
             count += 1;
         }

@@ -37,7 +37,7 @@ impl Broker {
         node.spawn_until_stopped(cleaner::run(node.clone(), status.clone()));
         node.spawn_until_stopped(coordinator::run(node.clone(), status.clone(), group_requests));
 
-        let topic_change_permits = Arc::new(Semaphore::new(topics::CONCURRENT_CHANGES_MAX));
+        let topic_change_permits = Arc::new(Semaphore::new(topics::CONCURRENT_CHANGES_MAX.get()));
         Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status }) }
     }
 

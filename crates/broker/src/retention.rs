@@ -6,6 +6,7 @@
 use seedlog_log::{ReadError, Reader};
 use seedlog_raft::{Node, payload_bytes_max};
 use seedlog_runtime::blocking;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::EntryId;
@@ -16,7 +17,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 /// The maximum number of partitions in one trim command.
-const TRIM_PARTITIONS_MAX: usize = 10_000;
+const TRIM_PARTITIONS_MAX: Threshold = Threshold::new(10_000, "short_steps", 2);
 /// An upper bound for the encoded size of one partition in that command.
 const TRIM_PARTITION_BYTES: usize = 40;
 
@@ -40,7 +41,7 @@ pub(crate) async fn trim_partitions(
     let (found, searched) = blocking(search).await;
     *finder = searched;
 
-    let partitions_max = TRIM_PARTITIONS_MAX.min(payload_bytes_max() / TRIM_PARTITION_BYTES);
+    let partitions_max = TRIM_PARTITIONS_MAX.get().min(payload_bytes_max() / TRIM_PARTITION_BYTES);
     for points in found.points.chunks(partitions_max) {
         let outcome = node.submit_command(Command::ApplyRetention(points.to_vec())).await?;
         if let Outcome::Trimmed(trimmed) = outcome

@@ -8,6 +8,7 @@ use crate::segment::files::Segment;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameFault, FrameHeader, STORE_HEADER_BYTES};
 use crate::segments::Segments;
 use bytes::{Bytes, BytesMut};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_state::entry::Append;
 use seedlog_state::topics::PartitionId;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub(crate) struct ChunkReader {
 
 impl ChunkReader {
     pub const BYTES_MIN: usize = 4 << 10;
-    pub const BYTES_MAX: usize = 1 << 20;
+    pub const BYTES_MAX: Threshold = Threshold::new(1 << 20, "small_file_blocks", Self::BYTES_MIN);
     const SHARED_BYTES_MAX: usize = 64 << 10;
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
@@ -84,12 +85,12 @@ impl ChunkReader {
             segment.index.get(end_row - 1).position + Self::BYTES_MIN as u64
         };
         let ahead = end_position.saturating_sub(position) as usize;
-        let mut length = ahead.min(bytes_hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX));
+        let mut length = ahead.min(bytes_hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX.get()));
 
         // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
         if row + 1 < segment.entry_count() {
             let frame_bytes = segment.index.get(row + 1).position.saturating_sub(position);
-            length = length.max(frame_bytes.min(Self::BYTES_MAX as u64) as usize);
+            length = length.max(frame_bytes.min(Self::BYTES_MAX.get() as u64) as usize);
         }
         length
     }

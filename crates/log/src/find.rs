@@ -12,6 +12,7 @@ use crate::segment::format::{Frame, FrameHeader};
 use crate::segments::try_partition_point;
 use bytes::Bytes;
 use seedlog_records::Batch;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::Append;
 use seedlog_state::topics::PartitionId;
@@ -27,7 +28,7 @@ const SEGMENTS_MIN: usize = 16;
 /// The maximum number of offset windows that one read tries when gaps leave it with too few records.
 const ROUNDS_MAX: usize = 1000;
 /// A read ends when it has left out this many bytes of aborted transactions.
-const ABORTED_BYTES_MAX: usize = 1 << 20;
+const ABORTED_BYTES_MAX: Threshold = Threshold::new(1 << 20, "short_steps", 256);
 
 /// A batch as its producer wrote it or as compaction left it, with its place in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,7 +126,7 @@ impl Reader {
             }
 
             let is_full = records_left == 0 || bytes_left == 0 || found.next_offset < end;
-            let has_enough = (is_full && !found.list.is_empty()) || aborted_bytes >= ABORTED_BYTES_MAX;
+            let has_enough = (is_full && !found.list.is_empty()) || aborted_bytes >= ABORTED_BYTES_MAX.get();
             if found.next_offset >= offsets.end || has_enough {
                 break;
             }
@@ -155,7 +156,7 @@ impl Reader {
         // A frame keeps the whole chunk that was read for it. A copy frees the chunk. The chunk of a relocated frame
         // can be a whole extent, whatever `bytes_max` is.
         let bytes: usize = frames.iter().map(|frame| frame.payload.len()).sum();
-        let chunk_bytes = bytes_max.clamp(ChunkReader::BYTES_MIN, ChunkReader::BYTES_MAX);
+        let chunk_bytes = bytes_max.clamp(ChunkReader::BYTES_MIN, ChunkReader::BYTES_MAX.get());
         if location.relocated(from_offset).is_some() || bytes < chunk_bytes / 2 {
             for frame in &mut frames {
                 frame.payload = Bytes::copy_from_slice(&frame.payload);

@@ -13,6 +13,7 @@ use crate::offset_table::row::{OffsetTable, PartitionEnd};
 use crate::reader::Reader;
 use crate::segment::format::{Frame, FrameHeader, padded};
 use bytes::{BufMut as _, Bytes, BytesMut};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_state::cleaner::{ExtentSpan, Extents, PartitionLocation, Relocation};
 use seedlog_state::entry::Append;
 use seedlog_state::topics::{BytePosition, PartitionId, PartitionState, Topics, bytes_between};
@@ -21,7 +22,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// A relocation starts with a sparse index of its frames. This is the minimum distance between two of its rows.
-const ROW_INTERVAL_BYTES: usize = 32 << 10;
+/// The rows of the largest relocation must fit into `RELOCATION_HEAD_BYTES_MAX`.
+const ROW_INTERVAL_BYTES: Threshold = Threshold::new(32 << 10, "dense_relocation_index", 2 << 10);
 /// An upper bound for the space that an extent takes in the log besides its records. These bytes count as live, because
 /// no relocation frees them.
 pub const EXTENT_OVERHEAD_BYTES: u64 = 384;
@@ -293,7 +295,7 @@ pub(crate) fn encode_relocation(frames: &[Frame], bytes_before: BytePosition) ->
     let mut body = BytesMut::with_capacity(frames.iter().map(|frame| frame.header.frame_length()).sum());
 
     for Frame { header, payload } in frames {
-        if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_INTERVAL_BYTES) {
+        if new.rows.last().is_none_or(|(_, position)| body.len() >= *position as usize + ROW_INTERVAL_BYTES.get()) {
             new.rows.push((header.placement.first_offset, body.len() as u64));
         }
         body.put_slice(&FrameHeader { batch: 0, ..*header }.encode(0, 0));

@@ -11,6 +11,7 @@ use crate::segment::encode::{self, BatchContext, EncodedBatch};
 use crate::segment::files::{Segment, mark_closed, state_body, write_state_body};
 use crate::segment::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, STORE_HEADER_BYTES, padded};
 use crate::segments::Segments;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::{Disk, File};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{Entry, EntryId};
@@ -56,7 +57,7 @@ pub struct Writer {
 const CREATE: &str = "create a segment in";
 
 /// For batches up to this size, the writer writes zeros ahead. For larger batches this would only double the bytes.
-const PREWRITE_BATCH_BYTES_MAX: usize = 64 << 10;
+const PREWRITE_BATCH_BYTES_MAX: Threshold = Threshold::new(64 << 10, "small_writes", 1 << 10);
 
 impl Writer {
     /// Writes `entries` as one batch, but does not sync it. Opens a new segment first if the entries do not fit.
@@ -330,7 +331,7 @@ impl Writer {
         let EncodedBatch { parts, length, rows } = encode::batch(&context, &mut self.checkpoint, entries)?;
 
         let end = self.end + length as u64;
-        if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX {
+        if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX.get() {
             self.preallocate(end)?;
         }
         let store = &self.active;

@@ -6,6 +6,8 @@
 //!
 //! The code behind a point must be correct whenever it runs: a smaller batch, an earlier flush, a slower way to the
 //! same result. An error that the environment causes is a fault, and belongs in the simulation instead.
+//!
+//! A point can also shrink a [`Threshold`] for a whole run.
 
 /// A place in the product's code where rare behaviour can be forced.
 pub struct Point {
@@ -27,8 +29,13 @@ const fn in_a_cluster(name: &'static str, per_mille_max: u32, what: &'static str
     Point { name, needs_several_nodes: true, per_mille_max, what }
 }
 
+/// Declares a point that shrinks thresholds. It is either on or off, so its chance has no effect.
+const fn shrinking(name: &'static str, what: &'static str) -> Point {
+    point(name, 1_000, what)
+}
+
 /// All points.
-pub const POINTS: [Point; 25] = [
+pub const POINTS: [Point; 34] = [
     point("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     point("early_seal", 600, "the writer seals its last batch although the log is busy"),
     point("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
@@ -54,7 +61,50 @@ pub const POINTS: [Point; 25] = [
     in_a_cluster("short_batch", 600, "a client's producer sends less at a time than it has"),
     in_a_cluster("tail_moves_on", 100, "a client's tail continues at another server, although nothing was wrong"),
     point("short_search_step", 600, "a step of a search ends after one read"),
+    shrinking("small_file_blocks", "files are scanned, read and copied in blocks of a few KiB"),
+    shrinking("small_writes", "write batches and the chunks of a backup are full after a few KiB"),
+    shrinking("small_caches", "caches hold only a few values"),
+    shrinking("small_windows", "streams have room for only a few requests and responses"),
+    shrinking("low_concurrency", "only a few reads, topic changes, trims and aborts run at once"),
+    shrinking("short_steps", "work that is divided into steps, rounds or commands takes more of them"),
+    shrinking("short_list_pages", "a page lists only a few topics or groups"),
+    shrinking("dense_relocation_index", "the index of a relocation has a row for every 2 KiB"),
+    shrinking("urgent_compaction", "a few KiB of dirty records make a compaction pass urgent"),
 ];
+
+/// A size or count at which the code takes another path, and which a simulated run is too small to reach.
+///
+/// In a run that has the point switched on, it has the shrunk value on every machine. This draws no random number.
+pub struct Threshold<T = usize> {
+    pub usual: T,
+    point: &'static str,
+    shrunk: T,
+}
+
+impl<T: Copy> Threshold<T> {
+    /// # Panics
+    /// If the point is not in [`POINTS`]. A constant then does not compile.
+    pub const fn new(usual: T, point: &'static str, shrunk: T) -> Threshold<T> {
+        assert!(is_declared(point), "not one of seedlog_runtime::buggify::POINTS");
+        Threshold { usual, point, shrunk }
+    }
+
+    #[inline(always)]
+    pub fn get(self) -> T {
+        if shrinks(self.point) { self.shrunk } else { self.usual }
+    }
+}
+
+#[cfg(not(madsim))]
+#[inline(always)]
+const fn shrinks(_point: &'static str) -> bool {
+    false
+}
+
+#[cfg(madsim)]
+fn shrinks(point: &'static str) -> bool {
+    crate::sim::point_shrinks(point)
+}
 
 /// Whether to force the rare behaviour now. A name that is not in [`POINTS`] does not compile.
 #[macro_export]

@@ -1,6 +1,7 @@
 //! Limits for the size of a request and its response.
 
 use seedlog_records::HEADER_BYTES;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::memory::Budget;
 pub use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use seedlog_state::settings::WriteLimits;
@@ -19,6 +20,8 @@ pub(crate) const HEADER_NAMES_BYTES_MAX: usize = 1 << 20;
 /// The maximum size of a request without records. Error messages quote parts of a request, and escaping can make those
 /// six times as long.
 pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
+
+const IN_FLIGHT_MAX_DEFAULT: Threshold = Threshold::new(256, "small_windows", 4);
 
 /// The configurable limits. They are stricter than those of the transport.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,7 +43,7 @@ impl Default for Limits {
         Limits {
             record_bytes_max: 1 << 20,
             batch_bytes_max: 4 << 20,
-            in_flight_max: 256,
+            in_flight_max: IN_FLIGHT_MAX_DEFAULT.get(),
             wait_ms_max: 60_000,
             // Flink asks for an hour by default.
             transaction_timeout_ms_max: 3_600_000,
@@ -98,7 +101,7 @@ impl Limits {
 }
 
 /// A page of topics, groups or transactions ends with the item that takes it past this size.
-pub const LIST_PAGE_BYTES: usize = 1 << 20;
+pub const LIST_PAGE_BYTES: Threshold = Threshold::new(1 << 20, "short_list_pages", 128);
 
 /// The maximum size of a request to join a group, or to commit offsets over gRPC. It equals the limit on the state of
 /// one group, which depends on the node's memory.

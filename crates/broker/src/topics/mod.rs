@@ -9,6 +9,7 @@ pub(crate) mod trim;
 use crate::topics::partition::Partition;
 use rand::Rng as _;
 use seedlog_raft::{Node, ProposeError, ReadError};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock;
 use seedlog_state::limits::StateGrowth;
 use seedlog_state::producers::ProducerSequence;
@@ -21,7 +22,7 @@ use tokio::sync::Semaphore;
 
 /// The maximum number of concurrent topic changes on a node. This bounds memory: the outcome of a change lists all
 /// partitions of the topic, and can take 1.5 MB.
-pub(crate) const CONCURRENT_CHANGES_MAX: usize = 4;
+pub(crate) const CONCURRENT_CHANGES_MAX: Threshold = Threshold::new(4, "low_concurrency", 1);
 
 #[derive(Clone)]
 pub struct Topics {
@@ -116,7 +117,8 @@ impl Topics {
     async fn change_topic(&self, command: Command) -> Result<TopicInfo, ProposeError> {
         let timeout = self.node.config().leader_wait_max;
         let Ok(permit) = clock::timeout(timeout, self.change_permits.clone().acquire_owned()).await else {
-            let reason = format!("{CONCURRENT_CHANGES_MAX} other topic changes have been in progress for {timeout:?}");
+            let max = CONCURRENT_CHANGES_MAX.get();
+            let reason = format!("{max} other topic changes have been in progress for {timeout:?}");
             return Err(ProposeError::Busy { reason });
         };
 

@@ -6,6 +6,7 @@
 use super::Transaction;
 use futures_util::future::join_all;
 use seedlog_raft::{Node, payload_bytes_max};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::Command;
 use seedlog_state::transactions::{TransactionChange, Transactions};
@@ -13,9 +14,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How many aborts are proposed concurrently, so that they can share a disk sync.
-const CONCURRENT_ABORTS_MAX: usize = 256;
+const CONCURRENT_ABORTS_MAX: Threshold = Threshold::new(256, "low_concurrency", 1);
 /// The maximum number of producer ids in one `ForgetTransactionalIds` command.
-const IDS_PER_COMMAND_MAX: usize = 10_000;
+const IDS_PER_COMMAND_MAX: Threshold = Threshold::new(10_000, "short_steps", 2);
 const ENCODED_ID_BYTES_MAX: usize = 16;
 
 /// What a leader remembers between its checks.
@@ -44,7 +45,7 @@ impl TransactionExpiry {
         }
 
         let transactions = node.monitor().state().transactions;
-        for chunk in self.overdue(&transactions).chunks(CONCURRENT_ABORTS_MAX) {
+        for chunk in self.overdue(&transactions).chunks(CONCURRENT_ABORTS_MAX.get()) {
             let aborts = join_all(chunk.iter().map(|overdue| abort(node, overdue))).await;
             if !aborts.contains(&true) {
                 break;
@@ -84,7 +85,7 @@ impl TransactionExpiry {
         }
 
         let seen_index = applied.last.map_or(0, |last| last.index);
-        for chunk in producer_ids.chunks(IDS_PER_COMMAND_MAX.min(payload_bytes_max() / ENCODED_ID_BYTES_MAX)) {
+        for chunk in producer_ids.chunks(IDS_PER_COMMAND_MAX.get().min(payload_bytes_max() / ENCODED_ID_BYTES_MAX)) {
             let command = Command::ForgetTransactionalIds { producer_ids: chunk.to_vec(), seen_index };
             if node.submit_command(command).await.is_err() {
                 return;

@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::tail::{FetchedBatches, RecordBuffer};
 use seedlog_api::v1::{Partition, Record, Topic};
 use seedlog_runtime::Task;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -22,7 +23,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// The maximum number of concurrent reads.
-const READS_MAX: usize = 16;
+const READS_MAX: Threshold = Threshold::new(16, "low_concurrency", 2);
 const READ_BYTES: u32 = 512 << 10;
 /// How often the tail asks for added partitions.
 const NEW_PARTITIONS_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -179,7 +180,7 @@ impl TopicTail {
     /// A selective tail no longer reads the partition.
     pub(crate) fn forget(&mut self, partition: u32) {
         self.remove_cursor(partition);
-        if self.cursors.len() == READS_MAX {
+        if self.cursors.len() == READS_MAX.get() {
             self.schedule_all_reads();
         }
     }
@@ -215,7 +216,7 @@ impl TopicTail {
     }
 
     fn uses_long_polls(&self) -> bool {
-        self.cursors.len() <= READS_MAX
+        self.cursors.len() <= READS_MAX.get()
     }
 
     fn schedule_all_reads(&mut self) {
@@ -246,7 +247,7 @@ impl TopicTail {
             call_timeout => options.idle_timeout.min(call_timeout / 4),
         };
         while self.is_described
-            && self.reads.len() < READS_MAX
+            && self.reads.len() < READS_MAX.get()
             && let Some(partition) = self.read_queue.pop_front()
         {
             let cluster = self.cluster.partition(partition);

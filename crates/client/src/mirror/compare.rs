@@ -8,11 +8,12 @@ use crate::cluster::Cluster;
 use crate::error::Error;
 use futures_util::future::try_join;
 use seedlog_api::v1::{Record, StoredBatch};
+use seedlog_runtime::buggify::Threshold;
 use std::ops::Range;
 use std::time::Duration;
 
 /// How many offsets of both sides are compared at once.
-const WINDOW_OFFSETS_MAX: u64 = 1 << 16;
+const WINDOW_OFFSETS_MAX: Threshold<u64> = Threshold::new(1 << 16, "short_steps", 64);
 
 /// Reads one partition from either the source or the destination.
 struct PartitionReader {
@@ -84,8 +85,8 @@ async fn first_missing(
     copy: &PartitionReader,
     offsets: Range<u64>,
 ) -> Result<Option<u64>, MirrorError> {
-    for start in offsets.clone().step_by(WINDOW_OFFSETS_MAX as usize) {
-        let window = start..offsets.end.min(start + WINDOW_OFFSETS_MAX);
+    for start in offsets.clone().step_by(WINDOW_OFFSETS_MAX.get() as usize) {
+        let window = start..offsets.end.min(start + WINDOW_OFFSETS_MAX.get());
         let (at_source, in_copy) = try_join(original.offsets(window.clone()), copy.offsets(window)).await?;
         if let Some(missing) = in_copy.into_iter().find(|offset| at_source.binary_search(offset).is_err()) {
             return Ok(Some(missing));
@@ -114,7 +115,7 @@ impl PartitionReader {
     async fn last_offset(&self, mut range: Range<u64>) -> Result<Option<u64>, MirrorError> {
         let mut width = 1;
         while !range.is_empty() {
-            width = WINDOW_OFFSETS_MAX.min(4 * width);
+            width = WINDOW_OFFSETS_MAX.get().min(4 * width);
             let start = range.end.saturating_sub(width).max(range.start);
             if let Some(last) = self.offsets(start..range.end).await?.pop() {
                 return Ok(Some(last));

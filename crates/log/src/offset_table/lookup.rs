@@ -5,6 +5,7 @@ use super::cache::Cache;
 use super::format::{Block, TableDirectory};
 use super::row::{OffsetTable, PartitionEnd};
 use seedlog_runtime::Mutex;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::File;
 use seedlog_state::topics::PartitionId;
 use std::cell::LazyCell;
@@ -12,6 +13,7 @@ use std::sync::{Arc, MutexGuard};
 
 /// The approximate memory of a partition in a computed table.
 const COMPUTED_ROW_BYTES: usize = 128;
+const CACHE_BYTES_MAX: Threshold<u64> = Threshold::new(64 << 20, "small_caches", 4 << 10);
 
 /// Identifies one version of a segment's files, so that cached data is not used after they are replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +37,7 @@ struct Caches {
 impl OffsetTables {
     /// The caches take about 1/64 of `memory_bytes`, and at most 64 MiB, plus a quarter for computed tables.
     pub fn new(memory_bytes: u64) -> OffsetTables {
-        let bytes = (memory_bytes / 64).min(64 << 20) as usize;
+        let bytes = (memory_bytes / 64).min(CACHE_BYTES_MAX.get()) as usize;
         OffsetTables(Mutex::new(Caches {
             newest: None,
             computed: Cache::new(bytes / 4),

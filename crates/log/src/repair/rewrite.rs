@@ -7,6 +7,7 @@ use crate::segment::encode::{self, BatchContext, EncodedBatch};
 use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader, crc32c};
 use crate::segment::index::IndexRow;
 use crate::segment::name::path;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::Entry;
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Approximate payload of one batch in the new store.
-const BATCH_BYTES: usize = 1 << 20;
+const BATCH_BYTES: Threshold = Threshold::new(1 << 20, "small_writes", 2 << 10);
 
 /// The input for the new store.
 pub(crate) struct StoreRewrite<'a> {
@@ -85,7 +86,7 @@ impl StoreRewrite<'_> {
         while index < self.indexes.end {
             let mut entries = Vec::new();
             let mut bytes = 0;
-            while index < self.indexes.end && bytes < BATCH_BYTES {
+            while index < self.indexes.end && bytes < BATCH_BYTES.get() {
                 let entry =
                     self.entry(index).ok_or_else(|| bad_copy(store, index..index + 1, "the copy is missing"))?;
                 bytes += entry.payload.len();

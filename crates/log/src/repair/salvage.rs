@@ -5,6 +5,7 @@ use crate::segment::format::{
     BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameHeader, STORE_HEADER_BYTES,
 };
 use bytes::{Bytes, BytesMut};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::File;
 use seedlog_state::entry::{EntryId, EntryKind};
 use std::collections::BTreeMap;
@@ -151,13 +152,13 @@ impl SalvageSummary {
 /// # Errors
 /// If the length of the file cannot be read.
 pub(crate) fn read_skipping_bad_sectors(file: &dyn File) -> io::Result<(Bytes, bool)> {
-    const CHUNK: usize = 1 << 20;
+    const CHUNK: Threshold = Threshold::new(1 << 20, "small_file_blocks", 2 * SECTOR);
     const SECTOR: usize = 4 << 10;
     let length = file.len()? as usize;
     let mut bytes = BytesMut::zeroed(length);
     let mut unreadable = false;
-    for at in (0..length).step_by(CHUNK) {
-        let chunk = at..(at + CHUNK).min(length);
+    for at in (0..length).step_by(CHUNK.get()) {
+        let chunk = at..(at + CHUNK.get()).min(length);
         if file.read_exact_at(&mut bytes[chunk.clone()], at as u64).is_ok() {
             continue;
         }

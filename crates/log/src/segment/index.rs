@@ -6,6 +6,7 @@
 //! ```
 
 use bytes::Buf;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::{Disk, File, Map, OpenMode};
 use seedlog_state::topics::{PartitionId, Placement};
 use std::io;
@@ -16,7 +17,7 @@ pub(crate) const ROW_BYTES: usize = 16;
 
 /// The smallest page size. It also works with larger pages, because the kernel always loads a page as a whole.
 const PAGE_BYTES: usize = 4 << 10;
-const READ_BYTES: usize = 64 << 10;
+const READ_BYTES: Threshold = Threshold::new(64 << 10, "small_file_blocks", PAGE_BYTES);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexRow {
@@ -99,7 +100,7 @@ impl Index {
 /// Reads all pages of the first `bytes` bytes. If one of them cannot be read, an access through a map would end the
 /// process with SIGBUS, and again after each restart.
 fn check_readable(file: &dyn File, bytes: u64) -> io::Result<()> {
-    let mut buffer = vec![0; READ_BYTES.min((bytes as usize).next_multiple_of(PAGE_BYTES))];
+    let mut buffer = vec![0; READ_BYTES.get().min((bytes as usize).next_multiple_of(PAGE_BYTES))];
     let mut position = 0;
     while position < bytes {
         match file.read_at(&mut buffer, position)? {

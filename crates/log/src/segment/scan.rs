@@ -7,6 +7,7 @@ use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, STORE_HEADER_BYTES
 use crate::segment::index::IndexRow;
 use crate::segment::window::{FailedRead, ScanWindow};
 use bytes::{Bytes, BytesMut};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use seedlog_state::checkpoint::Checkpoint;
 use std::io;
@@ -47,11 +48,11 @@ pub(crate) struct BadBytes {
 }
 
 fn read_whole(file: &dyn File) -> Result<Bytes, FailedRead> {
-    const CHUNK: usize = 1 << 20;
+    const CHUNK: Threshold = Threshold::new(1 << 20, "small_file_blocks", 4 << 10);
     let length = file.len().map_err(|error| FailedRead { position: 0, error })? as usize;
     let mut bytes = BytesMut::zeroed(length);
-    for at in (0..length).step_by(CHUNK) {
-        let end = (at + CHUNK).min(length);
+    for at in (0..length).step_by(CHUNK.get()) {
+        let end = (at + CHUNK.get()).min(length);
         file.read_exact_at(&mut bytes[at..end], at as u64)
             .map_err(|error| FailedRead { position: at as u64, error })?;
     }

@@ -3,12 +3,13 @@
 use crate::error::ReadError;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, FRAME_HEADER_BYTES, Frame, FrameFault};
 use bytes::{Bytes, BytesMut};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-const READ_BYTES: usize = 1 << 20;
+const READ_BYTES: Threshold = Threshold::new(1 << 20, "small_file_blocks", 1000);
 
 /// A failed read.
 #[derive(Debug)]
@@ -89,7 +90,7 @@ impl<'a> ScanWindow<'a> {
         let held_end = self.position + self.bytes.len() as u64;
         let is_held = self.position <= position && needed_end <= held_end;
         if !is_held && let Some(file) = self.file {
-            let mut bytes = BytesMut::zeroed(needed.max(READ_BYTES).min(rest));
+            let mut bytes = BytesMut::zeroed(needed.max(READ_BYTES.get()).min(rest));
             if let Err(error) = file.read_exact_at(&mut bytes, position) {
                 self.failed = Some(FailedRead { position, error });
             }

@@ -14,6 +14,7 @@ use crate::types::LogId;
 use bytes::Bytes;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::Identity;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
 use seedlog_runtime::{Mutex, watch};
@@ -25,7 +26,7 @@ use tokio::sync::Semaphore;
 use tonic::{Code, Status};
 
 /// How many consumer group calls share a connection. This is half of the 1,024 concurrent calls that a node accepts.
-const GROUP_CALLS_PER_CONNECTION: usize = 512;
+const GROUP_CALLS_PER_CONNECTION: Threshold = Threshold::new(512, "low_concurrency", 2);
 
 /// Limits the total size of the large consumer group requests that this node has open at the leader, per GiB of memory.
 /// The sender enforces this, because the leader's limits for clients do not apply to other nodes.
@@ -149,7 +150,7 @@ impl Peers {
     fn group_connection(&self, address: String) -> Result<Arc<Connection>, Status> {
         let mut all = self.group_connections.lock();
         all.retain(|connection| connection.is_reusable_for(&address));
-        if let Some(connection) = all.iter().find(|it| Arc::strong_count(it) <= GROUP_CALLS_PER_CONNECTION) {
+        if let Some(connection) = all.iter().find(|it| Arc::strong_count(it) <= GROUP_CALLS_PER_CONNECTION.get()) {
             return Ok(connection.clone());
         }
         let connection = Arc::new(Connection::new(&self.dialer, address)?);

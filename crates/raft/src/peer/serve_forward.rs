@@ -11,6 +11,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use seedlog_api::raft_v1 as v1;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
 use seedlog_state::entry::{self, CheckedBytes};
@@ -33,8 +34,8 @@ pub fn serve(
     requests: impl Stream<Item = Result<v1::ForwardRequest, Status>> + Send + 'static,
 ) -> mpsc::Receiver<Result<v1::ForwardResponse, Status>> {
     /// How many responses wait for the transport.
-    const RESPONSES_AHEAD: usize = 64;
-    let (sender, responses) = mpsc::channel(RESPONSES_AHEAD);
+    const RESPONSES_AHEAD: Threshold = Threshold::new(64, "small_windows", 1);
+    let (sender, responses) = mpsc::channel(RESPONSES_AHEAD.get());
     drop(seedlog_runtime::spawn(serve_stream(node, from, requests, sender)));
     responses
 }

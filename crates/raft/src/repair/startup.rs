@@ -13,6 +13,7 @@ use crate::repair::tail_lost::TailLostFile;
 use crate::storage::vote::VoteFile;
 use crate::types::Vote;
 use seedlog_log::{Config, DamageReport, EntrySource, OpenError, OpenedLog};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::{blocking, clock};
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How many bytes of payload the node fetches before it writes them to the log.
-const ROUND_BYTES: usize = 64 << 20;
+const ROUND_BYTES: Threshold = Threshold::new(64 << 20, "short_steps", 2 << 10);
 /// How long a node without any known peer waits for gossip to report one.
 const PEERS_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -51,7 +52,7 @@ impl LogOpener {
     /// # Errors
     /// The damage, if it cannot be repaired or there is no peer. The log has lost nothing more by then.
     pub async fn open(&self) -> Result<RecoveredStorage, StartError> {
-        let mut repair = RepairProgress { round_bytes: ROUND_BYTES, ..RepairProgress::default() };
+        let mut repair = RepairProgress { round_bytes: ROUND_BYTES.get(), ..RepairProgress::default() };
         loop {
             let error = match self.try_open().await {
                 Ok(RecoveredStorage { opened, vote, is_tail_lost, .. }) => {

@@ -13,6 +13,7 @@ use futures_util::stream::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use seedlog_log::AppliedUpTo;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{Mutex, probe};
 use seedlog_state::Outcome;
@@ -23,10 +24,10 @@ use std::io;
 use std::sync::{Arc, MutexGuard};
 
 /// After this many entries, callers and readers learn about the progress.
-const PUBLISH_EVERY: usize = 256;
+const PUBLISH_EVERY: Threshold = Threshold::new(256, "short_steps", 3);
 /// The outcome of a topic change lists all partitions of the topic. With more than this many, it is sent without
 /// waiting for later entries, because hundreds of such changes are committed at once when a lost majority returns.
-const WAITING_PARTITIONS_MAX: usize = 100;
+const WAITING_PARTITIONS_MAX: Threshold = Threshold::new(100, "short_steps", 1);
 
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
@@ -144,13 +145,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let outcome = outcome.map_err(|error| io::Error::other(format!("apply entry {}: {error}", entry.id)))?;
             last = Some(entry.id.index);
 
-            let is_large = matches!(&outcome, Outcome::Topic(topic) if topic.partitions.len() > WAITING_PARTITIONS_MAX);
+            let is_large =
+                matches!(&outcome, Outcome::Topic(topic) if topic.partitions.len() > WAITING_PARTITIONS_MAX.get());
             if let Some(responder) = responder {
                 proposed_here = true;
                 responses.push((responder, outcome));
             }
             applied += 1;
-            if applied % PUBLISH_EVERY == 0 || is_large {
+            if applied % PUBLISH_EVERY.get() == 0 || is_large {
                 self.respond(&mut responses, began);
             }
         }

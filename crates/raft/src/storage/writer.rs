@@ -14,6 +14,7 @@ use crate::telemetry::trace_events::TraceEventKind;
 use crate::types::{TypeConfig, Vote};
 use openraft::storage::IOFlushed;
 use seedlog_log::{PurgedFiles, Reader, WriteError};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::{BlockingThread, blocking, buggify, clock, spawn};
 use seedlog_state::entry::Entry;
 use std::collections::VecDeque;
@@ -29,7 +30,7 @@ mod queue;
 pub use queue::{ReplySender, WriterQueue, WriterRequest};
 
 /// About how many bytes of payload one batch contains at most.
-const BATCH_BYTES_MAX: usize = 8 << 20;
+const BATCH_BYTES_MAX: Threshold = Threshold::new(8 << 20, "small_writes", 16 << 10);
 /// After this time without a batch, the writer seals the last one.
 const SEAL_AFTER_IDLE: Duration = Duration::from_millis(100);
 
@@ -434,7 +435,7 @@ impl Writer {
 /// How many of `entries` still fit into a batch of `bytes`. An empty batch accepts at least one.
 fn count_fitting(entries: &[Entry], bytes: &mut usize) -> usize {
     for (at, entry) in entries.iter().enumerate() {
-        if *bytes > 0 && (*bytes + entry.payload.len() > BATCH_BYTES_MAX || entry.begins_segment()) {
+        if *bytes > 0 && (*bytes + entry.payload.len() > BATCH_BYTES_MAX.get() || entry.begins_segment()) {
             return at;
         }
         *bytes += entry.payload.len();

@@ -3,6 +3,7 @@
 //! All calls block, so callers run them inside [`crate::blocking`]. There are two implementations, [`RealDisk`] and
 //! [`SimDisk`], which pass the same tests (`tests/runtime/disk_contract.rs`).
 
+use crate::buggify::Threshold;
 use bytes::{Bytes, BytesMut};
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -52,10 +53,10 @@ pub trait Disk: Send + Sync + 'static {
     /// Copies the bytes of the file `from` to the new file `to`, on which later writes to `from` have no effect. The
     /// bytes are durable when this returns, and the name is after [`Disk::sync_dir`].
     fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
-        const CHUNK: usize = 1 << 20;
+        const CHUNK: Threshold = Threshold::new(1 << 20, "small_file_blocks", 8 << 10);
         let from = self.open(from, OpenMode::Read)?;
         let to = self.open(to, OpenMode::CreateNew)?;
-        let mut chunk = vec![0; CHUNK];
+        let mut chunk = vec![0; CHUNK.get()];
         let mut position = 0;
 
         loop {

@@ -1,11 +1,15 @@
 //! [`Budget`]: derives a node's limits, such as its cache sizes and its concurrency, from the one setting for its
 //! memory. This file also determines the default for that setting.
 
+use crate::buggify::Threshold;
 use std::sync::OnceLock;
 
 const MIB: usize = 1 << 20;
 /// The bytes that the program, Raft and the work in progress on the threads take in the smallest node.
 const BASE_BYTES: usize = 128 * MIB;
+const RECENT_BYTES_MAX: Threshold = Threshold::new(16 * MIB, "small_caches", 8 << 10);
+/// At least 3, because a third as many batches may be decompressed at once.
+const CONCURRENT_READS_MAX: Threshold = Threshold::new(16, "low_concurrency", 3);
 
 static CURRENT: OnceLock<Budget> = OnceLock::new();
 
@@ -66,13 +70,13 @@ impl Budget {
 
     /// The size of each of two caches: the newest entries, and decompressed batches.
     pub fn recent_bytes(self) -> usize {
-        self.in_flight_bytes() / 2
+        (self.in_flight_bytes() / 2).min(RECENT_BYTES_MAX.get())
     }
 
     /// How many client reads use the disk at once. Each may load the largest batch. More than 16 would delay the
     /// writes on a slow disk.
     pub fn concurrent_reads_max(self) -> usize {
-        (self.0 / (64 * MIB)).min(16)
+        (self.0 / (64 * MIB)).min(CONCURRENT_READS_MAX.get())
     }
 
     /// The maximum record bytes in a Kafka fetch response, unless its first batch is larger.

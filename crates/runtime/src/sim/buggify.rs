@@ -39,6 +39,17 @@ pub fn point_fires(point: &'static str) -> bool {
     happens
 }
 
+/// Whether the point is switched on, however low its chance is. If so, it counts as fired.
+pub fn point_shrinks(point: &'static str) -> bool {
+    with_world(|world| {
+        let is_on = world.buggify.chances.get(point).is_some_and(|chance| *chance > 0.0);
+        if is_on {
+            *world.buggify.fired.entry(point).or_default() += 1;
+        }
+        is_on
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -53,6 +64,16 @@ mod tests {
     fn a_point_that_is_not_switched_on_needs_no_world() {
         set_seed(7);
         assert!(!buggify!("small_batch"));
+    }
+
+    #[test]
+    fn a_threshold_is_shrunk_each_time_however_low_the_chance_is() {
+        const CACHED_MAX: buggify::Threshold = buggify::Threshold::new(100, "small_caches", 2);
+        set_seed(7);
+        assert_eq!(CACHED_MAX.get(), 100);
+        set_buggify("small_caches", 0.001);
+        assert_eq!([CACHED_MAX.get(), CACHED_MAX.get()], [2, 2]);
+        assert_eq!(buggify_fired(), BTreeMap::from([("small_caches", 2)]));
     }
 
     #[tokio::test]

@@ -31,7 +31,7 @@ pub use versions::{Call, Versions, set_versions};
 pub use world::{halt, keyed_rng, rng_here, set_seed, unhalt};
 
 pub(crate) use blocking::{blocking_step, wait_for_disk};
-pub(crate) use buggify::point_fires;
+pub(crate) use buggify::{point_fires, point_shrinks};
 pub(crate) use calls::{
     BreakableConnection, count_large_message, count_served_late, delay_on_slow_link, is_served_late, may_serve_late,
     maybe_duplicate, maybe_flip_bit, node_message_bytes_max, note_oversized, response_crash_point, transfer_time,

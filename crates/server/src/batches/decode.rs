@@ -6,6 +6,7 @@ use bytes::Bytes;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::{Record, StoredBatch};
 use seedlog_records::{BadBatch, Batch, Compression, Records};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{Mutex, blocking};
 use seedlog_state::topics::PartitionId;
@@ -13,9 +14,9 @@ use std::collections::VecDeque;
 
 /// Decoded fields share the buffer of a batch up to this size. From a larger batch they are copied, unless they make up
 /// at least half of it, so that a small record does not keep a large buffer alive.
-const SHARED_BYTES_MAX: usize = 64 << 10;
+const SHARED_BYTES_MAX: Threshold = Threshold::new(64 << 10, "small_caches", 256);
 /// The cache is searched linearly, so it must stay short.
-const CACHED_BATCHES_MAX: usize = 256;
+const CACHED_BATCHES_MAX: Threshold = Threshold::new(256, "small_caches", 4);
 
 impl Service {
     /// Runs `read`, which goes through the records of `batch`. Even a small compressed batch can take milliseconds, so
@@ -72,7 +73,7 @@ impl RecordDecoder {
         for stored in batches {
             let records = self.decompressed(partition, stored)?;
             let batch_bytes = records.bytes();
-            let may_share = |part: &[u8]| batch_bytes.len() <= SHARED_BYTES_MAX.max(2 * part.len());
+            let may_share = |part: &[u8]| batch_bytes.len() <= SHARED_BYTES_MAX.get().max(2 * part.len());
             for record in records.iter_from(stored.skip) {
                 let record = record?;
                 if !out.is_empty() && bytes + record.bytes > bytes_max {
@@ -111,7 +112,7 @@ impl RecordDecoder {
         let mut cache = cache();
         let mut bytes = 0;
         cache.push_front((key, records.clone()));
-        cache.truncate(CACHED_BATCHES_MAX);
+        cache.truncate(CACHED_BATCHES_MAX.get());
         cache.retain(|(_, records)| {
             bytes += records.bytes().len();
             bytes <= Budget::current().recent_bytes()

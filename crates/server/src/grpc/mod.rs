@@ -25,6 +25,7 @@ use seedlog_api::v1::admin_server::{Admin, AdminServer};
 use seedlog_api::v1::group_service_server::{GroupService, GroupServiceServer};
 use seedlog_api::v1::log_server::{Log, LogServer};
 use seedlog_api::v1::*;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::rpc::{Services, is_undecodable, wire, wire_stream};
 use seedlog_runtime::watch;
 use std::sync::Arc;
@@ -35,7 +36,7 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
 /// How many responses of a produce stream may wait for the transport.
-const QUEUED_RESPONSES_MAX: usize = 16;
+const QUEUED_RESPONSES_MAX: Threshold = Threshold::new(16, "small_windows", 1);
 
 /// Adds the services of `log.v1` to what a listener serves.
 pub fn add_api_services(services: Services, service: Service) -> Services {
@@ -173,7 +174,7 @@ impl Log for GrpcHandler {
     ) -> Reply<ResponseStream<ProduceResponse>> {
         let service = self.called_by(&request);
         let requests = wire_stream(request.into_inner()).map_err(malformed_if_undecodable);
-        let (sender, responses) = mpsc::channel(QUEUED_RESPONSES_MAX);
+        let (sender, responses) = mpsc::channel(QUEUED_RESPONSES_MAX.get());
         seedlog_runtime::spawn(run_produce_stream(service.clone(), requests, sender));
         let responses = Response::new(wire_stream(ReceiverStream::new(responses)).boxed());
         Ok(leader_hint::with_hint(&service, responses))

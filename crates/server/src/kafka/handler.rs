@@ -16,6 +16,7 @@ use seedlog_auth::{ANY_TOPIC, Permission};
 use seedlog_broker::{Group, PartitionRead, Topic, Transaction};
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_records::check_transactional_id;
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::yield_now;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,7 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
 /// The number of parts after which the handler yields to other tasks.
-const PARTS_PER_YIELD: usize = 16;
+const PARTS_PER_YIELD: Threshold = Threshold::new(16, "short_steps", 2);
 /// The maximum number of error messages in a response. Further failures report only their code.
 const ERROR_MESSAGES_MAX: usize = 256;
 
@@ -182,7 +183,7 @@ impl Handler {
 
     /// Counts a part of the request, and periodically yields to other tasks.
     pub async fn begin_part(&self) {
-        if self.part_count.fetch_add(1, Relaxed) % PARTS_PER_YIELD == PARTS_PER_YIELD - 1 {
+        if self.part_count.fetch_add(1, Relaxed) % PARTS_PER_YIELD.get() == PARTS_PER_YIELD.get() - 1 {
             yield_now().await;
         }
     }

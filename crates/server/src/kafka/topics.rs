@@ -16,11 +16,12 @@ use seedlog_kafka::messages::{
     ListPartitionReassignmentsResponse, LogDir, PartitionSize, TopicToDelete, TrimPoint, TrimmedPartition,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_state::settings::TopicChange;
 use std::collections::BTreeSet;
 
 /// How many partitions DeleteRecords trims concurrently. Concurrent trims share disk syncs and the purge of segments.
-const TRIMS_IN_FLIGHT_MAX: usize = 32;
+const TRIMS_IN_FLIGHT_MAX: Threshold = Threshold::new(32, "low_concurrency", 1);
 
 /// Alters the topic `name`. `change` computes the change from the current topic. With `validate_only`, the change is
 /// checked but not applied.
@@ -89,7 +90,7 @@ pub async fn delete_records(handler: &Handler, request: DeleteRecordsRequest) ->
     // Ask the leader once, before the concurrent trims. The result is cached, so each trim reports a failure itself.
     let _ = handler.confirm().await;
     let mut results = Vec::new();
-    for points in points.chunks(TRIMS_IN_FLIGHT_MAX) {
+    for points in points.chunks(TRIMS_IN_FLIGHT_MAX.get()) {
         results.extend(join_all(points.iter().map(|(name, point)| trim_and_report(handler, name, point))).await);
     }
 

@@ -45,7 +45,7 @@ impl Service {
         let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && self.may_see_topic(&topic.name));
         let mut topics = Vec::new();
         let mut list_bytes = 0;
-        while list_bytes <= LIST_PAGE_BYTES
+        while list_bytes <= LIST_PAGE_BYTES.get()
             && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(topic_message)
         {
             list_bytes += topic.encoded_len();

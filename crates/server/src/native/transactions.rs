@@ -35,7 +35,8 @@ impl Service {
 
         let mut transactions = Vec::new();
         let mut list_bytes = 0;
-        while list_bytes <= LIST_PAGE_BYTES
+        // The simulation's operator reads only the first page.
+        while list_bytes <= LIST_PAGE_BYTES.usual
             && let Some((name, transactional, open)) = wanted.next()
         {
             let transaction = Transaction {

@@ -9,6 +9,7 @@ use super::debt::WriteDebts;
 use super::spared::fair_share_bytes;
 use super::status::CompactionProblem;
 use seedlog_log::{AbortedStretch, CleanableRecords, ReadError, Reader};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::Instant;
 use seedlog_state::State;
 use seedlog_state::settings::{CompactionSettings, SparedRecords};
@@ -18,7 +19,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// The cleanable bytes that make a pass urgent. Smaller passes wait for [`ScheduleInput::small_pass_delay`].
-const URGENT_BYTES_MIN: u64 = 1 << 20;
+const URGENT_BYTES_MIN: Threshold<u64> = Threshold::new(1 << 20, "urgent_compaction", 4 << 10);
 
 /// A compaction pass that is due, but has not started yet.
 pub(super) struct ScheduledPass {
@@ -252,7 +253,7 @@ impl PartitionSchedule {
         let is_dirty = has_dirty && dirty_ratio >= settings.dirty_ratio_min;
         self.dirty_since = is_dirty.then(|| self.dirty_since.unwrap_or(input.now));
 
-        let is_urgent = is_dirty && cleanable_bytes >= URGENT_BYTES_MIN;
+        let is_urgent = is_dirty && cleanable_bytes >= URGENT_BYTES_MIN.get();
         let has_waited = self.dirty_since.is_some_and(|since| since + input.small_pass_delay <= input.now);
         let is_overdue = has_dirty && self.cache.is_first_dirty_older_than(input, partition, settings.lag_ms_max)?;
         // This pass is needed even if a trim has already deleted the expired tombstones, because the retention period

@@ -147,7 +147,7 @@ impl Service {
         let mut list = ListGroupsResponse::default();
         let mut bytes = 0;
         for (name, group) in groups.iter().filter(|(name, _)| *name > &*request.after && self.may_see_group(name)) {
-            list.has_more = bytes > LIST_PAGE_BYTES;
+            list.has_more = bytes > LIST_PAGE_BYTES.get();
             if list.has_more {
                 break;
             }
