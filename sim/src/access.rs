@@ -1,6 +1,6 @@
 //! Whose certificate each caller would show.
 
-use crate::workload::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
+use crate::workload::access::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
 use seedlog_runtime::rpc::Identity;
 use std::net::{IpAddr, SocketAddr};
 

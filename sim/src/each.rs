@@ -1,11 +1,13 @@
 //! Runs seeds and plans in child processes, several at a time. One process runs one world.
 
 use crate::run::Report;
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::mpsc;
+use tempfile::NamedTempFile;
 
 /// A child process that gave no report: it panicked or was killed.
 #[derive(Debug)]
@@ -39,7 +41,9 @@ pub fn failed_check(result: &Result<Report, Broken>) -> Option<String> {
 /// # Errors
 /// If the child process cannot be started.
 pub fn run_plan(program: &Path, plan: &Path) -> io::Result<Result<Report, Broken>> {
-    finish(0, start(program, &["--plan".into(), plan.into()])?)
+    let mut child = ChildRun::start(program, 0, &["--plan".into(), plan.into()])?;
+    let output = io::read_to_string(child.stdout())?;
+    child.finish(&output)
 }
 
 /// Runs several plans, `jobs` at a time, and passes the results to `take` in order, until `take` returns false.
@@ -80,22 +84,33 @@ fn run_all(
     jobs: usize,
     mut take: impl FnMut(Result<Report, Broken>) -> bool,
 ) -> io::Result<()> {
-    let mut running: VecDeque<(u64, Child)> = VecDeque::new();
-    let mut runs = runs.fuse();
+    let (sender, outputs) = mpsc::channel();
+    let mut runs = runs.enumerate().fuse();
+    let mut running = BTreeMap::new();
+    // A short run may finish before a longer one that began earlier.
+    let mut finished = BTreeMap::new();
+    let mut next_position = 0;
     loop {
-        // The loop waits for the oldest child, so one child more than `jobs` keeps all cores busy.
-        while running.len() < jobs.max(1) + usize::from(jobs > 1) {
-            let Some((seed, arguments)) = runs.next() else { break };
-            running.push_back((seed, start(program, &arguments)?));
+        while running.len() < jobs.max(1) {
+            let Some((position, (seed, arguments))) = runs.next() else { break };
+            let mut child = ChildRun::start(program, seed, &arguments)?;
+            let stdout = child.stdout();
+            let sender = sender.clone();
+            std::thread::spawn(move || drop(sender.send((position, io::read_to_string(stdout)))));
+            running.insert(position, child);
+        }
+        if running.is_empty() {
+            return Ok(());
         }
 
-        let Some((seed, child)) = running.pop_front() else { return Ok(()) };
-        if !take(finish(seed, child)?) {
-            for (_, mut child) in running {
-                child.kill()?;
-                child.wait()?;
+        let (position, output) = outputs.recv().expect("this function has a sender");
+        let child = running.remove(&position).expect("each child has one output");
+        finished.insert(position, child.finish(&output?)?);
+        while let Some(result) = finished.remove(&next_position) {
+            next_position += 1;
+            if !take(result) {
+                return Ok(());
             }
-            return Ok(());
         }
     }
 }
@@ -105,23 +120,46 @@ pub fn this_program() -> io::Result<PathBuf> {
     std::env::current_exe()
 }
 
-fn start(program: &Path, arguments: &[OsString]) -> io::Result<Child> {
-    Command::new(program)
-        .args(["run", "--output", "json"])
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
+/// A child process, which is killed when this is dropped.
+struct ChildRun {
+    seed: u64,
+    process: Child,
+    stderr: NamedTempFile,
 }
 
-fn finish(seed: u64, child: Child) -> io::Result<Result<Report, Broken>> {
-    let output = child.wait_with_output()?;
-    Ok(serde_json::from_slice(&output.stdout).map_err(|_| Broken {
-        seed,
-        status: output.status.to_string(),
-        stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-    }))
+impl ChildRun {
+    fn start(program: &Path, seed: u64, arguments: &[OsString]) -> io::Result<ChildRun> {
+        let stderr = NamedTempFile::new()?;
+        let process = Command::new(program)
+            .args(["run", "--output", "json"])
+            .args(arguments)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(stderr.reopen()?)
+            .spawn()?;
+        Ok(ChildRun { seed, process, stderr })
+    }
+
+    fn stdout(&mut self) -> ChildStdout {
+        self.process.stdout.take().expect("the pipe is taken once")
+    }
+
+    /// The report is the last line of `output`, because a custom workload may print others.
+    fn finish(mut self, output: &str) -> io::Result<Result<Report, Broken>> {
+        let status = self.process.wait()?.to_string();
+        if let Ok(report) = serde_json::from_str(output.lines().last().unwrap_or_default()) {
+            return Ok(Ok(report));
+        }
+        let stderr = String::from_utf8_lossy(&std::fs::read(self.stderr.path())?).into_owned();
+        Ok(Err(Broken { seed: self.seed, status, stderr }))
+    }
+}
+
+impl Drop for ChildRun {
+    fn drop(&mut self) {
+        _ = self.process.kill();
+        _ = self.process.wait();
+    }
 }
 
 #[cfg(test)]

@@ -129,6 +129,7 @@ fn of_client(rest: &str) -> Kind {
         ("calls", _) => Kind::Call,
         ("call", answered) if answered.contains(": Ok(") => Kind::Ack,
         ("call", _) => Kind::Failure,
+        ("logs:", _) => Kind::Log,
         ("reads", _) => Kind::Read,
         ("is" | "sets" | "of", _) => Kind::Admin,
         // An error that the client reports.

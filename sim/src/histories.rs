@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::{Index, IndexMut};
 
-/// The topic of `workload/kafka/operator`. It has no history, so only the model knows it.
+/// The topic of `workload/kafka_admin/operator`. It has no history, so only the model knows it.
 pub const SCRATCH_TOPIC: &str = "scratch";
-/// The compacted topic of `workload/changelog`. It has no history either.
+/// The compacted topic of `workload/compaction`. It has no history either.
 pub const CHANGELOG: &str = "changelog";
-/// The topics of `workload/kafka/transactions`.
+/// The topics of `workload/transactions`.
 pub const INPUTS: &str = "inputs";
 pub const OUTPUTS: &str = "outputs";
 pub const COMPACTED_OUTPUTS: &str = "compacted-outputs";
-pub const WITHOUT_A_HISTORY: [&str; 5] = [SCRATCH_TOPIC, CHANGELOG, INPUTS, OUTPUTS, COMPACTED_OUTPUTS];
 
 /// One partition. A topic that is created again has another id, and so other places.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,6 +99,11 @@ impl Histories {
         for place in self.places_of(topic_id) {
             self.partitions.entry(place).or_default();
         }
+    }
+
+    /// Whether a topic with this name has had a history. Only the model knows the topics that workloads create.
+    pub fn has_recorded(&self, name: &str) -> bool {
+        self.topics.values().any(|topic| topic.name == name)
     }
 
     /// The partitions of a known topic.

@@ -13,6 +13,8 @@
 //! command/: the command line `cargo sim`
 //! chaos/: the same plans, clients and checks with real processes, without cfg(madsim)
 //! ```
+//!
+//! To test your own service against a simulated cluster, implement [`workload::Workload`] and call [`main`].
 
 #![allow(clippy::disallowed_methods)]
 
@@ -31,6 +33,8 @@ pub mod trace;
 
 #[cfg(madsim)]
 mod access;
+#[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]
+mod client;
 #[cfg(madsim)]
 mod incident;
 #[cfg(madsim)]
@@ -42,8 +46,8 @@ mod machine;
 #[cfg(madsim)]
 mod messages;
 #[cfg(madsim)]
-mod mirrored;
-#[cfg(madsim)]
+mod mirror;
+#[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]
 mod policy;
 #[cfg(madsim)]
 mod probes;
@@ -62,7 +66,7 @@ mod supervisor;
 #[cfg(madsim)]
 mod versions;
 #[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]
-mod workload;
+pub mod workload;
 #[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]
 mod world;
 
@@ -75,3 +79,20 @@ pub mod command;
 #[cfg(madsim)]
 pub mod each;
 pub mod watchdog;
+
+// The crates whose types a workload uses.
+pub use {rand, rand_chacha, seedlog_client, seedlog_runtime};
+
+/// The command line of the simulation, for a program with its own workloads. Every seed runs all of them.
+///
+/// Returns the exit codes that `--help` lists. The program must be built with `--cfg madsim`.
+pub fn main(workloads: &[workload::Registration]) -> std::process::ExitCode {
+    match workload::register(workloads) {
+        #[cfg(madsim)]
+        Ok(()) => return command::main(),
+        #[cfg(not(madsim))]
+        Ok(()) => eprintln!("the simulation must be built with RUSTFLAGS=\"--cfg madsim\""),
+        Err(error) => eprintln!("{error}"),
+    }
+    std::process::ExitCode::from(2)
+}

@@ -1,11 +1,12 @@
 //! A simulated machine: it runs one agent on its own disk, and can crash, lose power and restart.
 
 use crate::checks::cuts::Cuts;
-use crate::plan::{Config, Limits, MESSAGE_OVERHEAD_BYTES, Plan};
+use crate::plan::{Config, DEFAULT_PARTITIONS, Limits, MESSAGE_OVERHEAD_BYTES, Plan};
 use crate::policy::PolicyDisk;
 use crate::probes;
 use crate::segments::Segments;
 use crate::supervisor::gossip_keys;
+use crate::workload::access::AccessControl;
 use crate::world::{World, now_ns};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -27,8 +28,6 @@ use tokio::sync::mpsc;
 
 const RPC_PORT: u16 = 8400;
 const GOSSIP_PORT: u16 = 8401;
-/// The partitions of a topic that a Kafka client creates without a number.
-pub const DEFAULT_PARTITIONS: u32 = 2;
 /// How often a node says whether it is ready.
 const REPORT_EVERY: Duration = Duration::from_millis(20);
 /// How often a node of the next version uses the command that only this version has.
@@ -86,8 +85,6 @@ pub struct Machine {
     moves: Arc<AtomicU32>,
     /// The configuration for the next start.
     config: Arc<Mutex<Config>>,
-    /// The machine's access control list, if it has one.
-    pub policy: Option<PolicyDisk>,
     /// The machine's key file.
     pub gossip_keys: watch::Sender<GossipKeys>,
     signals: mpsc::UnboundedSender<Notification>,
@@ -103,7 +100,8 @@ impl Machine {
         let numbers = if plan.config.gossip_encrypted { &[1][..] } else { &[] };
         let (gossip_keys, key_file) = watch::channel(gossip_keys::keys(numbers));
         observe(&disk, number, plan, world);
-        let policy = plan.config.access_control.then(|| PolicyDisk::new(disk_seed(plan.seed, number)));
+        let policy = plan.workloads.contains::<AccessControl>().then(|| PolicyDisk::new(disk_seed(plan.seed, number)));
+        world.lock().policy_disks.extend(policy.clone());
 
         let host = Host {
             number,
@@ -115,7 +113,7 @@ impl Machine {
             moves: moves.clone(),
             config: config.clone(),
             key_file,
-            policy: policy.clone(),
+            policy,
         };
         let host = Arc::new(host);
         let node = Handle::current()
@@ -138,7 +136,7 @@ impl Machine {
         NetSim::current().add_dns_record(&name(plan.site, number), ip(plan.site, number, 0));
 
         let site = plan.site;
-        Machine { site, number, id, disk, up: true, life, moves, config, policy, gossip_keys, signals }
+        Machine { site, number, id, disk, up: true, life, moves, config, gossip_keys, signals }
     }
 
     pub fn is_up(&self) -> bool {
@@ -319,8 +317,16 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
 }
 
 fn lower_limits(limits: &mut seedlog_state::limits::StateLimits, plan: &Plan) {
-    let Limits { producer_bytes, producer_idle_ms, groups, exact_topics, extents, ranges, transaction_bytes } =
-        plan.limits;
+    let Limits {
+        producer_bytes,
+        producer_idle_ms,
+        groups,
+        exact_topics,
+        extents,
+        compaction_keys,
+        ranges,
+        transaction_bytes,
+    } = plan.limits;
     if producer_bytes > 0 {
         limits.producer_bytes = producer_bytes;
         limits.producer_idle_ms = producer_idle_ms;
@@ -330,11 +336,11 @@ fn lower_limits(limits: &mut seedlog_state::limits::StateLimits, plan: &Plan) {
         limits.group_bytes = Limits::GROUP_BYTES;
     }
     if exact_topics {
-        limits.topics = plan.topics().len() - 1 + plan.topics_without_a_history() as usize;
-        limits.partitions = plan.partitions().len() - 1 + plan.partitions_without_a_history() as usize;
+        limits.topics = plan.topics().len() - 1;
+        limits.partitions = plan.partitions().len() - 1;
     }
-    if let Some(compaction) = plan.compaction {
-        limits.compaction_keys = compaction.map_keys;
+    if compaction_keys > 0 {
+        limits.compaction_keys = compaction_keys;
     }
     if extents > 0 {
         limits.extents = extents;
@@ -405,7 +411,8 @@ impl Host {
         config.gossip_keys = self.key_file.clone();
         if let Some(policy) = &self.policy {
             config.acl = Some(policy.acl().await);
-            config.passwords = PasswordSettings { is_enabled: self.plan.workload.users, iterations_min: 1 };
+            let is_enabled = self.plan.workloads.get::<AccessControl>().is_some_and(|access| access.has_users);
+            config.passwords = PasswordSettings { is_enabled, iterations_min: 1 };
         }
         config
     }

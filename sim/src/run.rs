@@ -3,6 +3,8 @@
 
 use crate::checks::gossip::{self, Nonces, Views};
 use crate::checks::{self, space};
+use crate::client::last_writes::{self, LoneWrite};
+use crate::client::{CONVERGE, Caller, READER, inspector, local, reader, upgrader};
 use crate::histories::Place;
 use crate::history::{Copied, Outcome, Produce, Replica, Violation};
 use crate::links::configure;
@@ -13,9 +15,9 @@ use crate::story::{self, Section};
 use crate::supervisor::{Rotten, Supervisor};
 use crate::timeline::{self, Recording, Timeline};
 use crate::trace::Trace;
-use crate::workload::restored::RestoredCluster;
+use crate::workload::Clients;
 use crate::world::{Inner, World, now_ns, partition};
-use crate::{access, incident, messages, mirrored, rollback, versions, workload};
+use crate::{access, incident, messages, mirror, rollback, versions};
 use futures_util::future::try_join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, Runtime};
@@ -29,9 +31,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// After heal, every node must serve within this simulated time.
-pub const CONVERGE: Duration = Duration::from_secs(20);
-
 /// How often the nodes are observed. They are also observed before each crash.
 const POLL_EVERY: Duration = Duration::from_millis(10);
 
@@ -43,6 +42,7 @@ const SILENCE: Duration = Duration::from_secs(1);
 pub struct Report {
     pub seed: u64,
     pub nodes: u32,
+    pub workloads: Vec<String>,
     pub trace_hash: String,
     pub events: u64,
     pub simulated_ns: u64,
@@ -120,9 +120,7 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     let world = create_world(plan, options);
 
     let simulated_ns = match (&plan.mirror, &there) {
-        (Some(mirroring), Some(there)) => {
-            runtime.block_on(mirrored::live(plan, mirroring, world.clone(), there.clone()))
-        }
+        (Some(mirroring), Some(there)) => runtime.block_on(mirror::live(plan, mirroring, world.clone(), there.clone())),
         _ => runtime.block_on(live(plan, world.clone())),
     };
 
@@ -251,6 +249,7 @@ fn report(plan: &Plan, inner: &Inner, violations: Vec<Violation>, simulated_ns: 
     Report {
         seed: plan.seed,
         nodes: plan.nodes,
+        workloads: plan.workloads.names().map(str::to_owned).collect(),
         trace_hash: inner.trace.hash().to_string(),
         events: inner.trace.events().len() as u64,
         simulated_ns,
@@ -295,33 +294,29 @@ async fn live(plan: &Plan, world: World) -> u64 {
 pub struct Site {
     plan: Plan,
     world: World,
-    clients: workload::Clients,
+    pub clients: Clients,
     supervisor: Supervisor,
-    working: workload::Working,
-    /// Runs from [`Site::finish`] on, if the plan has backups.
-    pub restored: Option<RestoredCluster>,
 }
 
 impl Site {
     /// `others` are further clients of this cluster, which faults may cut off.
     pub fn start(plan: &Plan, world: &World, others: &[NodeId]) -> Site {
-        let clients = workload::Clients::build(plan);
         let time = TimeHandle::current();
         let began = (time.now_time() - time.elapsed()).duration_since(UNIX_EPOCH).expect("a world after 1970");
         world.lock().history.began_ms = began.as_millis() as i64;
         // Nodes of the last release do not report the time of their clocks.
         world.lock().history.clocks_mislead = has_two_versions(plan) && !plan.to_next_version;
 
-        let supervisor = Supervisor::new(plan, world, [&clients.ids(), others].concat());
-        let policies = supervisor.machines().filter_map(|machine| machine.policy.clone()).collect();
-        let working = clients.start(plan, world, policies);
-
+        let mut supervisor = Supervisor::new(plan, world);
+        let clients = Clients::start(plan, world);
+        supervisor.clients.extend(clients.machines_with_faults().map(|machine| machine.id));
+        supervisor.clients.extend(others);
         if plan.nodes > 1 {
             drop(seedlog_runtime::spawn(watch(world.clone())));
         } else {
             drop(seedlog_runtime::spawn(watch_the_log(world.clone())));
         }
-        Site { plan: plan.clone(), world: world.clone(), clients, supervisor, working, restored: None }
+        Site { plan: plan.clone(), world: world.clone(), clients, supervisor }
     }
 
     /// Runs the trouble, the heal, a time to settle and perhaps the last power loss. Returns whether every node serves
@@ -333,7 +328,7 @@ impl Site {
         let mut serves = !world.complained() && supervisor.heal(CONVERGE).await;
         if serves {
             for machine in supervisor.machines() {
-                workload::read_repaired(world, machine.number, machine.id);
+                local::read_repaired(world, machine.number, machine.id);
             }
             supervisor.settle(Duration::from_millis(1_500)).await;
             if let Some(power_seed) = plan.last_power_seed {
@@ -355,7 +350,7 @@ impl Site {
 
     /// Waits for the clients' last responses, and then reads everything.
     pub async fn finish(&mut self) {
-        let Site { plan, world, clients, supervisor, working, restored } = self;
+        let Site { plan, world, clients, supervisor } = self;
         // From now on, no forgotten call changes the log.
         sim::set_late_calls(0.0);
         // After damaged messages, the leader backs off for longer than the deadlines of `settle` allow.
@@ -363,37 +358,33 @@ impl Site {
 
         let began = madsim::time::Instant::now();
         let stop = async {
-            working.produced().await;
-            clients.free_the_log(plan, world).await;
-            clients.raise_the_level(plan, world).await;
+            clients.wait_for_writers().await;
+            clients.examine(last_writes::remove_restrictions(plan.clone(), world.clone())).await;
+            if plan.to_next_version {
+                clients.examine(upgrader::raise_at_last(Caller::new(plan, READER), world.clone())).await;
+            }
         };
         if clock::timeout(CONVERGE, stop).await.is_err() {
             return world.complain("liveness", "after heal the clients did not get their last responses in time");
         }
 
         let left = CONVERGE.saturating_sub(began.elapsed());
-        match clock::timeout(CONVERGE, clients.restore_cluster(plan, world)).await {
-            Ok(cluster) => *restored = cluster,
-            Err(_) => return world.complain("backup", "a cluster from the backup did not serve in time"),
-        }
+        clients.run_steps_after_writers().await;
 
         let finish = async {
             // With lost messages, each step of `settle` could take long.
             NetSim::current().update_config(|net| net.packet_loss_rate = 0.0);
             settle(plan, world, clients).await;
             NetSim::current().update_config(|net| configure(&plan.network, net));
-            clients.read_all(plan, world).await;
+            clients.examine(reader::read_all(plan.clone(), world.clone())).await;
             copy_replicas(world, supervisor).await;
-            clients.restore_backup(plan, world).await;
         };
         if clock::timeout(left, finish).await.is_err() {
             let stuck = world.lock().failed_reads.pop_first().map(|(_, what)| format!(": {what}")).unwrap_or_default();
             world.complain("liveness", format!("after heal the log could not be read to its end in time{stuck}"));
         }
 
-        clients.group_catches_up(plan, world, CONVERGE).await;
-        clients.read_compacted(plan, world).await;
-        clients.finish_transactions(plan, world).await;
+        clients.run_final_checks().await;
         // The history of a mirror's destination lacks the mirrored topics.
         if plan.site == 0 && !world.complained() {
             wait_for_free_space(plan, world, supervisor).await;
@@ -401,8 +392,9 @@ impl Site {
     }
 
     pub async fn end(self) {
-        let Site { plan, world, clients, mut supervisor, working, restored } = self;
-        working.end();
+        let Site { plan, world, clients, mut supervisor } = self;
+        clients.cancel_readers();
+        let restored = world.lock().restored_cluster.take();
         drop(restored);
 
         if plan.nodes > 1 && !world.complained() {
@@ -430,18 +422,14 @@ impl Site {
 }
 
 /// Flips a bit on a node's disk. The node must then serve the right records, or refuse to serve.
-async fn check_bit_rot(
-    plan: &Plan,
-    world: &World,
-    clients: &workload::Clients,
-    supervisor: &mut Supervisor,
-    seed: u64,
-) {
+async fn check_bit_rot(plan: &Plan, world: &World, clients: &Clients, supervisor: &mut Supervisor, seed: u64) {
     let (number, reaction) = supervisor.rot(seed, CONVERGE).await;
     match reaction {
         Rotten::Refuses => {}
         Rotten::Serves => {
-            let reading = clock::timeout(CONVERGE, clients.read_damaged(plan, world, number)).await;
+            let reading =
+                clock::timeout(CONVERGE, clients.examine(reader::read_damaged(plan.clone(), world.clone(), number)))
+                    .await;
             if reading.is_err() && !supervisor.has_refused() {
                 let what = "after a bit flipped, the log could neither be read nor was refused in time";
                 world.complain("liveness", what);
@@ -463,11 +451,12 @@ fn count_disk_faults(world: &World, machine: &Machine) {
 }
 
 /// Checks what one of the nodes reports about itself, and its files.
-async fn inspect(plan: &Plan, world: &World, clients: &workload::Clients, supervisor: &Supervisor) {
+async fn inspect(plan: &Plan, world: &World, clients: &Clients, supervisor: &Supervisor) {
     let chosen = plan.seed / 7 % u64::from(plan.nodes);
     let machine = supervisor.machines().nth(chosen as usize).expect("it is one of them");
     let number = machine.number;
-    if clock::timeout(CONVERGE, clients.inspect(plan, world, number)).await.is_err() {
+    if clock::timeout(CONVERGE, clients.examine(inspector::inspect(plan.clone(), world.clone(), number))).await.is_err()
+    {
         return world.complain("liveness", format!("node {number} did not report its status in time"));
     }
 
@@ -526,8 +515,7 @@ fn gossip_views(world: &World) -> Views {
 
 /// Waits until no disk has more segments than the check `space` allows.
 async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
-    let read_bytes: u64 = world.living().iter().map(|place| space::live_bytes(&world.lock().history[*place])).sum();
-    let live_bytes = read_bytes + world.lock().model.compacted_bytes();
+    let live_bytes = world.lock().model.live_bytes();
     let reconfigured = plan.faults.iter().filter_map(|planned| match planned.fault {
         Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
         _ => None,
@@ -629,12 +617,13 @@ async fn watch_the_log(world: World) {
 }
 
 /// While no other client produces, a single record must be acknowledged, and it must wake every tail.
-async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
-    clients.produce_elsewhere(plan, world).await;
+async fn settle(plan: &Plan, world: &World, clients: &Clients) {
+    clients.examine(last_writes::produce_elsewhere(plan.clone(), world.clone())).await;
     madsim::time::sleep(SILENCE).await;
 
-    let (alone, woken) = clients.produce_alone(plan, world).await;
-    let Produce { called_ns, outcome, .. } = alone;
+    let LoneWrite { call, has_woken_reader } =
+        clients.examine(last_writes::produce_alone(plan.clone(), world.clone())).await;
+    let Produce { called_ns, outcome, .. } = call;
     let Outcome::Acked { at_ns, .. } = outcome else {
         return world.complain("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}"));
     };
@@ -642,7 +631,7 @@ async fn settle(plan: &Plan, world: &World, clients: &workload::Clients) {
     if latency_ns > SILENCE.as_nanos() as u64 {
         world.complain("liveness", format!("after heal, a single record was acknowledged only after {latency_ns} ns"));
     }
-    if !woken {
+    if !has_woken_reader {
         world.complain("liveness", "the next record did not end a wait at the end of the log");
     }
 

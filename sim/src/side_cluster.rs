@@ -1,10 +1,11 @@
 //! A small cluster beside the main one of a run, with its own seed and clock. It has neither the supervisor nor the
 //! reference model, so its script brings its own faults and checks.
 
+use crate::client::CONVERGE;
 use crate::links::{Link, between, both_ways, configure};
 use crate::machine::{agent_config, name};
 use crate::plan::Plan;
-use crate::run::{CONVERGE, Options};
+use crate::run::Options;
 use crate::spawn::SpawnBoxed as _;
 use crate::timeline::Recording;
 use crate::trace::Trace;

@@ -69,6 +69,10 @@ pub struct Inner {
     pub health: Health,
     pub groups: Groups,
     pub ledger: Ledger,
+    /// The disks with the policy files of the nodes, if they have access control.
+    pub policy_disks: Vec<crate::policy::PolicyDisk>,
+    #[cfg(madsim)]
+    pub restored_cluster: Option<crate::workload::backups::restored::RestoredCluster>,
     availability: Availability,
     served: Served,
     same_state: SameState,
@@ -287,6 +291,9 @@ impl World {
             health: Health::default(),
             groups: Groups::default(),
             ledger: Ledger::default(),
+            policy_disks: Vec::new(),
+            #[cfg(madsim)]
+            restored_cluster: None,
             availability: Availability::new(plan.config.heartbeat_ms),
             served: Served::default(),
             same_state: SameState::default(),

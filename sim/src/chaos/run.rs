@@ -4,11 +4,12 @@ use super::node::NODES;
 use super::supervisor::Supervisor;
 use super::{Setting, network};
 use crate::checks;
+use crate::client::{last_writes, reader};
 use crate::history::Violation;
 use crate::plan::Plan;
 use crate::story;
 use crate::trace::Trace;
-use crate::workload::{self, Clients};
+use crate::workload::Clients;
 use crate::world::World;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -42,14 +43,13 @@ pub fn run(plan: &Plan, setting: &Setting) -> Ended {
         let world = World::of_processes(Trace::new(false), plan);
         let mut supervisor = Supervisor::start(plan, setting, &world, runtime.handle().clone());
         if supervisor.all_vote(CONVERGE) {
-            let clients = Clients::build(plan);
-            let mut working = clients.start(plan, &world, Vec::new());
+            let mut clients = Clients::start(plan, &world);
             supervisor.trouble(plan);
             let votes = supervisor.heal(CONVERGE);
             world.lock().stopping = true;
             if votes {
                 let finish = async {
-                    working.produced().await;
+                    clients.wait_for_writers().await;
                     read(plan, &world, &clients).await;
                 };
                 if runtime.block_on(async { tokio::time::timeout(CONVERGE, finish).await }).is_err() {
@@ -58,7 +58,7 @@ pub fn run(plan: &Plan, setting: &Setting) -> Ended {
             } else {
                 world.complain("liveness", format!("{CONVERGE:?} after the last fault, not every node votes"));
             }
-            working.end();
+            clients.cancel_readers();
         } else {
             world.complain("liveness", format!("the nodes did not form a cluster within {CONVERGE:?}"));
         }
@@ -70,18 +70,19 @@ pub fn run(plan: &Plan, setting: &Setting) -> Ended {
 
 /// Reads the log, and the copy that each node has.
 async fn read(plan: &Plan, world: &World, clients: &Clients) {
-    clients.free_the_log(plan, world).await;
+    clients.examine(last_writes::remove_restrictions(plan.clone(), world.clone())).await;
     let mut woken = false;
     // A busy machine may delay the record for longer than the reader waits.
     for _ in 0..5 {
-        woken = woken || clients.produce_alone(plan, world).await.1;
+        woken =
+            woken || clients.examine(last_writes::produce_alone(plan.clone(), world.clone())).await.has_woken_reader;
     }
     if !woken {
         world.complain("liveness", "the next record did not end a wait at the end of the log");
     }
-    clients.read_all(plan, world).await;
+    clients.examine(reader::read_all(plan.clone(), world.clone())).await;
     for node in 1..=NODES {
-        workload::read_copy(plan, world, node).await;
+        reader::read_copy(plan, world, node).await;
     }
 }
 

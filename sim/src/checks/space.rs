@@ -1,17 +1,8 @@
 //! After heal, the segments on each disk take at most 2.5 times the live bytes, plus the threshold of relocation and
-//! three segments. The live bytes come from what the clients read, and the segments from the files.
-
-use crate::history::History;
+//! three segments. The live bytes come from the reference model, and the segments from the files.
 
 /// The leader leaves so many segments of dead bytes alone.
 const THRESHOLD_SEGMENTS: u64 = 16;
-/// More than an entry with one record takes in a segment beside the value.
-const OVERHEAD_BYTES: u64 = 256;
-
-/// At least the bytes of the records that the partition has at the end.
-pub fn live_bytes(history: &History) -> u64 {
-    history.last.iter().map(|seen| OVERHEAD_BYTES + seen.value.len() as u64).sum()
-}
 
 /// `segments` has the length of each segment of one node. A batch can make a segment longer than `segment_bytes_max`.
 pub fn check(segments: &[u64], live_bytes: u64, segment_bytes_max: u64) -> Result<(), String> {

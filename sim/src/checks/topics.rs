@@ -1,7 +1,7 @@
 //! No record is in a foreign partition, and nothing comes back after a deletion. A topic exists from its creation
 //! until its deletion, for all clients, nodes and backups.
 
-use crate::histories::{Existence, Histories, Place, TopicList, WITHOUT_A_HISTORY};
+use crate::histories::{Existence, Histories, Place, TopicList};
 use crate::history::{Violation, show};
 use std::collections::BTreeMap;
 
@@ -56,8 +56,7 @@ fn responses(histories: &Histories) -> Result<(), String> {
 fn lists(histories: &Histories) -> Result<(), String> {
     let living = histories.topics.iter().filter(|(_, topic)| topic.deleted_ns.is_none());
     let living: TopicList = living.map(|(id, topic)| (topic.name.to_owned(), *id, topic.partitions as usize)).collect();
-    let differs =
-        |list: &TopicList| list.iter().filter(|(name, ..)| !WITHOUT_A_HISTORY.contains(&name.as_str())).ne(&living);
+    let differs = |list: &TopicList| list.iter().filter(|(name, ..)| histories.has_recorded(name)).ne(&living);
     match histories.lists.iter().find(|(_, list)| differs(list)) {
         Some((owner, list)) => Err(format!("{owner} has the topics {list:?} instead of {living:?}")),
         None => Ok(()),

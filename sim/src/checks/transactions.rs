@@ -26,7 +26,7 @@ pub struct Inputs {
 #[derive(Default)]
 struct Intent {
     inputs: Option<Inputs>,
-    /// The values of its records, and the metadata of its offset.
+    /// The names of its records, and the metadata of its offset.
     parts: BTreeSet<String>,
     is_checkpointed: bool,
     wants_commit: bool,

@@ -46,6 +46,7 @@ pub fn print_broken(broken: &Broken, plan: &Plan, again: &str) {
 }
 
 fn print_faults(plan: &Plan) {
+    say!("\n  workloads: {}", plan.workloads.names().collect::<Vec<_>>().join(", "));
     say!("\n  faults, in a cluster of {}:", plan.nodes);
     for planned in &plan.faults {
         say!("    {planned}");

@@ -29,7 +29,8 @@ pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bo
     this_program().and_then(|this| std::fs::copy(this, &here)).map_err(|error| error.to_string())?;
     let mut programs = vec![here.clone(), here.clone()];
     let mut runs = "twice in this build";
-    if !one_build {
+    // Only the build command of seedlog's own program is known.
+    if !one_build && crate::workload::custom().is_empty() {
         let other = build::build(Path::new("."), build::How::Unoptimised, build::CompilerOutput::AsItComes)?;
         if std::fs::read(&here).ok() == std::fs::read(&other).ok() {
             return Err("this build is not optimised, so there is no second build to compare with".to_owned());

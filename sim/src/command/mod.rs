@@ -1,7 +1,8 @@
 //! The command line `cargo sim`.
 
-use crate::checks;
-use crate::plan::{Fault, Plan, plan, rare, rarer};
+use crate::plan::coverage::{OF_A_MIRROR, RAREST, required};
+use crate::plan::{Fault, Plan, plan_with};
+use crate::{checks, workload};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog_runtime::buggify::POINTS;
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ mod parts;
 mod shrink;
 mod sums;
 mod sweep;
+mod work;
 
 /// Prints a line to stdout. Ignores a closed pipe: the reader may have seen enough.
 macro_rules! say {
@@ -35,7 +37,7 @@ use say;
 
 /// Run seedlog in a simulated world. A seed determines the whole run: the cluster, its clients and every fault
 #[derive(Parser)]
-#[command(name = "cargo sim", bin_name = "cargo sim", after_help = EXIT_CODES)]
+#[command(name = "cargo sim", bin_name = program_name(), after_help = EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     task: Task,
@@ -70,11 +72,11 @@ enum Task {
         #[command(flatten)]
         size: Size,
     },
-    /// List all faults, rare states, scenarios and checks
+    /// List all workloads, faults, rare states, scenarios and checks
     List,
 }
 
-#[derive(Args, Clone, Copy)]
+#[derive(Args, Clone, Copy, Default)]
 pub struct Size {
     /// Number of nodes in the cluster [default: the seed decides]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
@@ -82,24 +84,28 @@ pub struct Size {
     /// Mirror the log into a second cluster
     #[arg(long)]
     mirror: bool,
+    /// Run this workload beside those that the seed draws; `list` has the names
+    #[arg(long, value_name = "NAME", value_parser = |name: &str| workload::find(name).map(|it| it.name))]
+    workload: Option<&'static str>,
 }
 
 impl Size {
     fn plan(self, seed: u64) -> Plan {
-        plan(seed, self.nodes, self.mirror)
+        plan_with(seed, self.nodes, self.mirror, self.workload)
     }
 
     /// The same, as arguments for a child process.
     fn arguments(self) -> Vec<String> {
         let nodes = self.nodes.map(|nodes| ["--nodes".to_owned(), nodes.to_string()]);
         let mirror = self.mirror.then(|| "--mirror".to_owned());
-        nodes.into_iter().flatten().chain(mirror).collect()
+        let workload = self.workload.map(|name| ["--workload".to_owned(), name.to_owned()]);
+        nodes.into_iter().chain(workload).flatten().chain(mirror).collect()
     }
 
     /// The command that runs a seed again.
     fn again(self, seed: u64) -> String {
         let arguments: Vec<String> = self.arguments().iter().map(|argument| format!(" {argument}")).collect();
-        format!("cargo sim run --seed {seed}{}", arguments.concat())
+        format!("{} run --seed {seed}{}", program_name(), arguments.concat())
     }
 }
 
@@ -131,6 +137,9 @@ pub fn main() -> ExitCode {
         Task::Run(args) => one::one(&args),
         Task::Sweep(args) => sweep::sweep(&args),
         Task::Shrink(args) => shrink::shrink(&args),
+        Task::Bugs(_) | Task::Mutants(_) if !workload::custom().is_empty() => {
+            Err("this command tests seedlog itself; run it with `cargo sim` in its repository".to_owned())
+        }
         Task::Bugs(args) => bugs::bugs(&args),
         Task::Mutants(args) => mutants::mutants(&args),
         Task::Meta(args) => meta::meta(&args),
@@ -147,21 +156,35 @@ pub fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
-            eprintln!("cargo sim: {error}");
+            eprintln!("{}: {error}", program_name());
             ExitCode::from(2)
         }
     }
 }
 
+/// How the user starts this program.
+fn program_name() -> String {
+    let path = std::env::args().next().filter(|_| !workload::custom().is_empty());
+    path.unwrap_or_else(|| "cargo sim".to_owned())
+}
+
 fn list() {
+    say!("workloads, and the defaults of their settings:");
+    for workload in workload::registered() {
+        say!("  {:<16} {}", workload.name, workload.summary);
+        for (name, default) in (workload.defaults)() {
+            say!("  {:<16}   {name} = {default}", "");
+        }
+    }
+
     say!("faults:");
     for kind in Fault::kinds(NODES_MAX) {
         say!("  {kind}");
     }
     say!("rare states that a sweep must see:");
-    let is_point = |what: &str| POINTS.iter().any(|point| point.name == what);
-    let rare_cells = rare(Some(NODES_MAX), false).chain(rarer(Some(NODES_MAX), false));
-    for what in rare_cells.filter(|what| !is_point(what)) {
+    let is_listed =
+        |what: &str| POINTS.iter().map(|point| point.name).chain(Fault::kinds(NODES_MAX)).any(|it| it == what);
+    for what in required().chain(RAREST.iter().copied()).filter(|what| !is_listed(what)) {
         say!("  {what}");
     }
     say!("buggify points (rare but legal behaviour of the product, switched on by some seeds):");
@@ -169,7 +192,7 @@ fn list() {
         say!("  {:<20} {}", point.name, point.what);
     }
     say!("rare states with --mirror:");
-    for what in rare(Some(NODES_MAX), true).filter(|what| what.starts_with("mirror")) {
+    for what in OF_A_MIRROR {
         say!("  {what}");
     }
     say!("scenarios:");
@@ -223,9 +246,8 @@ fn commit() -> String {
     if let Ok(commit) = std::env::var("SEEDLOG_COMMIT") {
         return commit;
     }
-    let git = Command::new("git")
-        .args(["-C", env!("CARGO_MANIFEST_DIR"), "describe", "--always", "--dirty", "--abbrev=12"])
-        .output();
+    let tree = if workload::custom().is_empty() { env!("CARGO_MANIFEST_DIR") } else { "." };
+    let git = Command::new("git").args(["-C", tree, "describe", "--always", "--dirty", "--abbrev=12"]).output();
     match git {
         Ok(output) if output.status.success() => String::from_utf8_lossy(&output.stdout).trim().to_owned(),
         _ => "unknown".to_owned(),

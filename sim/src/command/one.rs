@@ -16,7 +16,7 @@ pub struct RunArgs {
     #[arg(long, required_unless_present = "plan")]
     seed: Option<u64>,
     /// Run the plan in this TOML file; `plan`, `shrink` and failed sweeps write such files
-    #[arg(long, conflicts_with_all = ["seed", "nodes", "mirror"])]
+    #[arg(long, conflicts_with_all = ["seed", "nodes", "mirror", "workload"])]
     plan: Option<PathBuf>,
     #[command(flatten)]
     size: Size,
@@ -50,7 +50,7 @@ pub fn one(args: &RunArgs) -> Result<bool, String> {
     }
 
     let (plan, again) = match (&args.plan, args.seed) {
-        (Some(file), _) => (read_plan(file)?, format!("cargo sim run --plan {}", file.display())),
+        (Some(file), _) => (read_plan(file)?, format!("{} run --plan {}", super::program_name(), file.display())),
         (None, Some(seed)) => (args.size.plan(seed), args.size.again(seed)),
         (None, None) => return Err("specify --seed or --plan".to_owned()),
     };

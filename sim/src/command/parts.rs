@@ -101,7 +101,7 @@ impl Part {
 mod tests {
     use super::*;
 
-    const SIZE: Size = Size { nodes: None, mirror: false };
+    const SIZE: Size = Size { nodes: None, mirror: false, workload: None };
 
     #[test]
     fn each_seed_is_in_one_part() {

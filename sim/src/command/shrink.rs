@@ -2,7 +2,7 @@
 
 use super::{Size, artefact, failure, jobs, read_plan, say, to_toml, write};
 use crate::each::{Broken, failed_check, run_plan, run_plans, this_program};
-use crate::plan::{Plan, Workload};
+use crate::plan::Plan;
 use crate::run::Report;
 use crate::shrink::{Trial, shrink as shrink_plan};
 use clap::Args;
@@ -15,7 +15,7 @@ pub struct ShrinkArgs {
     #[arg(long, required_unless_present = "plan")]
     seed: Option<u64>,
     /// Shrink the plan in this TOML file
-    #[arg(long, conflicts_with_all = ["seed", "nodes", "mirror"])]
+    #[arg(long, conflicts_with_all = ["seed", "nodes", "mirror", "workload"])]
     plan: Option<PathBuf>,
     #[command(flatten)]
     size: Size,
@@ -41,7 +41,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
     let Some(shrunk) = shrink_with(&program, &before, jobs(args.jobs), args.budget, true)? else {
         return Err(format!("a run of seed {} fails no check: there is nothing to shrink", before.seed));
     };
-    let again = format!("cargo sim run --plan {}", out.display());
+    let again = format!("{} run --plan {}", super::program_name(), out.display());
     let Shrunk { plan, last, first, check, runs, wall_s, spent } = shrunk;
     let failure = artefact::failure(&last);
     write(&out, &to_toml(&Plan { failure, ..plan.clone() }))?;
@@ -176,28 +176,12 @@ fn bar(budget: u64, progress: bool) -> indicatif::ProgressBar {
 }
 
 fn sizes(plan: &Plan, result: &Result<Report, Broken>) -> Vec<(&'static str, String)> {
-    let Workload { producers, exactly_once, appenders, fencers, fetchers, consumers, late_tails, .. } = plan.workload;
-    let Workload { cluster_producers, callers, resumers, cluster_consumers, .. } = plan.workload;
-    let writing = producers + exactly_once + appenders + fencers + cluster_producers + callers + resumers;
-    let clients = writing
-        + fetchers
-        + consumers
-        + late_tails
-        + cluster_consumers
-        + plan.workload.searchers
-        + plan.workload.slow_tails
-        + plan.workload.refused_writers
-        + plan.workload.kafka_producers
-        + plan.workload.kafka_readers
-        + plan.workload.members
-        + plan.workload.patient_members
-        + plan.workload.kafka_members;
     let seconds = |ms: u64| format!("{:.3}", ms as f64 / 1e3);
     let of_the_run = |what: fn(&Report) -> String| result.as_ref().map_or("-".to_owned(), what);
     vec![
         ("faults", plan.faults.len().to_string()),
         ("nodes", plan.nodes.to_string()),
-        ("clients", clients.to_string()),
+        ("workloads", plan.workloads.names().count().to_string()),
         ("trouble, s", seconds(plan.trouble_ms)),
         ("simulated, s", of_the_run(|report| format!("{:.3}", report.simulated_ns as f64 / 1e9))),
         ("records acked", of_the_run(|report| report.acked_records.to_string())),

@@ -1,5 +1,6 @@
 //! The sums over the runs of a sweep, or of several sweeps.
 
+use super::work::WorkTotals;
 use super::{Size, coverage, table};
 use crate::each::{Broken, failed_check};
 use crate::run::Report;
@@ -13,6 +14,7 @@ pub struct Sums {
     pub simulated_ns: u64,
     pub acked: u64,
     pub fired: BTreeMap<String, u64>,
+    pub workloads: WorkTotals,
     /// The failed seeds, by the check that failed first.
     pub failed: BTreeMap<String, Vec<u64>>,
     /// The files with the failed plans.
@@ -31,6 +33,7 @@ impl Sums {
         self.simulated_ns += report.simulated_ns;
         self.acked += report.acked_records;
         add_all(&mut self.fired, &report.fired);
+        self.workloads.add_run(&report.workloads, &report.fired);
     }
 
     pub fn add_sweep(&mut self, other: Sums) {
@@ -38,6 +41,7 @@ impl Sums {
         self.simulated_ns += other.simulated_ns;
         self.acked += other.acked;
         add_all(&mut self.fired, &other.fired);
+        self.workloads.add_sweep(other.workloads);
         for (check, seeds) in other.failed {
             self.failed.entry(check).or_default().extend(seeds);
         }
@@ -54,11 +58,16 @@ impl Sums {
         let failed =
             self.failed.iter().map(|(check, seeds)| format!("{check}: {} seeds failed: {seeds:?}", seeds.len()));
         let uncovered = coverage::failure(&self.fired, size, self.done);
-        std::iter::once(table(&self.fired)).chain(failed).chain(uncovered).collect::<Vec<_>>().join("\n")
+        [table(&self.fired), self.workloads.to_string()]
+            .into_iter()
+            .chain(failed)
+            .chain(uncovered)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }
 
-fn add_all(sums: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
+pub fn add_all(sums: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
     for (what, times) in more {
         *sums.entry(what.clone()).or_default() += times;
     }

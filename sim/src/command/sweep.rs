@@ -6,17 +6,21 @@ use super::{Output, Size, artefact, coverage, failure, jobs, say, seeds};
 use crate::each::{Broken, run_each, this_program};
 use crate::run::Report;
 use clap::Args;
+use std::hash::{BuildHasher as _, RandomState};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 #[derive(Args)]
 pub struct SweepArgs {
     /// First seed and end of the range, such as 0..200; the end is not included
-    #[arg(long, value_parser = seeds)]
-    seeds: Range<u64>,
+    #[arg(long, value_parser = seeds, required_unless_present = "duration")]
+    seeds: Option<Range<u64>>,
+    /// Start no further seed after this time, such as 30m. Without --seeds, the first seed is a random one
+    #[arg(long = "for", value_name = "TIME", value_parser = duration)]
+    duration: Option<Duration>,
     /// Run one part of the seeds, such as 0/20, the first of 20 parts. Each machine of a cluster can run one
-    #[arg(long, value_name = "PART/PARTS")]
+    #[arg(long, value_name = "PART/PARTS", requires = "seeds")]
     part: Option<Part>,
     /// Add the totals of this part to this directory, and write the summary of all its parts to summary.txt
     #[arg(long, value_name = "DIR")]
@@ -46,11 +50,13 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
     let mut sums = Sums::default();
     let mut trouble = None;
     let part = args.part.unwrap_or(Part::ALL);
-    let seeds = part.of(&args.seeds)?;
+    let seeds = part.of(&args.seeds.clone().unwrap_or_else(|| random_seed()..u64::MAX))?;
+    let has_time =
+        |seed: &u64| *seed == seeds.start || args.duration.is_none_or(|duration| started.elapsed() < duration);
     let jobs = jobs(args.jobs);
-    let bar = bar(seeds.end - seeds.start);
+    let bar = if args.duration.is_some() { counter() } else { bar(seeds.end - seeds.start) };
     let program = this_program().map_err(|error| error.to_string())?;
-    run_each(&program, &args.size.arguments(), seeds.clone(), jobs, |result| {
+    run_each(&program, &args.size.arguments(), seeds.clone().take_while(has_time), jobs, |result| {
         let seed = result.as_ref().map_or_else(|broken| broken.seed, |report| report.seed);
         sums.add(seed, &result);
         let failed = artefact::failure(&result);
@@ -98,7 +104,7 @@ fn print(result: &Result<Report, Broken>, seed: u64, size: Size, kept: Option<&P
         Err(broken) => failure::print_broken(broken, &plan, &again),
     }
     if let Some(kept) = kept {
-        say!("  plan    {} (for `cargo sim run --plan` at this commit, on any machine)\n", kept.display());
+        say!("  plan    {} (for `run --plan` at this commit, on any machine)\n", kept.display());
     }
 }
 
@@ -110,6 +116,8 @@ fn summary(sums: &Sums, seeds: &Range<u64>, size: Size, uncovered: Option<&str>,
         "failed": sums.failed,
         "kept": sums.kept,
         "fired": sums.fired,
+        "workloads": sums.workloads,
+        "never_met": sums.workloads.pairs_that_never_met(),
         "never_fired": coverage::missing(&sums.fired, size, sums.done),
         "uncovered": uncovered,
         "simulated_s": sums.simulated_ns as f64 / 1e9,
@@ -126,12 +134,29 @@ fn print_sums(sums: &Sums, seeds: &Range<u64>, size: Size, wall_s: f64) {
         "{} seeds ({}..{}), {} failed, {} records acked; {simulated_s:.0} simulated seconds in {wall_s:.0} s: {:.0} a second, {:.0} seeds a minute",
         sums.done,
         seeds.start,
-        seeds.end,
+        seeds.start + sums.done,
         sums.failures(),
         sums.acked,
         simulated_s / wall_s,
         sums.done as f64 / wall_s * 60.0,
     );
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(duration) if !duration.is_zero() => Ok(duration),
+        _ => Err(format!("{text:?} is not a time such as 90s, 30m or 2h")),
+    }
+}
+
+/// At most twelve digits, so that it is easy to copy.
+fn random_seed() -> u64 {
+    RandomState::new().hash_one(std::time::SystemTime::now()) % 1_000_000_000_000
+}
+
+fn counter() -> indicatif::ProgressBar {
+    let style = indicatif::ProgressStyle::with_template("{elapsed}: {pos} seeds, {msg}");
+    indicatif::ProgressBar::no_length().with_style(style.expect("a template"))
 }
 
 /// Drawn on stderr, and only on a terminal.

@@ -1,8 +1,8 @@
 //! Full disks must accept records again once enough is deleted or overwritten, although their oldest segments are live.
 
 use super::{Checked, Stage, change_of, record};
+use crate::client::CONVERGE;
 use crate::machine::address;
-use crate::run::CONVERGE;
 use futures_util::future::join_all;
 use madsim::time::{Instant, sleep};
 use rand::RngExt as _;

@@ -3,6 +3,7 @@
 //! counted time, which the check `retention` compares with the true time.
 
 use super::{Committed, Mismatch, Model, Partition, Topic};
+use prost::Message as _;
 use seedlog_api::v1::StoredBatch;
 use seedlog_client::Record;
 use seedlog_log::WrittenEntry;
@@ -12,6 +13,9 @@ use seedlog_state::entry::{Append, Entry};
 use seedlog_state::settings::Retention;
 use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// More than an entry with one record takes in a segment beside this record.
+const RECORD_OVERHEAD_BYTES: u64 = 224;
 
 /// The entry that has removed a record, and its counted time.
 #[derive(Debug, Clone, Copy)]
@@ -57,9 +61,16 @@ impl Model {
         self.is_compacted(id) || self.partitions.get(&id).is_some_and(|it| it.has_transactions && !it.is_deleted)
     }
 
-    /// The length of the frames of all partitions that passes rewrite.
-    pub fn compacted_bytes(&self) -> u64 {
-        self.partitions.values().map(Partition::frame_bytes).sum()
+    /// At least the bytes that the live records of all partitions take in a segment.
+    pub fn live_bytes(&self) -> u64 {
+        let bytes_of = |(id, partition): (&PartitionId, &Partition)| {
+            if self.has_layout(*id) {
+                partition.frame_bytes()
+            } else {
+                partition.live().map(|it| RECORD_OVERHEAD_BYTES + it.record.encoded_len() as u64).sum()
+            }
+        };
+        self.partitions.iter().map(bytes_of).sum()
     }
 
     /// The partition already has the records of `entry`.
@@ -200,7 +211,8 @@ impl Partition {
         }
 
         let mut alone_ms = removed.counted_ms;
-        for (older_offset, older) in self.records.range(..offset).filter(|(_, it)| it.record.key == removed.record.key)
+        for (older_offset, older) in
+            self.records.range(..offset).filter(|(_, it)| it.is_committed() && it.record.key == removed.record.key)
         {
             match older.removal {
                 Some(removal) => alone_ms = alone_ms.max(removal.counted_ms),

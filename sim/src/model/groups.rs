@@ -97,6 +97,7 @@ impl Model {
         let mut exists = true;
         let event = match change {
             GroupChange::BeginGeneration(next) => {
+                self.rare.push("rebalanced");
                 group.generation = next.number;
                 group.is_assigned = false;
                 group.first_members = next.members.into_iter().map(|member| member.id).collect();

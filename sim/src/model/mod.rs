@@ -25,7 +25,7 @@ pub use table::Table;
 #[cfg(test)]
 pub(crate) use table::tests::partition as sample_partition;
 pub use topics::{RecordCounts, Topic};
-pub use transactions::{Cause, Ended, Fate};
+pub use transactions::{Cause, Ended, Fate, PART_HEADER};
 pub use versions::Versions;
 
 use crate::histories::Place;

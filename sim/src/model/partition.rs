@@ -74,8 +74,10 @@ impl Partition {
         if read.tombstone != record.tombstone {
             return Err("a tombstone and an empty value are mixed up".to_owned());
         }
-        if (&read.key, &read.headers, read.timestamp_ms) != (&record.key, &record.headers, record.timestamp_ms) {
-            return Err("got the right value with another key, header or timestamp".to_owned());
+        if (&read.key, &read.headers, read.timestamp_ms, read.r#type)
+            != (&record.key, &record.headers, record.timestamp_ms, record.r#type)
+        {
+            return Err("got the right value with another key, header, timestamp or type".to_owned());
         }
 
         let origin = |it: &Record| format!("term {} and append time {}", it.term, it.append_time_ms);

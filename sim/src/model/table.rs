@@ -105,10 +105,10 @@ impl Partition {
         Ok(())
     }
 
-    /// Among the records before `end` that are not trimmed.
+    /// Among the committed records before `end` that are not trimmed.
     fn last_of_each_key(&self, end: u64) -> impl Iterator<Item = &Committed> {
         let mut last = BTreeMap::new();
-        for (_, committed) in self.records.range(self.start().min(end)..end) {
+        for (_, committed) in self.records.range(self.start().min(end)..end).filter(|(_, it)| it.is_committed()) {
             last.insert(&committed.record.key, committed);
         }
         last.into_values()

@@ -9,6 +9,9 @@ use seedlog_state::transactions::{
 use seedlog_state::{Outcome, State};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The header that names a record within its transaction. A tombstone has no value that could do so.
+pub const PART_HEADER: &str = "part";
+
 /// Whether a reader of committed records may get a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
@@ -35,7 +38,7 @@ pub enum Cause {
 #[derive(Debug)]
 pub struct Ended {
     pub cause: Cause,
-    /// The values of its records, and the metadata of its offsets.
+    /// The names of its records, and the metadata of its offsets.
     pub parts: Vec<String>,
 }
 
@@ -126,7 +129,8 @@ impl Model {
             for (_, it) in partition.records.range_mut(offsets.clone()) {
                 if it.producer_id == Some(producer_id) {
                     it.fate = fate;
-                    parts.push(String::from_utf8_lossy(&it.record.value).into_owned());
+                    let part = it.record.headers.iter().find(|header| header.name == PART_HEADER);
+                    parts.extend(part.map(|part| String::from_utf8_lossy(&part.value).into_owned()));
                 }
             }
             partition.note_first_open(self.now_ns);

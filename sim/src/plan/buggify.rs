@@ -1,5 +1,6 @@
 //! Draws which `buggify!` points are on, and how often each of them acts.
 
+use super::Plan;
 use rand::RngExt as _;
 use seedlog_runtime::buggify::{POINTS, Point};
 use seedlog_runtime::rng::keyed;
@@ -33,4 +34,12 @@ pub(super) fn draw(seed: u64, nodes: u32) -> Vec<Buggified> {
         is_on.then(|| Buggified { point: (*name).to_owned(), per_mille: (per_mille_max / share).max(1) })
     });
     drawn.collect()
+}
+
+impl Plan {
+    /// Switches a point on, or changes its chance.
+    pub fn set_point(&mut self, point: &str, per_mille: u32) {
+        self.buggify.retain(|it| it.point != point);
+        self.buggify.push(Buggified { point: point.to_owned(), per_mille });
+    }
 }

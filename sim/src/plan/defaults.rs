@@ -1,7 +1,7 @@
 //! The defaults of a plan's TOML. Scenarios rely on them: they name only what differs. So these values are fixed here,
 //! apart from the product's defaults and from what a seed draws.
 
-use super::{Config, Network, Workload};
+use super::{Config, Network, Traffic};
 use serde::ser::{Error as _, Serialize, Serializer};
 
 impl Default for Config {
@@ -19,7 +19,6 @@ impl Default for Config {
             scrub_bytes_per_s: 0,
             scrub_pause_ms: 0,
             gossip_encrypted: false,
-            access_control: false,
             all_are_founders: false,
             group_retention_ms: 7 * 86_400_000,
         }
@@ -41,45 +40,14 @@ impl Default for Network {
     }
 }
 
-impl Default for Workload {
-    fn default() -> Workload {
-        Workload {
-            producers: 2,
-            exactly_once: 1,
-            appenders: 0,
-            fencers: 0,
-            fetchers: 0,
-            searchers: 0,
-            consumers: 1,
-            late_tails: 0,
-            slow_tails: 0,
-            refused_writers: 0,
-            trimming_writers: 0,
+impl Default for Traffic {
+    fn default() -> Traffic {
+        Traffic {
             record_bytes_max: 512,
             batch_records_max: 4,
             varied_records: false,
             burst_calls: 1,
             pause_ms_mean: 30,
-            trim_ms_mean: 0,
-            retention_ms_mean: 0,
-            retention_age_ms: 0,
-            retention_bytes: 0,
-            backup_ms_mean: 0,
-            cluster_producers: 0,
-            callers: 0,
-            resumers: 0,
-            cluster_consumers: 0,
-            returning_consumer: false,
-            kafka_producers: 0,
-            kafka_readers: 0,
-            kafka_admin: false,
-            members: 0,
-            patient_members: 0,
-            kafka_members: 0,
-            kafka_consumers: 0,
-            short_sessions: 0,
-            kafka_operator: false,
-            users: false,
         }
     }
 }
@@ -122,7 +90,6 @@ mod tests {
             scrub_bytes_per_s = 0
             scrub_pause_ms = 0
             gossip_encrypted = false
-            access_control = false
 
             [network]
             latency_ms_min = 1
@@ -134,36 +101,11 @@ mod tests {
             bits_flipped_per_mille = 0
             message_bytes_max = 8388608
 
-            [workload]
-            producers = 2
-            exactly_once = 1
-            appenders = 0
-            fencers = 0
-            fetchers = 0
-            consumers = 1
-            late_tails = 0
-            slow_tails = 0
-            refused_writers = 0
-            trimming_writers = 0
+            [traffic]
             record_bytes_max = 512
             batch_records_max = 4
             burst_calls = 1
             pause_ms_mean = 30
-            trim_ms_mean = 0
-            retention_ms_mean = 0
-            retention_age_ms = 0
-            retention_bytes = 0
-            backup_ms_mean = 0
-            cluster_producers = 0
-            callers = 0
-            resumers = 0
-            cluster_consumers = 0
-            kafka_producers = 0
-            kafka_readers = 0
-            kafka_admin = false
-            members = 0
-            patient_members = 0
-            kafka_members = 0
             ",
         );
         assert_eq!(least, all.unwrap());

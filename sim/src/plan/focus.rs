@@ -1,13 +1,16 @@
-//! Focused plans: a few faults one after the other, and no others. An ordinary plan has dozens of faults at once. So it
-//! seldom gives a fault with several steps the healthy cluster that the fault needs, and never gives the checks of a
-//! bound many undisturbed seconds.
-//!
-//! The focuses take turns, so that any 25 seeds in a row have all of them.
+//! Focused plans: scripted faults, one after the other. Random faults seldom form a sequence with several steps, and
+//! seldom last long enough for the checks of a bound.
 
 use super::buggify::Buggified;
-use super::draw::RESERVE_BYTES;
-use super::draw::draw;
-use super::{At, Damage, DiskError, Fault, Plan, Planned, Point, Target, Topics, Way, Workload};
+use super::draw::{RESERVE_BYTES, draw};
+use super::{At, Damage, DiskError, Fault, Plan, Planned, Point, Target, Topics, Traffic, Way};
+use crate::workload::access::AccessControl;
+use crate::workload::backups::Backups;
+use crate::workload::conditional::Conditional;
+use crate::workload::idempotent::Idempotent;
+use crate::workload::kafka::Kafka;
+use crate::workload::native::Native;
+use crate::workload::retention::Trimming;
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::rng::keyed;
@@ -35,34 +38,27 @@ const LONG_MS: u64 = 18_000;
 const FULL: Fault = Fault::DiskFull { for_ms: LONG_MS, free_bytes: RESERVE_BYTES - 1 };
 
 impl Plan {
-    /// Two of five seeds have a focus. They keep their network and most of their configuration.
-    pub(super) fn sometimes_focused(mut self) -> Plan {
-        let Some(nth) = (self.seed % 5).checked_sub(3) else { return self };
+    /// Replaces the faults of the plan. It keeps its network, its drawn workload and most of its configuration. The
+    /// focuses take turns.
+    pub(super) fn focus(&mut self, turn: u64) {
         let all = if self.nodes == 1 { &OF_A_NODE[..] } else { &OF_A_CLUSTER };
-        let turn = self.seed / 5 * 2 + nth;
         let focus = all[(turn % all.len() as u64) as usize];
 
         self.faults.clear();
-        self.limits = Default::default();
+        self.limits.extents = 0;
         self.trouble_ms = if self.nodes == 1 { 1_000 } else { FORMED_MS };
-        let drawn = &self.workload;
-        self.workload = Workload {
-            pause_ms_mean: 200,
-            kafka_producers: drawn.kafka_producers,
-            kafka_readers: drawn.kafka_readers,
-            kafka_members: drawn.kafka_members,
-            kafka_consumers: drawn.kafka_consumers,
-            short_sessions: drawn.short_sessions,
-            kafka_operator: drawn.kafka_operator,
-            ..Workload::default()
-        };
+        self.traffic = Traffic { pause_ms_mean: 200, ..Traffic::default() };
+        self.workloads.insert(&Native { producers: 2, consumers: 1, ..Native::default() });
+        self.workloads.update(|idempotent: &mut Idempotent| idempotent.producers = idempotent.producers.max(1));
         self.previous_version = Vec::new();
         self.to_next_version = false;
-        self.topics.life_ms_mean = 0;
-        self.topics.copier = false;
+
         let mut rng = keyed(self.seed, &["plan".into(), "focus".into()]);
-        focus(&mut self, &mut rng);
-        self
+        focus(self, &mut rng);
+    }
+
+    fn retain_bytes(&mut self, retention_bytes: u64) {
+        self.workloads.insert(&Trimming { retention_ms_mean: 500, retention_bytes, ..Trimming::default() });
     }
 
     /// Adds a fault at the end of the trouble, and makes the trouble `next_ms` longer.
@@ -78,13 +74,10 @@ impl Plan {
 
     /// Prepares a plan that shows whether writes continue within a bound.
     fn calm(&mut self, refused_writers: u32) {
-        self.workload =
-            Workload { record_bytes_max: 32, batch_records_max: 1, pause_ms_mean: 400, ..Workload::default() };
+        self.traffic = Traffic { record_bytes_max: 32, batch_records_max: 1, pause_ms_mean: 400, ..Traffic::default() };
         if refused_writers > 0 {
-            let workload = &mut self.workload;
-            workload.refused_writers = refused_writers;
-            workload.retention_ms_mean = 500;
-            workload.retention_bytes = 200 << 10;
+            self.workloads.insert(&Conditional { refused_writers, ..Conditional::default() });
+            self.retain_bytes(200 << 10);
         }
         self.network.loss_per_mille = 0;
         self.buggify = Vec::new();
@@ -96,7 +89,6 @@ impl Plan {
     fn small_segments(&mut self) {
         self.config.segment_bytes_max = 4 << 10;
         self.topics = Topics::default();
-        self.workload.kafka_operator = false;
     }
 }
 
@@ -176,12 +168,9 @@ fn overtaken_while_waiting(plan: &mut Plan, _: &mut ChaCha12Rng) {
 /// snapshot. Later a node loses its first segment.
 fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
-    let workload = &mut plan.workload;
-    workload.retention_ms_mean = 500;
-    workload.retention_bytes = 16 << 10;
-    workload.pause_ms_mean = 100;
-    workload.users = true;
-    plan.config.access_control = true;
+    plan.retain_bytes(16 << 10);
+    plan.traffic.pause_ms_mean = 100;
+    plan.workloads.update(|access: &mut AccessControl| access.has_users = true);
     // The first node leads, and has led for long enough that no other node may start a term.
     plan.trouble_ms += 1_000;
     let away = Target::Node(plan.nodes);
@@ -201,8 +190,8 @@ fn trimmed_log(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// when it writes them. In the end, an operator replaces it.
 fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.config.segment_bytes_max = 64 << 10;
-    plan.workload.record_bytes_max = 2 << 10;
-    plan.workload.pause_ms_mean = 80;
+    plan.traffic.record_bytes_max = 2 << 10;
+    plan.traffic.pause_ms_mean = 80;
     plan.trouble_ms = 2_000;
     for _ in 0..12 {
         plan.then(Target::Node(2), Fault::StalledDisk { for_ms: 500 }, 490);
@@ -220,10 +209,9 @@ fn stalled_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// counted.
 fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
-    let workload = &mut plan.workload;
-    workload.retention_ms_mean = 500;
-    workload.pause_ms_mean = 50;
-    workload.retention_age_ms = rng.random_range(1_500..=2_000);
+    plan.traffic.pause_ms_mean = 50;
+    let retention_age_ms = rng.random_range(1_500..=2_000);
+    plan.workloads.insert(&Trimming { retention_ms_mean: 500, retention_age_ms, ..Trimming::default() });
     plan.trouble_ms = 4_000;
     plan.then(Target::Leader, Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(1_500) }, 2_000);
     for to in [2, 1].into_iter().take(plan.nodes as usize - 1) {
@@ -241,12 +229,10 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.topics = Topics { partitions: vec![rng.random_range(1..=2)], has_old: true, ..Topics::default() };
     plan.buggify.retain(|it| !["early_relocation", "late_read"].contains(&&*it.point));
     plan.buggify.push(Buggified { point: "late_read".to_owned(), per_mille: 300 });
-    let workload = &mut plan.workload;
-    workload.retention_ms_mean = 500;
-    workload.retention_bytes = 8 << 10;
-    workload.pause_ms_mean = 40;
-    workload.record_bytes_max = 1 << 10;
-    workload.backup_ms_mean = 2_000;
+    plan.retain_bytes(8 << 10);
+    plan.traffic.pause_ms_mean = 40;
+    plan.traffic.record_bytes_max = 1 << 10;
+    plan.workloads.insert(&Backups { pause_ms_mean: 2_000 });
     plan.trouble_ms = FORMED_MS;
     if plan.nodes > 1 {
         let point = Point::StartRename;
@@ -273,14 +259,14 @@ fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// producer that has several batches on the way.
 fn filling_disk(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.config.segment_bytes_max = 64 << 10;
-    plan.workload.record_bytes_max = 4 << 10;
-    plan.workload.pause_ms_mean = 20;
+    plan.traffic.record_bytes_max = 4 << 10;
+    plan.traffic.pause_ms_mean = 20;
     plan.trouble_ms = 300;
     let free_bytes = rng.random_range(RESERVE_BYTES / 8..RESERVE_BYTES / 4);
     plan.then(Target::Leader, Fault::DiskFull { for_ms: 1_500, free_bytes }, 1_600);
     plan.limits.producer_bytes = 700;
-    plan.workload.exactly_once = 3;
-    plan.workload.kafka_producers = 1;
+    plan.workloads.update(|idempotent: &mut Idempotent| idempotent.producers = 3);
+    plan.workloads.update(|kafka: &mut Kafka| kafka.producers = 1);
     for _ in 0..30 {
         let free_bytes = RESERVE_BYTES + rng.random_range(2 << 10..8 << 10);
         plan.then(Target::Leader, Fault::DiskFull { for_ms: 199, free_bytes }, 200);
@@ -290,7 +276,7 @@ fn filling_disk(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 /// A purge cannot write the new start of the log, and the node goes down before the next purge can.
 fn failing_purge(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.small_segments();
-    plan.workload.pause_ms_mean = 50;
+    plan.traffic.pause_ms_mean = 50;
     for what in [DiskError::Write, DiskError::Sync] {
         plan.then(Target::Leader, Fault::DiskErrors { what, path: "start.tmp".to_owned(), for_ms: 700 }, 10);
         plan.then(Target::Leader, Fault::CrashInTrim { after_ops: 60, power_seed: None, down_ms: 1 }, 500);
@@ -300,8 +286,8 @@ fn failing_purge(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 
 /// Each step on a blocking thread takes long, also the change of a policy. Tails fall far behind.
 fn slow_node(plan: &mut Plan, rng: &mut ChaCha12Rng) {
-    plan.config.access_control = true;
-    plan.workload.slow_tails = 2;
+    plan.workloads.update(|access: &mut AccessControl| access.has_intruders = true);
+    plan.workloads.update(|native: &mut Native| native.slow_tails = 2);
     plan.trouble_ms = 3_000;
     let step_ms_max = rng.random_range(100..=300);
     plan.then(Target::Leader, Fault::SlowDisk { for_ms: 6_000, step_ms_max, power_seed: None }, 6_000);
@@ -312,5 +298,7 @@ fn limit_after_a_trim(plan: &mut Plan, _: &mut ChaCha12Rng) {
     plan.config.segment_bytes_max = 32 << 10;
     plan.topics = Topics::default();
     plan.trouble_ms = 10_000;
-    plan.workload = Workload { producers: 0, exactly_once: 0, trimming_writers: 1, ..Workload::default() };
+    plan.traffic = Traffic::default();
+    plan.workloads = Default::default();
+    plan.workloads.insert(&Trimming { trimming_writers: 1, ..Trimming::default() });
 }

@@ -31,11 +31,10 @@ pub enum IncidentKind {
 }
 
 impl Incident {
-    /// A third of the seeds have an incident. The kinds take turns, so any 21 seeds in a row have all of them.
-    pub(super) fn draw(seed: u64) -> Option<Incident> {
+    /// The kinds take turns.
+    pub(super) fn draw(seed: u64, turn: u64) -> Incident {
         use IncidentKind::*;
         let kinds = [PausedNode, FullDisk, SlowFollower, SlowReplacement, SlowSnapshots, BusyTable, MirrorGap];
-        let kind = kinds[(seed / 3 % kinds.len() as u64) as usize];
-        seed.is_multiple_of(3).then_some(Incident { kind, seed: seed as u32 })
+        Incident { kind: kinds[(turn % kinds.len() as u64) as usize], seed: seed as u32 }
     }
 }

@@ -1,7 +1,5 @@
 //! Tiny limits for the state of the log, so that a run of a few seconds reaches them.
 
-use rand::RngExt;
-use seedlog_runtime::rng::keyed;
 use seedlog_state::State;
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +11,13 @@ pub struct Limits {
     /// With `producer_bytes`: a producer may be forgotten after this counted time. With 0, also between two of its
     /// batches.
     pub producer_idle_ms: u64,
-    /// A client fills the limits of the groups again and again. The plan must have no other clients with groups.
+    /// The number of groups. Only the workload `state_limits` can work with groups then.
     pub groups: usize,
     /// Whether the limits leave room for exactly the topics and partitions of the plan.
     pub exact_topics: bool,
     pub extents: usize,
+    /// The keys in the map of a compaction pass.
+    pub compaction_keys: usize,
     /// The open and aborted transactions of all partitions.
     pub ranges: usize,
     pub transaction_bytes: usize,
@@ -41,21 +41,5 @@ impl Limits {
         within("bytes of transactional ids", state.transactions.bytes(), self.transaction_bytes)?;
         within("groups", state.groups.len(), self.groups)?;
         within("bytes of groups", state.groups.bytes(), if self.groups > 0 { Limits::GROUP_BYTES } else { 0 })
-    }
-
-    pub(super) fn draw(seed: u64) -> Limits {
-        let mut rng = keyed(seed, &["plan".into(), "limits".into()]);
-        let mut limits = Limits { exact_topics: rng.random_bool(0.3), ..Limits::default() };
-        if rng.random_bool(0.3) {
-            limits.producer_bytes = rng.random_range(500..1_500);
-            limits.producer_idle_ms = if rng.random_bool(0.6) { 0 } else { 4_000 };
-        }
-        if rng.random_bool(0.3) {
-            limits.groups = rng.random_range(5..=7);
-        }
-        if rng.random_bool(0.15) {
-            limits.extents = rng.random_range(4..=40);
-        }
-        limits
     }
 }

@@ -1,7 +1,16 @@
 //! Draws the second cluster, into which the log is mirrored, with faults of its own, and the crashes of the mirror.
 
-use super::expand::alone;
-use super::{Config, Network, Plan, Topics, Workload, upgrade};
+use super::expand::Density;
+use super::{Network, Plan, Topics, cluster, upgrade};
+use crate::workload::Registration;
+use crate::workload::access::AccessControl;
+use crate::workload::backups::Backups;
+use crate::workload::compaction::Compaction;
+use crate::workload::idempotent::Idempotent;
+use crate::workload::native::Native;
+use crate::workload::retention::Trimming;
+use crate::workload::search::Search;
+use crate::workload::transactions::Transactions;
 use rand::RngExt as _;
 use seedlog_runtime::rng::keyed;
 use serde::{Deserialize, Serialize};
@@ -41,75 +50,52 @@ const OF_VERSIONS: [&str; 1] = [upgrade::KIND];
 const TRIMMING: [&str; 2] = ["crash_in_trim", "overtaken"];
 
 /// Whether plans with a mirror never have this kind of fault.
-pub fn excludes(mirror: bool, kind: &str) -> bool {
-    mirror && (SHARED.contains(&kind) || OF_VERSIONS.contains(&kind))
+fn is_excluded(kind: &str) -> bool {
+    SHARED.contains(&kind) || OF_VERSIONS.contains(&kind)
 }
 
 impl Plan {
     /// Whether the log may be trimmed during the run.
     pub fn trims(&self) -> bool {
         let trimming = |kind: &str| TRIMMING.contains(&kind);
-        let Workload { trim_ms_mean, retention_ms_mean, trimming_writers, .. } = self.workload;
-        trim_ms_mean > 0
-            || retention_ms_mean > 0
-            || trimming_writers > 0
-            || self.compaction.is_some_and(|it| it.trims || it.has_retention())
-            || self.transactions.is_some_and(|it| it.trims || it.retention_age_ms > 0)
+        self.workloads.contains::<Trimming>()
+            || self.workloads.get::<Compaction>().is_some_and(|it| it.trims || it.has_retention())
+            || self.workloads.get::<Transactions>().is_some_and(|it| it.trims || it.retention_age_ms > 0)
             || self.faults.iter().any(|planned| trimming(planned.fault.kind()))
     }
 
-    pub(super) fn mirrored(mut self) -> Plan {
+    pub(super) fn add_mirror(&mut self, density: Density) {
         let mut rng = keyed(self.seed, &["plan".into(), "mirror".into()]);
-        let nodes = if rng.random_bool(0.3) { 1 } else { 3 };
-        let mut destination = alone(rng.random(), Some(nodes));
-        self.faults.retain(|planned| !excludes(true, planned.fault.kind()));
-        self.previous_version.clear();
-        self.to_next_version = false;
-        // The comparison of the clusters knows neither the operator's topic nor expired groups.
-        self.workload.kafka_operator = false;
-        destination.config.group_retention_ms = Config::default().group_retention_ms;
+        let nodes = if rng.random_bool(0.5) { 1 } else { 3 };
+        let mut destination = cluster::draw(rng.random(), Some(nodes), density);
+        for plan in [&mut *self, &mut destination] {
+            plan.faults.retain(|planned| !is_excluded(planned.fault.kind()));
+            plan.previous_version.clear();
+            plan.to_next_version = false;
+            // If a node refused to start because of a flipped bit, the mirror would wait for it.
+            plan.last_rot_seed = None;
+        }
         // A mirror copies many records in one batch.
         self.network.message_bytes_max = Network::default().message_bytes_max;
-        destination.previous_version.clear();
-        destination.to_next_version = false;
-        destination.faults.retain(|planned| {
-            let kind = planned.fault.kind();
-            planned.at_ms < self.trouble_ms && !excludes(true, kind) && !TRIMMING.contains(&kind)
-        });
-        destination.workload = Workload {
-            producers: rng.random_range(0..=1),
-            exactly_once: rng.random_range(0..=1),
-            consumers: 1,
-            fetchers: rng.random_range(0..=1),
-            appenders: 0,
-            slow_tails: 0,
-            trimming_writers: 0,
-            fencers: 0,
-            trim_ms_mean: 0,
-            retention_ms_mean: 0,
-            cluster_producers: 0,
-            cluster_consumers: 0,
-            kafka_producers: 0,
-            kafka_readers: 0,
-            kafka_admin: false,
-            members: 0,
-            patient_members: 0,
-            kafka_members: 0,
-            kafka_consumers: 0,
-            kafka_operator: false,
-            short_sessions: 0,
-            ..destination.workload
-        };
+        self.traffic.varied_records = true;
+
+        destination.site = DESTINATION;
+        destination.faults.retain(|planned| !TRIMMING.contains(&planned.fault.kind()));
+        destination.faults.sort_by_key(|planned| planned.at_ms);
         destination.topics = Topics::default();
         destination.limits = Default::default();
-        destination.site = DESTINATION;
-        destination.network = self.network.clone();
-        destination.trouble_ms = self.trouble_ms;
         // The points are global: those of the source also apply to the destination.
         destination.buggify.clear();
-        // If a node refused to start because of a flipped bit, the mirror would wait for it.
-        destination.last_rot_seed = None;
-        self.last_rot_seed = None;
+        destination.workloads.insert(&Native { producers: rng.random_range(0..=1), consumers: 1, ..Native::default() });
+        destination.workloads.insert(&Idempotent { producers: rng.random_range(0..=1), resumers: 0 });
+        for workload in
+            [Registration::of::<Search>(), Registration::of::<Backups>(), Registration::of::<AccessControl>()]
+        {
+            if rng.random_bool(0.2) {
+                destination.add_workload(&workload);
+            }
+        }
+
         let mut crashes: Vec<MirrorCrash> = (0..rng.random_range(0..=5))
             .map(|_| MirrorCrash {
                 at_ms: rng.random_range(200..self.trouble_ms),
@@ -124,6 +110,14 @@ impl Plan {
             crashes,
             destination: Box::new(destination),
         });
-        self
+    }
+
+    /// Gives the destination what it shares with the finished plan of its source.
+    pub(super) fn align_destination(&mut self) {
+        let Some(Mirroring { destination, crashes, .. }) = &mut self.mirror else { return };
+        destination.network = self.network.clone();
+        destination.trouble_ms = self.trouble_ms;
+        destination.faults.retain(|planned| planned.at_ms < self.trouble_ms);
+        crashes.retain(|crash| crash.at_ms < self.trouble_ms);
     }
 }

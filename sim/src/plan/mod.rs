@@ -2,8 +2,8 @@
 //! expands a seed into a plan. A plan in a TOML file runs without its seed's draws.
 
 mod buggify;
-mod cells;
-mod compaction;
+mod cluster;
+pub mod coverage;
 mod defaults;
 mod draw;
 mod expand;
@@ -15,14 +15,14 @@ mod limits;
 mod mirror;
 mod point;
 mod rollback;
+mod schedule;
 mod topics;
-mod transactions;
 mod upgrade;
 
 pub use buggify::{Buggified, points};
-pub use cells::{OPTIONAL, is_counted, kinds, rare, rarer};
-pub use compaction::Compaction;
-pub use expand::{MESSAGE_OVERHEAD_BYTES, plan};
+pub use cluster::MESSAGE_OVERHEAD_BYTES;
+pub use coverage::is_counted;
+pub use expand::{plan, plan_with};
 pub use failure::Failure;
 pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
 pub use incident::{Incident, IncidentKind};
@@ -31,10 +31,13 @@ pub use mirror::{MirrorCrash, Mirroring};
 pub use point::{Point, Where};
 pub use rollback::Rollback;
 pub use topics::{NAMES, Topics};
-pub use transactions::Transactions;
 
+use crate::workload::WorkloadSettings;
 use defaults::{differences, is_default};
 use serde::{Deserialize, Serialize};
+
+/// The partitions of a topic that a Kafka client creates without a number.
+pub const DEFAULT_PARTITIONS: u32 = 2;
 
 /// A field that is absent from the TOML has its default; see `defaults.rs`.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -62,17 +65,13 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub network: Network,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
-    pub workload: Workload,
+    pub traffic: Traffic,
+    #[serde(default, rename = "workload", skip_serializing_if = "is_default")]
+    pub workloads: WorkloadSettings,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub topics: Topics,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub limits: Limits,
-    /// If set: a compacted topic exists beside the others.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub compaction: Option<Compaction>,
-    /// If set: clients write transactions to topics of their own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub transactions: Option<Transactions>,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Planned>,
     /// The numbers of the nodes that start as the last release.
@@ -121,8 +120,6 @@ pub struct Config {
     pub scrub_pause_ms: u64,
     /// Whether the nodes have a key for gossip.
     pub gossip_encrypted: bool,
-    /// Whether the nodes have an access control list, and a client tries to do what it does not allow.
-    pub access_control: bool,
     /// Whether all nodes start with the same `--bootstrap-expect`. Otherwise only the first one can begin a cluster.
     pub all_are_founders: bool,
     /// A group with neither members nor commits expires after this time.
@@ -148,77 +145,16 @@ pub struct Network {
     pub message_bytes_max: usize,
 }
 
+/// The sizes and the pace of records, for the producers of all workloads.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Workload {
-    /// Clients that produce, some with single calls, some with a stream.
-    pub producers: u32,
-    /// Clients that number their records and send unanswered records again.
-    pub exactly_once: u32,
-    /// Clients that append only at the offset where they expect the log to end.
-    pub appenders: u32,
-    /// Clients that take the log from each other with fencing tokens.
-    pub fencers: u32,
-    /// Clients that send single read requests.
-    pub fetchers: u32,
-    /// Clients that search all topics in small steps.
-    pub searchers: u32,
-    /// Clients that follow the tail.
-    pub consumers: u32,
-    /// Clients whose tails begin late, again and again.
-    pub late_tails: u32,
-    /// Clients whose tails fall thousands of records behind, and resume at other nodes.
-    pub slow_tails: u32,
-    /// Clients that send large batches whose condition never holds.
-    pub refused_writers: u32,
-    /// Clients that trim their records, and then set a size limit that the remaining ones just keep.
-    pub trimming_writers: u32,
+pub struct Traffic {
     pub record_bytes_max: u32,
     pub batch_records_max: u32,
-    /// Whether records have keys, headers, and timestamps that are out of order.
+    /// Whether records have keys, headers, types, and timestamps that are out of order.
     pub varied_records: bool,
     /// Producers with a stream make this many calls at once.
     pub burst_calls: u32,
-    /// Mean pause between two produce calls of one client.
+    /// The mean pause between two produce calls of one client.
     pub pause_ms_mean: u64,
-    /// Mean pause between two trims; 0: no trims.
-    pub trim_ms_mean: u64,
-    /// Mean pause between two changes of the retention; 0: no retention.
-    pub retention_ms_mean: u64,
-    /// Mean pause between two backups; 0: no backups.
-    pub backup_ms_mean: u64,
-    /// If not 0: each retention has this limit for the age, and no other limit.
-    pub retention_age_ms: u64,
-    /// The same for the size.
-    pub retention_bytes: u64,
-    /// Clients that find the leader by themselves and produce exactly once.
-    pub cluster_producers: u32,
-    /// Clients of the cluster with several tasks, each of which waits for its record.
-    pub callers: u32,
-    /// Clients that stop in the middle and start over with the same producer id.
-    pub resumers: u32,
-    /// Clients that find a node by themselves and follow the tail.
-    pub cluster_consumers: u32,
-    /// Whether such a client begins at offset 0 when the faults end.
-    pub returning_consumer: bool,
-    /// Idempotent producers that speak the Kafka protocol.
-    pub kafka_producers: u32,
-    /// Readers that speak the Kafka protocol.
-    pub kafka_readers: u32,
-    /// Whether a client changes settings and offsets in the Kafka protocol, and another fetches by topic id.
-    pub kafka_admin: bool,
-    /// Members of a consumer group that stall, die, are paused and return.
-    pub members: u32,
-    /// Members of another group that never exceed a timeout.
-    pub patient_members: u32,
-    /// Clients that are each the only member of a group, speak the Kafka protocol, and send commits that are too late.
-    pub kafka_members: u32,
-    /// Consumers that fetch many partitions with one Kafka request.
-    pub kafka_consumers: u32,
-    /// Members of a group whose sessions last about a second.
-    pub short_sessions: u32,
-    /// Whether a client creates, uses and deletes a topic and groups with Kafka admin requests.
-    pub kafka_operator: bool,
-    /// Whether clients log in with passwords while an administrator changes users and ACLs. Needs `access_control`.
-    pub users: bool,
 }

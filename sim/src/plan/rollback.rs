@@ -19,14 +19,14 @@ pub struct Rollback {
 }
 
 impl Rollback {
-    pub(super) fn draw(seed: u64, nodes: u32) -> Option<Rollback> {
+    pub(super) fn draw(seed: u64, nodes: u32) -> Rollback {
         let mut rng = keyed(seed, &["plan".into(), "rollback".into()]);
-        rng.random_bool(0.4).then(|| Rollback {
+        Rollback {
             seed: rng.random(),
             nodes: nodes.min(3),
             stops_for_copy: seed % 3 == 2,
             restarts_leader: rng.random_bool(0.3),
             lost_ms: rng.random_range(100..600),
-        })
+        }
     }
 }

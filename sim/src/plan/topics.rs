@@ -1,6 +1,6 @@
 //! The topics of a plan, and the partition in which each client works.
 
-use super::{Plan, Transactions};
+use super::Plan;
 use rand::RngExt as _;
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::rng::keyed;
@@ -21,8 +21,6 @@ pub struct Topics {
     pub busy: usize,
     /// Mean time until the last of these topics is deleted and created again; 0: never.
     pub life_ms_mean: u64,
-    /// Whether a client copies a topic into the busy partition.
-    pub copier: bool,
     /// Whether a topic gets few records and is never trimmed; see [`Plan::old_topic`].
     pub has_old: bool,
 }
@@ -30,13 +28,19 @@ pub struct Topics {
 pub(super) fn draw(seed: u64) -> Topics {
     let mut rng = keyed(seed, &["plan".into(), "topics".into()]);
     let partitions: Vec<u32> = (0..rng.random_range(0..=NAMES.len())).map(|_| rng.random_range(1..=3)).collect();
-    let Some(last) = partitions.last() else { return Topics::default() };
-    let life_ms_mean = if rng.random_bool(0.6) { rng.random_range(500..=5_000) } else { 0 };
-    // The busy partition stays, so that the checks see its records at the end.
-    let staying = partitions.iter().sum::<u32>() - if life_ms_mean > 0 { *last } else { 0 };
-    let busy = rng.random_range(0..=staying as usize);
-    let copier = rng.random_bool(0.3);
-    Topics { partitions, busy, life_ms_mean, copier, has_old: rng.random_bool(0.5) }
+    let busy = rng.random_range(0..=partitions.iter().sum::<u32>() as usize);
+    Topics { partitions, busy, ..Topics::default() }
+}
+
+impl Topics {
+    /// Has the last topic deleted and created again. A plan with only `default` gets another topic for this.
+    pub fn delete_last_topic(&mut self, rng: &mut impl rand::Rng) {
+        let last = self.partitions.pop().unwrap_or(2);
+        // The busy partition stays, so that the checks see its records at the end.
+        self.busy = rng.random_range(0..=self.partitions.iter().sum::<u32>() as usize);
+        self.partitions.push(last);
+        self.life_ms_mean = rng.random_range(300..=2_000);
+    }
 }
 
 impl Plan {
@@ -49,15 +53,6 @@ impl Plan {
     /// The topic and the number of each partition.
     pub fn partitions(&self) -> Vec<(&'static str, u32)> {
         self.topics().into_iter().flat_map(|(name, count)| (0..count).map(move |number| (name, number))).collect()
-    }
-
-    /// The changelog and the topics of transactions, which [`Plan::topics`] lacks.
-    pub fn topics_without_a_history(&self) -> u32 {
-        u32::from(self.compaction.is_some()) + self.transactions.map_or(0, |_| Transactions::TOPICS)
-    }
-
-    pub fn partitions_without_a_history(&self) -> u32 {
-        self.compaction.map_or(0, |it| it.partitions) + self.transactions.map_or(0, |_| Transactions::PARTITIONS)
     }
 
     /// See [`Topics::busy`].
@@ -83,6 +78,17 @@ impl Plan {
         staying.max_by_key(|(name, count)| (*count > 1, *name == self.busy().0)).map_or(DEFAULT_TOPIC, |(name, _)| name)
     }
 
+    /// The first client of a kind, whose number is a multiple of 10, works in the busy partition. The others work
+    /// anywhere.
+    pub fn spread(&self, client: u32) -> (&'static str, u32) {
+        if client.is_multiple_of(10) { self.busy() } else { self.partition_of(client) }
+    }
+
+    /// The same partition, or that of `default` if the plan deletes its topic.
+    pub fn lasting(&self, partition: (&'static str, u32)) -> (&'static str, u32) {
+        if self.deletes(partition.0) { (DEFAULT_TOPIC, 0) } else { partition }
+    }
+
     /// The partition of a client that need not work in the busy one.
     pub fn partition_of(&self, client: u32) -> (&'static str, u32) {
         let mut rng = keyed(self.seed, &["partition of".into(), u64::from(client).into()]);
@@ -98,13 +104,13 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::expand::alone;
+    use crate::plan::plan;
 
     #[test]
-    fn one_ordinary_plan_in_four_has_only_the_default_topic_and_the_busy_partition_is_never_deleted() {
-        let plans: Vec<_> = (0..400).map(|seed| alone(seed, None)).collect();
+    fn about_one_plan_in_four_has_only_the_default_topic_and_the_busy_partition_is_never_deleted() {
+        let plans: Vec<_> = (0..400).map(|seed| plan(seed, None, false)).collect();
         for topics in 1..=4 {
-            assert!((70..130).contains(&plans.iter().filter(|plan| plan.topics().len() == topics).count()));
+            assert!((60..150).contains(&plans.iter().filter(|plan| plan.topics().len() == topics).count()));
         }
         assert!(plans.iter().all(|plan| !plan.deletes(plan.busy().0)));
     }

@@ -1,16 +1,16 @@
 //! Draws a rolling upgrade: all nodes start as an older version and restart as a newer one, one after the other. The
 //! versions are the last release and the current one, or the current one and the next.
 
-use super::{Fault, Planned, Target};
+use super::{Fault, Plan, Planned, Target};
 use rand::RngExt;
 use seedlog_runtime::rng::keyed;
 
 pub(super) const KIND: &str = "upgrade";
 
 /// The numbers of the nodes that start as the older version, and their restarts.
-pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64) -> (Vec<u32>, Vec<Planned>) {
+pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64, chance: f64) -> (Vec<u32>, Vec<Planned>) {
     let mut rng = keyed(seed, &["plan".into(), KIND.into()]);
-    if nodes == 1 || rng.random_bool(0.7) {
+    if nodes == 1 || !rng.random_bool(chance) {
         return (Vec::new(), Vec::new());
     }
 
@@ -18,7 +18,7 @@ pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64) -> (Vec<u32>, Vec<Pla
     let mut left = all.clone();
     let mut at_ms = rng.random_range(500..trouble_ms / 2);
     // With a short pause, a node restarts before the previous one is back.
-    let pause_ms = if rng.random_bool(0.3) { rng.random_range(1..500) } else { rng.random_range(500..4_000) };
+    let pause_ms = if rng.random_bool(0.3) { rng.random_range(1..500) } else { rng.random_range(500..trouble_ms / 5) };
     let mut planned = Vec::new();
     while !left.is_empty() {
         let node = Target::Node(left.remove(rng.random_range(0..left.len())));
@@ -44,9 +44,15 @@ fn restart(back: bool, rng: &mut impl RngExt) -> Fault {
     Fault::Upgrade { down_ms: rng.random_range(50..1_500), graceful: rng.random_bool(0.6), back }
 }
 
+impl Plan {
+    /// Makes an upgrade lead to the next version, for a workload whose messages the last release cannot express.
+    pub fn exclude_last_release(&mut self) {
+        self.to_next_version = !self.previous_version.is_empty();
+    }
+}
 #[cfg(test)]
 mod tests {
-    use super::super::{Plan, plan};
+    use super::super::plan;
     use super::*;
 
     fn upgrades(plan: &Plan) -> Vec<(Target, bool)> {
@@ -61,7 +67,7 @@ mod tests {
     fn each_node_of_some_clusters_is_upgraded_once_and_one_of_them_may_go_back() {
         let mut rolling = 0;
         let mut back = 0;
-        for plan in (0..200).map(|seed| plan(seed, Some(3), false)) {
+        for plan in (0..500).map(|seed| plan(seed, Some(3), false)) {
             let upgrades = upgrades(&plan);
             if plan.previous_version.is_empty() {
                 assert_eq!(upgrades, []);
@@ -74,7 +80,7 @@ mod tests {
                 back += u32::from(*goes_back);
             }
         }
-        assert!((30..100).contains(&rolling) && (10..rolling).contains(&back), "{rolling}, {back}");
+        assert!((30..100).contains(&rolling) && (3..rolling).contains(&back), "{rolling}, {back}");
     }
 
     #[test]

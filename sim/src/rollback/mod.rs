@@ -7,10 +7,11 @@ mod callers;
 mod clients;
 
 use crate::checks::rollback::{Experience, Truth};
+use crate::client::CONVERGE;
 use crate::links::Links;
 use crate::messages;
 use crate::plan::{Plan, Rollback};
-use crate::run::{CONVERGE, Options, Report, conclude};
+use crate::run::{Options, Report, conclude};
 use crate::side_cluster::{self, Node, client_machine, wait_until, wait_until_ready};
 use crate::spawn::SpawnBoxed as _;
 use crate::timeline::Timeline;

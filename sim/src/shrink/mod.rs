@@ -54,6 +54,7 @@ fn step_down<T: Trial>(mut plans: Vec<Plan>, trial: &mut T) -> Result<Option<Pla
 mod tests {
     use super::*;
     use crate::plan::{Fault, plan};
+    use crate::workload::native::Native;
     use std::convert::Infallible;
 
     /// Decides with a closure which plan fails, and counts the runs.
@@ -90,12 +91,13 @@ mod tests {
     fn only_the_parts_that_the_failure_needs_are_left() {
         let is_power_loss = |fault: &Fault| matches!(fault, Fault::PowerLoss { .. });
         let least = shrunk(&large(), usize::MAX, |plan| {
-            plan.faults.iter().any(|planned| is_power_loss(&planned.fault)) && plan.workload.producers > 0
+            plan.faults.iter().any(|planned| is_power_loss(&planned.fault))
+                && plan.workloads.get::<Native>().is_some_and(|it| it.producers > 0)
         });
         assert_eq!(least.faults.len(), 1);
         assert!(is_power_loss(&least.faults[0].fault));
-        let workload = &least.workload;
-        assert_eq!((least.nodes, workload.producers, workload.consumers, workload.exactly_once), (1, 1, 0, 0));
+        assert_eq!(least.nodes, 1);
+        assert_eq!(toml::to_string(&least.workloads).unwrap(), "[native]\nproducers = 1\n");
         assert_eq!((least.last_power_seed, least.last_rot_seed, least.network.loss_per_mille), (None, None, 0));
         assert!(least.trouble_ms < 1_000, "{}", least.trouble_ms);
     }
@@ -117,7 +119,7 @@ mod tests {
     fn a_failure_that_needs_no_faults_shrinks_to_a_plan_without_faults() {
         let least = shrunk(&large(), usize::MAX, |_| true);
         assert_eq!((least.faults.len(), least.nodes), (0, 1));
-        assert_eq!(least.workload.producers + least.workload.consumers, 0);
+        assert_eq!(least.workloads.names().count(), 0);
     }
 
     #[test]

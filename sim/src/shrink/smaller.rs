@@ -1,24 +1,12 @@
 //! The steps of a shrink. Each returns plans that are one step smaller, the largest reduction first.
 
-use crate::plan::{Compaction, Fault, Plan, Planned, Rollback, Target, Topics, Transactions, Workload};
+use crate::plan::{Fault, Plan, Planned, Rollback, Target, Topics};
 use serde_json::Value;
 
 pub type Step = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 12] = [
-    incident,
-    rollback,
-    compaction,
-    transactions,
-    nodes,
-    last_things,
-    buggified,
-    topics,
-    clients,
-    operations,
-    time,
-    times_of_faults,
-];
+pub const STEPS: [Step; 10] =
+    [incident, rollback, workloads, nodes, last_things, buggified, topics, operations, time, times_of_faults];
 
 /// Smaller savings are not worth a run.
 const TIME_MS_MIN: u64 = 10;
@@ -39,39 +27,6 @@ fn rollback(plan: &Plan) -> Vec<Plan> {
     ];
     let changed = simpler.into_iter().filter(|rollback| *rollback != plan.rollback);
     changed.map(|rollback| Plan { rollback, ..plan.clone() }).collect()
-}
-
-/// Removes the compacted topic, or simplifies it.
-fn compaction(plan: &Plan) -> Vec<Plan> {
-    let Some(now) = plan.compaction else { return Vec::new() };
-    let simpler = [
-        None,
-        Some(Compaction { partitions: 1, ..now }),
-        Some(Compaction { has_readers: false, ..now }),
-        Some(Compaction { changes_settings: false, trims: false, ..now }),
-        Some(Compaction { retention_bytes: 0, retention_age_ms: 0, ..now }),
-        Some(Compaction { lag_ms_min: 0, ..now }),
-        Some(Compaction { map_keys: Compaction::default().map_keys, ..now }),
-        Some(Compaction { mirror_pause_at_ms: None, ..now }),
-    ];
-    let changed = simpler.into_iter().filter(|compaction| *compaction != plan.compaction);
-    changed.map(|compaction| Plan { compaction, ..plan.clone() }).collect()
-}
-
-/// Removes the transactions, or some of their clients.
-fn transactions(plan: &Plan) -> Vec<Plan> {
-    let Some(now) = plan.transactions else { return Vec::new() };
-    let simpler = [
-        None,
-        Some(Transactions { members: now.members.saturating_sub(1), ..now }),
-        Some(Transactions { has_checkpointer: false, ..now }),
-        Some(Transactions { has_readers: false, ..now }),
-        Some(Transactions { has_operator: false, ..now }),
-        Some(Transactions { trims: false, retention_age_ms: 0, ..now }),
-        Some(Transactions { late_per_mille: 0, ..now }),
-    ];
-    let changed = simpler.into_iter().filter(|transactions| *transactions != plan.transactions);
-    changed.map(|transactions| Plan { transactions, ..plan.clone() }).collect()
 }
 
 fn nodes(plan: &Plan) -> Vec<Plan> {
@@ -152,94 +107,33 @@ fn topics(plan: &Plan) -> Vec<Plan> {
     let changes: [fn(&mut Plan); 5] = [
         |plan| plan.topics = Topics::default(),
         |plan| plan.topics.life_ms_mean = 0,
-        |plan| plan.topics.copier = false,
+        |plan| plan.topics.has_old = false,
         |plan| _ = plan.topics.partitions.pop(),
         |plan| plan.topics.partitions.fill(1),
     ];
     changed(plan, &changes)
 }
 
-/// Removes kinds of client, or single clients.
-fn clients(plan: &Plan) -> Vec<Plan> {
-    fn counts(workload: &mut Workload) -> [&mut u32; 21] {
-        let Workload { producers, exactly_once, appenders, fencers, fetchers, slow_tails, refused_writers, .. } =
-            workload;
-        let Workload { consumers, late_tails, cluster_producers, callers, resumers, cluster_consumers, .. } = workload;
-        [
-            producers,
-            exactly_once,
-            appenders,
-            fencers,
-            fetchers,
-            consumers,
-            late_tails,
-            slow_tails,
-            refused_writers,
-            cluster_producers,
-            callers,
-            resumers,
-            cluster_consumers,
-            &mut workload.kafka_producers,
-            &mut workload.kafka_readers,
-            &mut workload.members,
-            &mut workload.patient_members,
-            &mut workload.kafka_members,
-            &mut workload.kafka_consumers,
-            &mut workload.short_sessions,
-            &mut workload.searchers,
-        ]
-    }
-
-    let now = counts(&mut plan.workload.clone()).map(|count| *count);
-    let with = |wanted: [u32; 21]| {
-        let mut plan = plan.clone();
-        for (count, wanted) in counts(&mut plan.workload).into_iter().zip(wanted) {
-            *count = wanted;
-        }
-        plan
-    };
-    let there: Vec<usize> = (0..now.len()).filter(|kind| now[*kind] > 0).collect();
-    let one = |kind: usize, count| {
-        let mut wanted = now;
-        wanted[kind] = count;
-        wanted
-    };
-    let alone = |kind: &usize| {
-        let mut wanted = [0; 21];
-        wanted[*kind] = now[*kind];
-        wanted
-    };
-    let none = [0; 21];
-    let bold = std::iter::once(none).chain(there.iter().map(alone));
-    let without = there.iter().map(|kind| one(*kind, 0));
-    let fewer = there.iter().filter(|kind| now[**kind] > 1).map(|kind| one(*kind, now[*kind] - 1));
-    bold.chain(without).chain(fewer).filter(|wanted| *wanted != now).map(with).collect()
+fn workloads(plan: &Plan) -> Vec<Plan> {
+    plan.workloads.smaller().into_iter().map(|workloads| Plan { workloads, ..plan.clone() }).collect()
 }
 
-/// Reduces what the clients do.
+/// Removes tiny limits, and reduces the traffic.
 fn operations(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 18] = [
-        |plan| plan.workload.users = false,
-        |plan| plan.workload.varied_records = false,
-        |plan| plan.workload.returning_consumer = false,
-        |plan| plan.workload.kafka_operator = false,
-        |plan| plan.workload.kafka_admin = false,
+    let changes: [fn(&mut Plan); 12] = [
+        |plan| plan.limits.compaction_keys = 0,
+        |plan| plan.traffic.varied_records = false,
         |plan| plan.limits.producer_bytes = 0,
         |plan| plan.limits.groups = 0,
         |plan| plan.limits.exact_topics = false,
         |plan| plan.limits.extents = 0,
         |plan| plan.limits.ranges = 0,
         |plan| plan.limits.transaction_bytes = 0,
-        |plan| plan.workload.trim_ms_mean = 0,
-        |plan| plan.workload.retention_ms_mean = 0,
-        |plan| plan.workload.backup_ms_mean = 0,
-        |plan| plan.workload.batch_records_max = 1,
-        |plan| plan.workload.record_bytes_max = plan.workload.record_bytes_max.min(32),
-        |plan| plan.workload.record_bytes_max /= 2,
+        |plan| plan.traffic.batch_records_max = 1,
+        |plan| plan.traffic.record_bytes_max = plan.traffic.record_bytes_max.min(32),
+        |plan| plan.traffic.record_bytes_max /= 2,
         // Doubles the pause: half as many calls.
-        |plan| {
-            plan.workload.pause_ms_mean = (2 * plan.workload.pause_ms_mean).min(2_000).max(plan.workload.pause_ms_mean)
-        },
+        |plan| plan.traffic.pause_ms_mean = (2 * plan.traffic.pause_ms_mean).min(2_000).max(plan.traffic.pause_ms_mean),
     ];
     changed(plan, &changes)
 }

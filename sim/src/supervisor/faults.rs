@@ -3,11 +3,11 @@
 use super::again::{Breaking, Loop};
 use super::outvoted::GONE;
 use super::{Action, Armed, SHUTDOWN_MAX_MS, Supervisor};
+use crate::client::local;
 use crate::links::{Link, between, both_ways};
 use crate::machine::Machine;
 use crate::plan::{Fault, Target, Way};
 use crate::spawn::SpawnBoxed as _;
-use crate::workload;
 use crate::world::{World, now_ns};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -275,7 +275,7 @@ impl Supervisor {
         let asked = self.nodes[leader].machine.id;
         for place in self.world.living() {
             let end = self.world.lock().history[place].acked_next_offset();
-            drop(seedlog_runtime::spawn(workload::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
+            drop(seedlog_runtime::spawn(local::trim(self.world.clone(), leader as u32 + 1, asked, place, end)));
         }
     }
 

@@ -2,8 +2,8 @@
 //! as may be unanswered, and the log appends them. Then the producer has to send all of them again.
 
 use super::{Action, Supervisor};
+use crate::client::window;
 use crate::links::{Link, between};
-use crate::workload;
 use crate::world::now_ns;
 use madsim::task::NodeId;
 use tokio::sync::oneshot;
@@ -30,7 +30,7 @@ impl Supervisor {
         let links = between(&nodes, &self.clients);
         let (is_connected, connected) = oneshot::channel();
         let (cut, is_cut) = oneshot::channel();
-        workload::fill_window(&self.world, &self.plan, *client, is_connected, is_cut);
+        window::fill_window(&self.world, &self.plan, *client, is_connected, is_cut);
         let until_ns = now_ns() + CONNECT_MAX_MS * 1_000_000;
         self.losing_answers(LosingAnswers { links, connected, cut, until_ns, for_ms });
     }

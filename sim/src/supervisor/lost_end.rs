@@ -4,8 +4,8 @@
 
 use super::damage::{SEE_SOUND_MS, newest_store};
 use super::{Action, Supervisor};
+use crate::client::local;
 use crate::links::{Link, between, both_ways};
-use crate::workload;
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::rng::keyed;
@@ -46,7 +46,7 @@ impl Supervisor {
         self.links.cut(&links);
 
         let machine = self.nodes[leader as usize - 1].machine.id;
-        drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), leader, machine, LAST_RECORDS_BYTES)));
+        drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), leader, machine, LAST_RECORDS_BYTES)));
         let at = number as usize - 1;
         self.after_ms(hidden_ms, Action::LoseEnd(Ending { leader, at, links, away_ms, down_ms, again_ms, seed }));
     }

@@ -3,9 +3,9 @@
 
 use super::damage::SEE_SOUND_MS;
 use super::{Action, Supervisor};
+use crate::client::local;
 use crate::links::{Link, between, both_ways};
 use crate::plan::Damage;
-use crate::workload;
 use crate::world::now_ns;
 use seedlog_runtime::rng::keyed;
 
@@ -47,7 +47,7 @@ impl Supervisor {
         self.links.cut(&links);
         // Each of these tasks makes three calls.
         for _ in 0..UNCOMMITTED_ENTRIES / 3 {
-            drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), number, here[0], 0)));
+            drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), number, here[0], 0)));
         }
 
         let until_ns = now_ns() + for_ms * 1_000_000;
@@ -91,7 +91,7 @@ impl Supervisor {
             misleading.filled = true;
             let machine = self.nodes[leader as usize - 1].machine.id;
             let bytes = self.plan.config.segment_bytes_max;
-            drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), leader, machine, bytes as usize)));
+            drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), leader, machine, bytes as usize)));
         }
 
         let follows = |number: u32| number != leader && number != misleading.number;

@@ -144,7 +144,8 @@ pub struct Supervisor {
     world: World,
     nodes: Vec<Watched>,
     signals: mpsc::UnboundedReceiver<Notification>,
-    clients: Vec<NodeId>,
+    /// The machines that a fault cuts off when it cuts off the clients.
+    pub clients: Vec<NodeId>,
     /// By time in nanoseconds; actions at the same time run in the order in which they were planned.
     actions: BTreeMap<(u64, u64), Action>,
     planned: u64,
@@ -267,7 +268,7 @@ impl Watched {
 }
 
 impl Supervisor {
-    pub fn new(plan: &Plan, world: &World, clients: Vec<NodeId>) -> Supervisor {
+    pub fn new(plan: &Plan, world: &World) -> Supervisor {
         let (sender, signals) = mpsc::unbounded_channel();
         let machine = |number| Watched::new(Machine::build(number, plan, world, sender.clone()));
         let mut supervisor = Supervisor {
@@ -275,7 +276,7 @@ impl Supervisor {
             plan: plan.clone(),
             world: world.clone(),
             signals,
-            clients,
+            clients: Vec::new(),
             actions: BTreeMap::new(),
             planned: 0,
             links: Links::default(),

@@ -7,8 +7,8 @@
 
 use super::damage::newest_store;
 use super::{Action, Armed, Supervisor};
+use crate::client::local;
 use crate::links::{Link, between, both_ways};
-use crate::workload;
 use crate::world::now_ns;
 use seedlog_runtime::disk::sim::CrashAt;
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ impl Supervisor {
         self.links.cut(&links);
 
         let bytes = if restarts { self.plan.config.segment_bytes_max as usize } else { LAST_RECORDS_BYTES };
-        drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), number, here[0], bytes)));
+        drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), number, here[0], bytes)));
 
         let until_ns = now_ns() + for_ms * 1_000_000;
         let restart_ns = restarts.then(|| now_ns() + WRITE_MS * 1_000_000);

@@ -3,10 +3,10 @@
 
 use super::faults::directed;
 use super::{Action, Supervisor};
+use crate::client::local;
 use crate::histories::Place;
 use crate::links::{Link, between};
 use crate::plan::Way;
-use crate::workload;
 use crate::world::{now_ns, range};
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ impl Supervisor {
         let out = between(&here, &others);
         self.links.cut(&directed(out.clone(), Way::In));
         let here = self.nodes[number as usize - 1].machine.id;
-        drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), number, here, 0)));
+        drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), number, here, 0)));
         let now_ns = now_ns();
         self.overtaking(Overtaking {
             number,
@@ -81,7 +81,7 @@ impl Supervisor {
         let last_index = *overtaking.last_index.get_or_insert_with(|| {
             // A trim removes whole segments, so new records must fill the segment with these entries, and the next one.
             let bytes = self.plan.config.segment_bytes_max as usize;
-            drop(seedlog_runtime::spawn(workload::produce_there(self.world.clone(), leader, asked, bytes)));
+            drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), leader, asked, bytes)));
             node.monitor().status().last_index.unwrap_or(0)
         });
         let seen = node.monitor().observe();
@@ -96,13 +96,7 @@ impl Supervisor {
             if next > *trimmed {
                 let records = *trimmed..next;
                 *trimmed = next;
-                drop(seedlog_runtime::spawn(workload::read_and_trim(
-                    self.world.clone(),
-                    leader,
-                    asked,
-                    place,
-                    records,
-                )));
+                drop(seedlog_runtime::spawn(local::read_and_trim(self.world.clone(), leader, asked, place, records)));
             }
         }
         false

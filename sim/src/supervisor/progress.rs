@@ -1,6 +1,8 @@
 //! Tells the check [`progress`](crate::checks::progress) which position must move.
 
 use super::{Supervisor, Watched};
+use crate::workload::conditional::Conditional;
+use crate::workload::native::Native;
 use crate::world::now_ns;
 
 impl Supervisor {
@@ -20,7 +22,9 @@ impl Supervisor {
             return None;
         }
         if disturbed.len() * 2 < self.nodes.len() {
-            let writes = self.plan.workload.producers > 0 && self.plan.workload.fencers == 0;
+            let workloads = &self.plan.workloads;
+            let writes = workloads.get::<Native>().is_some_and(|it| it.producers > 0)
+                && workloads.get::<Conditional>().is_none_or(|it| it.fencers == 0);
             if !writes || self.world.whole_since().is_none() {
                 return None;
             }

@@ -99,7 +99,7 @@ fn chosen<'a>(bugs: &'a [Bug], only: &[String]) -> Result<Vec<&'a Bug>, String> 
 }
 
 fn measure(bug: &Bug, program: &Path, commit: &str, args: &BugsArgs) -> Result<Row, String> {
-    let size = Size { nodes: bug.nodes, mirror: bug.mirror };
+    let size = Size { nodes: bug.nodes, mirror: bug.mirror, workload: None };
     let mut counts = Vec::new();
     let mut checks = BTreeSet::new();
     let mut first = None;

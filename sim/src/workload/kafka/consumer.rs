@@ -2,8 +2,8 @@
 //!
 //! Beside the records, it checks the limits, that each partition gets its turn, and when a response arrives.
 
-use super::list_offsets::{check_listed, created_ms};
 use super::*;
+use crate::client::kafka::list_offsets::{check_listed, created_ms};
 use seedlog_client::kafka::messages::{EARLIEST, ListOffsetsRequest, OffsetQuery};
 
 const MAX_WAIT_MS: u64 = 3_000;

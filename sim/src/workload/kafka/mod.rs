@@ -1,184 +1,60 @@
-//! Clients that speak the Kafka protocol, and react to its error codes as librdkafka and the Java client do. Only Fetch
-//! has topic ids, so all clients but that of `by_id.rs` work in topics that stay.
+//! Producers and consumers that speak the Kafka protocol byte for byte, some with old versions. Their records and
+//! responses pass the same checks as those of gRPC clients.
 
-#[cfg(madsim)]
-pub mod access;
-#[cfg(madsim)]
-pub mod admin;
-pub mod by_id;
-#[cfg(madsim)]
-pub mod consumer;
-#[cfg(madsim)]
-pub mod crowd;
-#[cfg(madsim)]
-pub mod gaps;
-#[cfg(madsim)]
-pub mod intruder;
-mod list_offsets;
-#[cfg(madsim)]
-pub mod member;
-#[cfg(madsim)]
-pub mod operator;
-pub mod producer;
-pub mod reader;
-#[cfg(madsim)]
-pub mod short_session;
-#[cfg(madsim)]
-pub mod transactions;
+mod consumer;
+mod producer;
+mod reader;
 
-use super::*;
-use seedlog_agent::Agent;
-use seedlog_api::v1::StoredBatch;
-use seedlog_client::kafka::messages::{
-    ByTopic, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, FindCoordinatorRequest, MetadataRequest,
-    MetadataTopic,
-};
-use seedlog_client::kafka::{Api, Connection, ErrorCode, Request, Uuid};
-use seedlog_runtime::clock;
-use seedlog_runtime::rng::keyed;
-use seedlog_runtime::rpc::Dialer;
-use std::io;
-use std::sync::Arc;
+use crate::client::kafka::*;
+use crate::client::*;
 
-/// The connection to one node after another.
-struct Session {
-    site: u32,
-    caller: Caller,
-    connection: Option<Connection>,
-    /// Whether the client has only the versions before the flexible encoding.
-    is_old: bool,
-    /// When the last fetch began that was redirected on this connection.
-    redirected_ns: Option<u64>,
+// The numbers of the clients.
+const CONSUMERS: u32 = 620;
+const PRODUCERS: u32 = 640;
+const READERS: u32 = 660;
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Kafka {
+    /// Idempotent producers with five requests in flight.
+    pub producers: u32,
+    /// Clients that follow one partition, and look up offsets.
+    pub readers: u32,
+    /// Clients that fetch all partitions with one request.
+    pub consumers: u32,
 }
 
-impl Session {
-    fn new(maker: &Maker) -> Session {
-        let is_old =
-            keyed(maker.plan.seed, &["kafka versions".into(), u64::from(maker.client).into()]).random_bool(0.3);
-        Session { site: maker.plan.site, caller: maker.caller(), connection: None, is_old, redirected_ns: None }
+impl Workload for Kafka {
+    const NAME: &str = "kafka";
+    const SUMMARY: &str = "idempotent producers and consumers in the Kafka protocol";
+    const WORK: &[&str] = &["kafka_batch_acked", "kafka_record_fetched"];
+    const RARE_STATES: &[&str] = &[
+        "kafka_batch_repeated",
+        "kafka_sequence_wrapped",
+        "kafka_offset_by_time",
+        "kafka_fetch_redirected",
+        "kafka_fetch_of_several_partitions",
+    ];
+    const WEIGHT: u32 = 2;
+    const RUNS_ON_PROCESSES: bool = true;
+
+    fn draw(_: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Kafka> {
+        Some(Kafka { producers: pick(&[1, 1, 2], rng), readers: 1, consumers: 1 })
     }
 
-    async fn connect(&mut self) -> io::Result<Connection> {
-        let mut connection = Connection::open(&Dialer::default(), &address(self.site, self.caller.node())).await?;
-        if self.is_old {
-            for &api in Api::ALL.iter() {
-                let last_classic = api.versions().rfind(|number| !api.version(*number).is_flexible);
-                connection.limit_version(api, last_classic.unwrap_or(0));
+    fn start(self, clients: &mut Clients) {
+        let plan = clients.plan().clone();
+        for client in PRODUCERS..PRODUCERS + self.producers {
+            clients.write_to(plan.lasting(plan.spread(client)), client, producer::produce);
+        }
+        for client in READERS..READERS + self.readers {
+            clients.read_from(plan.lasting(plan.spread(client)), client, reader::tail);
+        }
+        // These clients need the reference model.
+        if cfg!(madsim) {
+            for client in CONSUMERS..CONSUMERS + self.consumers {
+                clients.read_from(plan.lasting(plan.busy()), client, consumer::consume);
             }
         }
-        Ok(connection)
-    }
-
-    /// Sends all requests, and then waits for their responses. The last responses are missing if the connection ends
-    /// or stays silent.
-    async fn exchange<R: Request>(&mut self, requests: &[R]) -> Vec<R::Response> {
-        let mut responses = Vec::new();
-        let exchanged = clock::timeout(PATIENCE, async {
-            let mut connection = match self.connection.take() {
-                Some(connection) => connection,
-                None => self.connect().await?,
-            };
-            for request in requests {
-                connection.send(request).await?;
-            }
-
-            for _ in requests {
-                responses.push(connection.receive::<R>().await?);
-            }
-            Ok::<_, io::Error>(connection)
-        });
-        match exchanged.await {
-            Ok(Ok(connection)) => self.connection = Some(connection),
-            _ => self.move_on(),
-        }
-        responses
-    }
-
-    async fn call<R: Request>(&mut self, request: R) -> Option<R::Response> {
-        self.exchange(&[request]).await.pop()
-    }
-
-    /// The id of the topic that has this name now.
-    async fn topic_id(&mut self, name: &str) -> Option<Uuid> {
-        let topics = Some(vec![MetadataTopic::named(name)]);
-        let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
-        let topic = self.call(request).await?.topics.pop()?;
-        (topic.error == ErrorCode::NONE).then_some(topic.id)
-    }
-
-    /// An old client sends the name of the topic, and a new one its id.
-    async fn fetch(
-        &mut self,
-        name: &str,
-        id: Uuid,
-        asked: FetchPartition,
-        max_wait_ms: i32,
-    ) -> Option<FetchedPartition> {
-        let topics = vec![FetchTopic { name: name.to_owned(), id, partitions: vec![asked] }];
-        let request = FetchRequest { max_wait_ms, min_bytes: 1, topics, ..FetchRequest::default() };
-        self.call(request).await?.topics.pop()?.partitions.pop()
-    }
-
-    /// Asks for the coordinator of the group, and sends the next requests there.
-    async fn find_coordinator(&mut self, maker: &Maker, group: &str) -> Option<()> {
-        let called_ns = now_ns();
-        let found = self.call(FindCoordinatorRequest { key: group.to_owned(), key_type: 0 }).await?;
-        let named = format!("{}:{}", found.host, found.port);
-        let is_at = |(_, agent): &(u32, Arc<Agent>)| seedlog_raft::broker_id(agent.identity().node_id) == found.node_id;
-        let node = maker.world.agents().into_iter().find(is_at).map(|(number, _)| number);
-
-        let leader = maker.world.leader().map(|(number, _)| number);
-        if node != leader && maker.world.is_undisturbed_since(self.caller.node(), called_ns) {
-            let what =
-                format!("client {} was sent to {named} for group {group}, and node {leader:?} leads", maker.client);
-            maker.world.complain("groups", what);
-        }
-        if node? != self.caller.node() {
-            self.connection = None;
-            self.caller.move_to(node?);
-        }
-        Some(())
-    }
-
-    /// The next request opens a new connection, probably to another node.
-    fn move_on(&mut self) {
-        self.connection = None;
-        self.redirected_ns = None;
-        self.caller.failed();
-    }
-}
-
-fn by_topic<P>(place: Place, partitions: Vec<P>) -> Vec<ByTopic<P>> {
-    vec![ByTopic { name: place.topic.to_owned(), partitions }]
-}
-
-/// The records of a response from `offset` on.
-fn fetched_records(maker: &Maker, fetched: FetchedPartition, offset: u64) -> Vec<Record> {
-    let Maker { client, place, world, .. } = maker;
-    let mut records = Vec::new();
-    for (first_offset, batch) in fetched.batches.0 {
-        let stored = StoredBatch {
-            first_offset: first_offset.cast_unsigned(),
-            batch: batch.bytes().clone(),
-            partition: place.partition,
-            ..StoredBatch::default()
-        };
-        match stored.decode_records() {
-            Ok(decoded) => records.extend(decoded.into_iter().filter(|record| record.offset >= offset)),
-            Err(bad) => {
-                world.complain("linearizable", format!("client {client} fetched offset {offset} of {place}: {bad}"))
-            }
-        }
-    }
-    records
-}
-
-/// Complains unless the client can try again. The topic and the client's permissions never go away.
-fn expect_retriable(maker: &Maker, request: &str, error: ErrorCode) {
-    let what = format!("client {} got {error:?} for {request} in {}", maker.client, maker.place);
-    match error {
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => maker.world.complain("topics", what),
-        error if !error.is_retriable() => maker.world.complain("kafka", what),
-        _ => maker.world.event(what),
     }
 }

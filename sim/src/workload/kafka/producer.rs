@@ -74,7 +74,7 @@ impl Epoch {
     /// Adds batches, and sends all open ones. Returns false if the producer gives up this epoch.
     async fn exchange(&mut self, maker: &mut Maker, session: &mut Session) -> bool {
         let added = self.add(maker);
-        let responses = session.exchange(&self.requests(maker.place)).await;
+        let responses = session.exchange(&mut self.requests(maker.place)).await;
         // Kafka clients continue at any sequence after the log has forgotten them, so a repeat may be appended twice.
         let may_repeat = !maker.world.lock().forgets_producers;
         // The client sometimes acts as if the responses were lost.
@@ -122,10 +122,7 @@ impl Epoch {
             let life = self.life;
             let sequence = Some(self.made);
             let (call, records) = maker.call(Produce { sequence, life, in_order: Some(life), ..Produce::default() });
-            // The timestamps of producers have no order.
-            let now_ms = now_ns() / 1_000_000 + maker.rng.random_range(0..1_000);
-            let codec = Compression::ALL[life as usize % Compression::ALL.len()];
-            let batch = seedlog_api::encode(&records, now_ms, codec).expect("no record is a tombstone");
+            let batch = requests::draw_batch(&records, &mut maker.rng);
             let next = &mut self.next[partition];
             let position = std::mem::replace(next, next.after(batch.count()));
             self.made += u64::from(batch.count());

@@ -1,8 +1,8 @@
 //! A reader that follows one partition with Fetch. In between, it asks for the topic, its start and end, and the offset
 //! of a timestamp. A node that lags must not show in any response.
 
-use super::list_offsets::{check_listed, created_ms};
 use super::*;
+use crate::client::kafka::list_offsets::{check_listed, created_ms};
 use seedlog_client::kafka::messages::{EARLIEST, LATEST, ListOffsetsRequest, ListedOffset, MAX_TIMESTAMP, OffsetQuery};
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ impl Reader {
         for record in records {
             self.next = record.offset + 1;
             self.timestamps.extend(record.timestamp_ms.map(|timestamp_ms| (record.offset, timestamp_ms)));
-            crate::workload::consumer::see(&self.maker.world, self.maker.client, self.maker.place, record);
+            crate::client::consumer::see(&self.maker.world, self.maker.client, self.maker.place, record);
             self.maker.world.fired("kafka_record_fetched");
         }
         Some(())
@@ -70,7 +70,7 @@ impl Reader {
     async fn fetch(&mut self, offset: u64, max_wait_ms: i32) -> Option<Result<Vec<Record>, ErrorCode>> {
         let Maker { client, place, ref mut rng, ref world, .. } = self.maker;
         let partition = place.partition.cast_signed();
-        let max_bytes = 1 << rng.random_range(6..18);
+        let max_bytes = requests::draw_bytes_max(rng).cast_signed();
         let asked = FetchPartition { partition, offset: offset.cast_signed(), max_bytes, ..FetchPartition::default() };
         let called_ns = now_ns();
         let is_first = self.session.connection.is_none();

@@ -1,0 +1,190 @@
+//! The machine that takes backups. Some of its backups end with a crash, and the next one continues where that one
+//! stopped. At the end of a run, the last backup is restored, and must have the records of the log.
+
+use super::*;
+use crate::history::{Copied, Replica};
+use rand::Rng as _;
+use seedlog_backup::{BackupSummary, Error as BackupError, Target};
+use seedlog_runtime::blocking;
+use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::disk::sim::CrashAt;
+use seedlog_runtime::rng::keyed;
+use seedlog_state::topics::{PartitionState, TopicInfo};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+
+const DIR: &str = "/backup";
+const RESTORED: &str = "/restored";
+/// After this time, the operator interrupts a backup.
+const BACKUP_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub struct BackupMachine {
+    machine: ClientMachine,
+    disk: SimDisk,
+    /// A planned crash at a disk operation has happened.
+    down: Arc<Notify>,
+}
+
+impl BackupMachine {
+    pub fn build(plan: &Plan, machine: ClientMachine) -> BackupMachine {
+        let disk = SimDisk::new(keyed(plan.seed, &["backup disk".into(), u64::from(plan.site).into()]).next_u64());
+        let down = Arc::new(Notify::new());
+        let notify = down.clone();
+        disk.on_down(Box::new(move || {
+            machine.halt();
+            notify.notify_one();
+        }));
+        BackupMachine { machine, disk, down }
+    }
+
+    /// Takes backups until the clients stop.
+    pub async fn work(self, plan: Plan, world: World, settings: Backups) {
+        let mut rng = keyed(plan.seed, &["backups".into(), u64::from(plan.site).into()]);
+        while !world.stopping() {
+            madsim::time::sleep(pause(settings.pause_ms_mean, &mut rng)).await;
+            if rng.random_bool(0.4) {
+                let at = [CrashAt::Before, CrashAt::Inside, CrashAt::After][rng.random_range(0..3usize)];
+                self.disk.arm_crash(rng.random_range(0..16), at);
+            }
+
+            let acked = acked_ends(&world);
+            let mut backup = self.spawn(take(self.disk.clone(), Caller::of(&plan, rng.random_range(1..=plan.nodes))));
+            let ended = seedlog_runtime::select! {
+                taken = &mut backup => Some(taken.expect("the machine is up")),
+                () = self.down.notified() => None,
+                () = madsim::time::sleep(BACKUP_MAX) => None,
+            };
+            self.disk.disarm_crash();
+            match ended {
+                Some(taken) => judge(&world, &acked, &taken),
+                None => {
+                    world.event("the machine of the backups crashes");
+                    world.fired("backup_interrupted");
+                    self.crash(rng.next_u64());
+                }
+            }
+        }
+    }
+
+    fn crash(&self, power_seed: u64) {
+        self.machine.reboot();
+        self.disk.power_loss(power_seed);
+    }
+
+    /// Takes a backup with all acknowledged records. `None` if a check has failed.
+    pub async fn complete(&self, plan: &Plan, world: &World) -> Option<Target> {
+        let mut caller = Caller::new(plan, BACKUP);
+        loop {
+            let node = caller.node();
+            let acked = acked_ends(world);
+            let taken = self.spawn(take(self.disk.clone(), Caller::of(plan, node))).await.expect("the machine is up");
+            judge(world, &acked, &taken);
+            if world.complained() {
+                return None;
+            }
+            if taken.is_ok_and(|taken| taken.is_confirmed) {
+                return Some(target(self.disk.clone()));
+            }
+            caller.failed();
+            madsim::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Takes the last backup, to which no client appends any more, and restores it. The restored log is compared with
+    /// the nodes' own logs.
+    pub async fn restore(&self, plan: &Plan, world: &World) {
+        let Some(target) = self.complete(plan, world).await else { return };
+        if let Err(error) =
+            self.spawn(restore(target, self.disk.clone(), world.clone(), plan.seed)).await.expect("the machine is up")
+        {
+            world.complain("backup", format!("the last backup cannot be restored: {error}"));
+        }
+        world.fired("backup_restored");
+    }
+
+    pub fn spawn<F: Future<Output: Send> + Send + 'static>(&self, future: F) -> JoinHandle<F::Output> {
+        self.machine.spawn(future)
+    }
+}
+
+fn target(disk: SimDisk) -> Target {
+    Target::directory(Arc::new(disk), Path::new(DIR))
+}
+
+async fn take(disk: SimDisk, mut caller: Caller) -> Result<BackupSummary, BackupError> {
+    seedlog_backup::take(&mut target(disk), caller.client(), |_, _| {}).await
+}
+
+fn acked_ends(world: &World) -> Vec<(Place, u64)> {
+    world.living().into_iter().map(|place| (place, world.lock().history[place].acked_next_offset())).collect()
+}
+
+fn find(topics: &[TopicInfo], place: Place) -> Option<&PartitionState> {
+    topics.iter().find(|topic| topic.id == place.topic_id)?.partitions.get(place.partition as usize)
+}
+
+/// `acked`: each partition had all records before this offset when the backup began.
+fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<BackupSummary, BackupError>) {
+    world.event(format!("the backup has new records: {:?}", taken.as_ref().map(|taken| taken.new_records)));
+    match taken {
+        Ok(taken) if taken.is_confirmed => {
+            for (place, acked) in acked {
+                let end = find(&taken.topics, *place).map(|partition| partition.next_offset);
+                if end < Some(*acked) && world.lock().history.is_living(*place) {
+                    world.complain(
+                        "backup",
+                        format!("a backup of {place} ends at {end:?}, and {acked} was acked before"),
+                    );
+                }
+            }
+        }
+        Ok(_) => {}
+        // The next backup asks another node.
+        Err(BackupError::Call(_) | BackupError::Behind { .. } | BackupError::NoCluster) => {}
+        Err(error) => world.complain("backup", format!("a backup failed: {error}")),
+    }
+}
+
+async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> Result<(), String> {
+    seedlog_backup::verify(&mut target).await.map_err(|error| error.to_string())?;
+    // The offsets of a mirror's destination may have gaps.
+    if world.site() == 0 {
+        point_in_time::restore(&mut target, &world, seed).await.map_err(|error| error.to_string())?;
+    }
+
+    let plan = seedlog_backup::plan(&mut target, None).await.map_err(|error| error.to_string())?;
+    let disk: Arc<dyn seedlog_runtime::disk::Disk> = Arc::new(disk);
+    let restored = plan.write(&disk, Path::new(RESTORED)).await.map_err(|error| error.to_string())?;
+    if !restored.lacking.is_empty() {
+        return Err(format!("it lacks {:?}", restored.lacking));
+    }
+
+    let owner = "the restored backup";
+    let list = restored.topics.iter().map(|topic| (topic.name.to_string(), topic.id, topic.partitions.len()));
+    world.lock().history.lists.push((owner.to_owned(), list.collect()));
+    blocking(move || {
+        let log = seedlog_log::open(disk, Path::new(RESTORED), seedlog_log::Config::default());
+        let seedlog_log::OpenedLog { reader, writer, .. } = log.map_err(|error| error.to_string())?;
+        compaction::copies::check_restored(&world, &reader, &writer.state().topics);
+        for place in world.living() {
+            let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {
+                continue;
+            };
+            let mut records: Vec<Copied> = Vec::new();
+            while first_offset + (records.len() as u64) < end {
+                let location = writer.state().topics.location(id);
+                let from = first_offset + records.len() as u64;
+                let read = reader.values(location, from, end, 256, 1 << 20);
+                for record in read.map_err(|error| error.to_string())? {
+                    records.push(Copied::new(record));
+                }
+            }
+            world.lock().history[place].replicas.push(Replica { owner: owner.to_owned(), first_offset, records });
+        }
+        Ok(())
+    })
+    .await
+}

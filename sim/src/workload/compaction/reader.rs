@@ -1,0 +1,169 @@
+//! Consumers that read a compacted partition from its start into a table. They change the kind of request as they go.
+
+use super::*;
+use crate::model::{Mismatch, Removal, Table};
+use crate::workload::compaction::gaps::GapReader;
+use seedlog_client::{Fetch, Start};
+
+struct Reader {
+    maker: Maker,
+    caller: Caller,
+    kafka: GapReader,
+    /// Mean pause between two requests. With 0, the requests are large, too.
+    pause_ms_mean: u64,
+}
+
+/// The result of one request.
+pub(super) struct Read {
+    pub records: Vec<Record>,
+    pub next_offset: u64,
+}
+
+impl Read {
+    fn of(records: Vec<Record>) -> Option<Read> {
+        Some(Read { next_offset: records.last()?.offset + 1, records })
+    }
+}
+
+/// Builds one table after another, until the clients stop. Some take longer than tombstones stay.
+pub async fn build_tables(maker: Maker) {
+    let mut reader = Reader { caller: maker.caller(), kafka: GapReader::new(&maker), maker, pause_ms_mean: 0 };
+    while !reader.maker.is_over() {
+        clock::sleep(pause(600, &mut reader.maker.rng)).await;
+        reader.pause_ms_mean = [0, 40, 250][reader.maker.rng.random_range(0..3usize)];
+        reader.build_table().await;
+    }
+}
+
+/// Builds a table from one node, once that has applied all compactions so far.
+pub async fn read_replica(maker: Maker, node: u32) {
+    let revision = view(&maker.world, maker.place, |it| it.layout.revision);
+    while maker.world.lock().model.applied_ns(node, revision).is_none() {
+        clock::sleep(POLL_EVERY).await;
+    }
+
+    let caller = Caller::of(&maker.plan, node).at(maker.place);
+    Reader { caller, kafka: GapReader::new(&maker), maker, pause_ms_mean: 0 }.build_table().await;
+}
+
+impl Reader {
+    /// Gives up if a trim overtakes the consumer, or if the topic is deleted.
+    async fn build_table(&mut self) {
+        let Maker { client, place, .. } = self.maker;
+        let world = self.maker.world.clone();
+        let mut unread = view(&world, place, |it| it.start()..it.stable_end());
+        let mut table = Table::default();
+        // The counted time of the oldest state that a node may have served.
+        let mut began_ms = u64::MAX;
+
+        while !unread.is_empty() {
+            clock::sleep(pause(self.pause_ms_mean, &mut self.maker.rng)).await;
+            if view(&world, place, |it| it.is_deleted || it.start() > unread.start) {
+                return;
+            }
+
+            let connection = self.caller.client().clone();
+            let called_ns = now_ns();
+            let called_ms = self.counted_ms();
+            let Ok(Some(read)) = clock::timeout(PATIENCE, self.read(connection, unread.start)).await else {
+                self.caller.failed();
+                self.maker.back_off().await;
+                continue;
+            };
+
+            self.check(unread.start, &read, called_ns);
+            began_ms = began_ms.min(called_ms).min(self.counted_ms());
+            for record in &read.records {
+                table.apply(record);
+            }
+            unread.start = read.next_offset;
+        }
+
+        world.verify("table", format_args!("client {client} built a table"), |model| {
+            let retention_ms = model.topic(CHANGELOG).now().as_ref().map_or(0, |it| it.number("delete.retention.ms"));
+            model.partition(place)?.check_table(&table, unread.start, began_ms.saturating_add(retention_ms))
+        });
+        world.fired("table_built");
+    }
+
+    /// The counted time in the state of the current node.
+    fn counted_ms(&self) -> u64 {
+        let agent = self.maker.world.agent(self.caller.node());
+        agent.map_or(0, |agent| agent.node().monitor().state().ages.counted_ms())
+    }
+
+    /// `None` if the node gave no usable response.
+    async fn read(&mut self, client: Client, offset: u64) -> Option<Read> {
+        let rng = &mut self.maker.rng;
+        let start = Start::Offset(offset);
+        let fetch = if self.pause_ms_mean == 0 {
+            Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO }
+        } else {
+            requests::draw_fetch(start, Duration::ZERO, rng)
+        };
+        let called_ns = now_ns();
+        let result = match rng.random_range(0..6) {
+            0 | 1 => return self.kafka.fetch(&self.maker, self.caller.node(), offset, fetch.bytes_max).await,
+            2 => client.consume(offset).await.map(|record| Read::of(vec![record])),
+            3 => self.stream(&client, offset, fetch.records_max).await.map(Read::of),
+            _ => client
+                .fetch_page(fetch)
+                .await
+                .map(|page| Some(Read { records: page.records, next_offset: page.next_offset })),
+        };
+        match result {
+            Ok(read) => read,
+            Err(Error::Server(ApiError::RecordRemoved { next, .. })) => {
+                Some(Read { records: Vec::new(), next_offset: next })
+            }
+            Err(error) => {
+                let Maker { client, place, ref world, .. } = self.maker;
+                sent_away(world, client, place, &error);
+                fetcher::check_trimmed(world, client, place, &error);
+                fetcher::check_failed_read(
+                    world,
+                    called_ns,
+                    fetcher::failed_read(client, place, offset, &error),
+                    &error,
+                );
+                None
+            }
+        }
+    }
+
+    /// Takes records from a stream, without waiting for new ones.
+    async fn stream(&mut self, client: &Client, offset: u64, records_max: u32) -> Result<Vec<Record>, Error> {
+        let end = view(&self.maker.world, self.maker.place, |it| {
+            let readable = it.live().filter(|record| record.is_committed() && record.record.offset < it.stable_end());
+            readable.last().map_or(0, |last| last.record.offset + 1)
+        });
+        let mut tail = client.consume_stream(Start::Offset(offset)).await?;
+        let mut records: Vec<Record> = Vec::new();
+        while records.len() < records_max as usize && records.last().map_or(offset, |last| last.offset + 1) < end {
+            let Some(record) = tail.next().await else { break };
+            records.push(record?);
+        }
+        Ok(records)
+    }
+
+    fn check(&self, offset: u64, read: &Read, called_ns: u64) {
+        let Maker { client, place, ref world, .. } = self.maker;
+        let node = self.caller.node();
+        let offsets = offset..read.next_offset;
+        let count = read.records.len() as u64;
+        world
+            .event(format!("consumer {client} reads offsets {offsets:?} of {place}: {count} records from node {node}"));
+        if offset + count < read.next_offset {
+            world.fired("gap_read");
+        }
+
+        let checked = {
+            let model = &world.lock().model;
+            let was_applied = |it: Removal| model.applied_ns(node, it.index).is_some_and(|at_ns| at_ns < called_ns);
+            model.partition(place).expect("it has existed").check_read(offsets, &read.records, was_applied)
+        };
+        world.check(
+            checked.map_err(|it| Mismatch { what: format!("client {client} at node {node}: {}", it.what), ..it }),
+        );
+    }
+}

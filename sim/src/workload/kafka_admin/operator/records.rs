@@ -1,0 +1,215 @@
+//! The operator's writes and reads: `acks=0`, batches out of order, old epochs, trims, and timestamps.
+
+use super::*;
+use crate::client::kafka::list_offsets::{check_listed, created_ms};
+use rand::seq::SliceRandom as _;
+use seedlog_client::ProducerSequence;
+use seedlog_client::kafka::messages::{
+    DeleteRecordsRequest, EARLIEST, InitProducerIdRequest, LATEST, ListOffsetsRequest, MAX_TIMESTAMP, OffsetQuery,
+    ProduceOptions, ProducePartition, ProduceRequest, TrimPoint,
+};
+use seedlog_records::Batch;
+
+const BATCH_RECORDS: u32 = 2;
+/// A healthy cluster commits a few batches within this time.
+const COMMITTED_WITHIN: Duration = Duration::from_millis(1_000);
+
+/// A request with one batch, and the value of its records.
+#[derive(Clone)]
+struct Write {
+    request: ProduceRequest,
+    value: String,
+}
+
+impl Operator {
+    fn write(&mut self, acks: i16, producer: Option<ProducerSequence>) -> Write {
+        self.serial += 1;
+        let value = format!("{}.{}", self.maker.client, self.serial);
+        let record = |_| {
+            let timestamp_ms = Some(self.maker.rng.random_range(0..20));
+            self.maker.vary(Record { value: value.clone().into(), timestamp_ms, ..Record::default() })
+        };
+        let records: Vec<Record> = (0..BATCH_RECORDS).map(record).collect();
+        let batch = crate::client::requests::draw_batch(&records, &mut self.maker.rng);
+        let partition = ProducePartition { partition: 0, batch: batch.with_producer(producer).bytes().clone() };
+        let options = ProduceOptions { acks, ..ProduceOptions::default() };
+        Write { request: ProduceRequest { options, topics: by_topic(self.maker.place, vec![partition]) }, value }
+    }
+
+    /// All records that the partition has ever had.
+    fn committed(&self) -> Vec<Record> {
+        let model = &self.maker.world.lock().model;
+        model
+            .partition(self.maker.place)
+            .iter()
+            .flat_map(|it| it.records.values())
+            .map(|it| it.record.clone())
+            .collect()
+    }
+
+    /// The first record of each copy of the batch in the partition.
+    fn copies(&self, write: &Write) -> Vec<Record> {
+        self.committed()
+            .into_iter()
+            .filter(|record| record.value == write.value)
+            .step_by(BATCH_RECORDS as usize)
+            .collect()
+    }
+
+    /// The node must send no response. If it keeps the connection open, it must append all batches in their order.
+    pub(super) async fn produce_without_acks(&mut self) -> Option<()> {
+        self.list_offsets(LATEST).await?;
+        let writes = [(); 3].map(|()| self.write(0, None));
+        let mut connection = self.session.connection.take()?;
+        let response = clock::timeout(COMMITTED_WITHIN, async {
+            for write in &writes {
+                connection.send(&write.request).await?;
+            }
+            connection.receive::<ProduceRequest>().await
+        });
+        let response = response.await;
+
+        self.api = Api::Produce;
+        self.expect("a response for acks=0:", matches!(response, Ok(Ok(_))), false);
+        if response.is_err() && self.has_topic() && self.maker.world.is_healthy_since(self.called_ns) {
+            let offsets: Vec<u64> = writes.iter().flat_map(|write| self.copies(write)).map(|it| it.offset).collect();
+            self.expect(
+                "number and order of the batches with acks=0",
+                (offsets.len(), offsets.is_sorted()),
+                (writes.len(), true),
+            );
+            self.maker.world.fired("kafka_written_without_acks");
+        }
+        Some(())
+    }
+
+    /// Sends two batches of each of two epochs twice, in any order and to any node.
+    pub(super) async fn produce_out_of_order(&mut self) -> Option<()> {
+        if self.maker.world.lock().forgets_producers {
+            let write = self.write(1, None);
+            return self.produce(&write, ErrorCode::NONE).await;
+        }
+        let registered = self.call(InitProducerIdRequest::default()).await?;
+        self.succeeded(registered.error)?;
+        let mut next = ProducerSequence { id: registered.producer_id.cast_unsigned(), epoch: 0, sequence: 0 };
+
+        let positions =
+            [0, 1].map(|epoch| [0, BATCH_RECORDS].map(|sequence| ProducerSequence { epoch, sequence, ..next }));
+        let mut writes: Vec<_> = positions.concat().into_iter().map(|at| (at, self.write(-1, Some(at)))).collect();
+        writes.extend_from_within(..);
+        writes.shuffle(&mut self.maker.rng);
+        for (position, write) in writes {
+            self.maker.world.event(format!("producer {} calls with {position:?}", self.maker.client));
+            let next_sequence = if position.epoch == next.epoch { next.sequence } else { 0 };
+            if position.epoch < next.epoch {
+                self.produce(&write, ErrorCode::INVALID_PRODUCER_EPOCH).await?;
+                self.maker.world.fired("kafka_old_epoch_refused");
+            } else if position.sequence > next_sequence {
+                self.produce(&write, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER).await?;
+                self.maker.world.fired("kafka_batch_overtook");
+            } else {
+                self.produce(&write, ErrorCode::NONE).await?;
+                next = ProducerSequence { sequence: next_sequence.max(position.sequence + BATCH_RECORDS), ..position };
+            }
+            if self.maker.rng.random_bool(0.2) {
+                self.session.move_on();
+            }
+        }
+        Some(())
+    }
+
+    async fn produce(&mut self, write: &Write, expected: ErrorCode) -> Option<()> {
+        let before = self.copies(write);
+        let produced = self.call_in_topic(write.request.clone()).await?.topics[0].partitions.remove(0);
+        if produced.error.is_retriable() {
+            return None;
+        }
+        self.expect("the code", produced.error, expected);
+
+        let copies = self.copies(write);
+        if produced.error != ErrorCode::NONE {
+            self.expect("the copies of a refused batch", copies.len(), before.len());
+            return Some(());
+        }
+        self.expect(
+            "the offset",
+            vec![produced.base_offset],
+            copies.iter().map(|it| it.offset.cast_signed()).collect(),
+        );
+        // The node leaves out the append time if it would have to wait for it, or to read a repeated batch.
+        let may_lack_time = !before.is_empty() || !self.maker.world.is_healthy_since(self.called_ns);
+        if produced.log_append_time_ms != -1 || !may_lack_time {
+            let time_ms = if self.shows_append_time { copies.first()?.append_time_ms } else { -1 };
+            self.expect("the append time", produced.log_append_time_ms, time_ms);
+        }
+        Some(())
+    }
+
+    pub(super) async fn delete_records(&mut self) -> Option<()> {
+        let place = self.maker.place;
+        let end = self.maker.world.applied_end(place).cast_signed();
+        let offset = self.maker.rng.random_range(LATEST..=end + 1);
+        let request =
+            DeleteRecordsRequest { topics: by_topic(place, vec![TrimPoint { partition: 0, offset }]), timeout_ms: 0 };
+        let start = self.maker.world.starts_at(place).cast_signed();
+        let trimmed = self.call_in_topic(request).await?.topics[0].partitions.remove(0);
+        if trimmed.error == ErrorCode::OFFSET_OUT_OF_RANGE && offset > end {
+            return Some(());
+        }
+        self.succeeded(trimmed.error)?;
+
+        // A delayed request may have trimmed more.
+        let least = start.max(if offset == LATEST { end } else { offset });
+        self.verify(place, |model| {
+            let offsets = &model.partition(place)?.offsets;
+            offsets.explains(self.called_ns, trimmed.low_watermark, |offsets| offsets.start.cast_signed().max(least))
+        });
+        if self.maker.world.is_healthy_since(self.called_ns) {
+            self.expect("the start", self.maker.world.starts_at(place).cast_signed(), least);
+        }
+        self.list_offsets(EARLIEST).await
+    }
+
+    fn time_of(&self) -> fn(&Record) -> i64 {
+        if self.shows_append_time { |record| record.append_time_ms } else { created_ms }
+    }
+
+    async fn list_offsets(&mut self, timestamp: i64) -> Option<()> {
+        let topics = by_topic(self.maker.place, vec![OffsetQuery { timestamp, ..OffsetQuery::default() }]);
+        let listed = self.call_in_topic(ListOffsetsRequest { topics, ..Default::default() }).await?.topics[0]
+            .partitions
+            .remove(0);
+        self.succeeded(listed.error)?;
+        check_listed(&self.maker, self.maker.place, self.called_ns, timestamp, &listed, self.time_of());
+        Some(())
+    }
+
+    /// Searches for about the timestamp of a record, and fetches this record.
+    pub(super) async fn read_times(&mut self) -> Option<()> {
+        let write = self.write(1, None);
+        self.produce(&write, ErrorCode::NONE).await?;
+        let committed = self.committed();
+        let record = committed.get(self.maker.rng.random_range(0..committed.len().max(1)))?;
+        let timestamp = self.time_of()(record) + self.maker.rng.random_range(0..=1);
+        self.list_offsets(timestamp).await?;
+        if !self.session.is_old {
+            self.list_offsets(MAX_TIMESTAMP).await?;
+        }
+
+        let id = self.session.topic_id(SCRATCH_TOPIC).await?;
+        let asked = FetchPartition { offset: record.offset.cast_signed(), ..FetchPartition::default() };
+        let fetched = self.session.fetch(SCRATCH_TOPIC, id, asked, 0).await?;
+        if !self.has_topic() {
+            return None;
+        }
+
+        let (first_offset, batch) = fetched.batches.0.first()?;
+        let times = committed.iter().skip(*first_offset as usize).take(BATCH_RECORDS as usize).map(self.time_of());
+        self.api = Api::Fetch;
+        self.expect("the timestamp", Some(Batch::timestamp_ms_max_of(batch.bytes())), times.max());
+        if self.shows_append_time {
+            self.maker.world.fired("kafka_append_time_read");
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,201 @@
+//! The only member of a group, with a session that never ends. So nothing but its own requests may change its
+//! generation, and the log must refuse each commit with an earlier generation or an earlier member id.
+
+use super::*;
+use seedlog_client::kafka::messages::{
+    GroupProtocol, HeartbeatRequest, JoinGroupRequest, MemberAssignment, OffsetCommitRequest, OffsetFetchRequest,
+    OffsetToCommit, SyncGroupRequest,
+};
+
+/// A slower join may have been forwarded twice. Its second copy may start a rebalance at any later time.
+const JOIN_TAKES_MAX: Duration = Duration::from_millis(400);
+
+#[derive(Clone, Default, Debug)]
+struct Identity {
+    id: String,
+    generation: i32,
+}
+
+struct Member {
+    maker: Maker,
+    session: Session,
+    group: String,
+    instance_id: Option<String>,
+    now: Identity,
+    /// The last offset that was sent with the current identity.
+    sent: i64,
+}
+
+pub async fn work(maker: Maker, settings: KafkaGroups) {
+    let session = Session::new(&maker);
+    let (group, instance_id, now) = Default::default();
+    let mut member = Member { maker, session, group, instance_id, now, sent: -1 };
+    for number in 0.. {
+        if member.maker.is_over() {
+            return;
+        }
+        member.group = format!("{}-{number}", member.maker.client);
+        member.instance_id = member.maker.rng.random_bool(0.5).then(|| "static".to_owned());
+        member.now = Identity::default();
+        member.sent = -1;
+        member.live(settings).await;
+        madsim::time::sleep(pause(300, &mut member.maker.rng)).await;
+    }
+}
+
+impl Member {
+    /// Returns after a join with an unknown outcome.
+    async fn live(&mut self, settings: KafkaGroups) -> Option<()> {
+        let pause_ms_mean = if settings.is_restless { 15 } else { 200 };
+        self.join().await?;
+        let mut term = self.maker.world.term();
+        while !self.maker.is_over() {
+            madsim::time::sleep(pause(pause_ms_mean, &mut self.maker.rng)).await;
+            match self.maker.rng.random_range(0..12) {
+                0 => self.join_again().await?,
+                7.. if settings.is_restless => self.join_again().await?,
+                1..=2 => self.fetch().await,
+                3..=5 => {
+                    self.sent += 1;
+                    let called_ns = now_ns();
+                    if self.commit(self.now.clone(), self.sent).await.is_some_and(|code| self.passes("a commit", code))
+                    {
+                        check_committed(&self.maker.world, &self.group, self.maker.place, called_ns, Some(self.sent));
+                    }
+                }
+                _ => {
+                    let Identity { id: member_id, generation } = self.now.clone();
+                    let new_term = self.maker.world.term();
+                    let group = self.group.clone();
+                    let instance_id = self.instance_id.clone();
+                    let beat = self.session.call(HeartbeatRequest { group, generation, member_id, instance_id }).await;
+                    if beat.is_some_and(|it| self.passes("a heartbeat", it.error)) && new_term > term {
+                        self.maker.world.fired("generation_outlived_a_leader");
+                        term = new_term;
+                    }
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn complain(&self, what: String) {
+        let Member { maker, group, now, .. } = self;
+        maker.world.complain("groups", format!("client {}, which is {now:?} of group {group}, {what}", maker.client));
+    }
+
+    fn passes(&mut self, request: &str, code: ErrorCode) -> bool {
+        match code {
+            ErrorCode::NONE => return true,
+            code if code.is_retriable() => self.session.move_on(),
+            code => self.complain(format!("got {code:?} for {request}")),
+        }
+        false
+    }
+
+    async fn join(&mut self) -> Option<()> {
+        let began = madsim::time::Instant::now();
+        let joined = loop {
+            let request = JoinGroupRequest {
+                group: self.group.clone(),
+                session_timeout_ms: 600_000,
+                rebalance_timeout_ms: 600_000,
+                member_id: self.now.id.clone(),
+                instance_id: self.instance_id.clone(),
+                protocol_type: "test".to_owned(),
+                protocols: vec![GroupProtocol { name: "only".to_owned(), ..Default::default() }],
+            };
+            match self.session.call(request).await? {
+                offer if offer.error == ErrorCode::MEMBER_ID_REQUIRED => self.now.id = offer.member_id,
+                joined => break joined,
+            }
+        };
+        // A leader that loses its office forgets the ids that it has offered.
+        if joined.error != ErrorCode::NONE || began.elapsed() > JOIN_TAKES_MAX {
+            self.session.move_on();
+            return None;
+        }
+        self.now = Identity { id: joined.member_id.clone(), generation: joined.generation };
+        let assignment = format!("in generation {}", joined.generation);
+        let request = SyncGroupRequest {
+            group: self.group.clone(),
+            generation: joined.generation,
+            member_id: joined.member_id.clone(),
+            instance_id: self.instance_id.clone(),
+            assignments: vec![MemberAssignment { member_id: joined.member_id, assignment: assignment.clone().into() }],
+            protocol_type: joined.protocol_type,
+            protocol: Some(joined.protocol),
+        };
+        let synced = self.session.call(request).await.filter(|synced| synced.error == ErrorCode::NONE)?;
+        let world = &self.maker.world;
+        world.event(format!("client {} is {:?} of group {}", self.maker.client, self.now, self.group));
+        let group = world.lock().model.group(&self.group).now().clone().unwrap_or_default();
+        if synced.assignment != assignment || group.members.get(&self.now.id) != Some(&assignment.into_bytes()) {
+            self.complain(format!("got the assignment {:?}, which no node has applied", synced.assignment));
+        }
+        Some(())
+    }
+
+    /// Asks for the next generation, or starts again as a static member. Then commits with the earlier identity.
+    async fn join_again(&mut self) -> Option<()> {
+        let earlier = self.now.clone();
+        let restarts = self.instance_id.is_some() && self.maker.rng.random_bool(0.5);
+        if restarts {
+            self.now.id.clear();
+        }
+        self.join().await?;
+        if self.now.generation != earlier.generation + i32::from(!restarts) {
+            self.complain(format!("was {earlier:?} before"));
+        }
+
+        match self.commit(earlier.clone(), i64::MAX / 2).await? {
+            ErrorCode::FENCED_INSTANCE_ID if restarts => self.maker.world.fired("static_member_replaced"),
+            ErrorCode::ILLEGAL_GENERATION if !restarts => self.maker.world.fired("old_generation_refused"),
+            code if code.is_retriable() => {}
+            code => self.complain(format!("got {code:?} for a commit as {earlier:?}")),
+        }
+        Some(())
+    }
+
+    async fn commit(&mut self, Identity { id: member_id, generation }: Identity, offset: i64) -> Option<ErrorCode> {
+        let place = self.maker.place;
+        let group = self.group.clone();
+        let instance_id = self.instance_id.clone();
+        let topics = by_topic(place, vec![offset_to_commit(place, offset)]);
+        let request = OffsetCommitRequest { group, generation, member_id, instance_id, topics, ..Default::default() };
+        self.session.call(request).await.map(|response| response.topics[0].partitions[0].error)
+    }
+
+    /// Any node must know the last acknowledged commit.
+    async fn fetch(&mut self) {
+        self.session.move_on();
+        let topics = Some(by_topic(self.maker.place, vec![self.maker.place.partition as i32]));
+        let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let called_ns = now_ns();
+        let Some(response) = self.session.call(request).await else {
+            return;
+        };
+        if self.passes("an OffsetFetch", response.error)
+            && let found = &response.topics[0].partitions[0]
+            && self.passes("an OffsetFetch", found.error)
+        {
+            let offset = Some(found.offset).filter(|offset| *offset != -1);
+            check_committed(&self.maker.world, &self.group, self.maker.place, called_ns, offset);
+            let sent = offset_to_commit(self.maker.place, found.offset);
+            if offset.is_some() && (found.leader_epoch != sent.leader_epoch || found.metadata != sent.metadata) {
+                self.complain(format!("committed {sent:?}, and reads back {found:?}"));
+            }
+        }
+    }
+}
+
+/// The leader epoch and the metadata follow from the offset, so that a reader can check them.
+fn offset_to_commit(place: Place, offset: i64) -> OffsetToCommit {
+    OffsetToCommit {
+        partition: place.partition.cast_signed(),
+        offset,
+        leader_epoch: (offset % 3 - 1) as i32,
+        metadata: Some("é".repeat(offset.rem_euclid(4) as usize)),
+        ..OffsetToCommit::default()
+    }
+}

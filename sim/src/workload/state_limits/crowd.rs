@@ -1,0 +1,210 @@
+//! Clients that run into the tiny limits of a plan.
+//!
+//! A member joins a new group. Other groups then take all the space that is left, and the member must still get its
+//! assignment and commit its offsets.
+
+use super::*;
+use crate::plan::Limits;
+use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset, TopicOffsets};
+use seedlog_client::kafka::consumer::{self, Subscription};
+use seedlog_client::kafka::messages::{
+    GroupProtocol, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeavingMember, MemberAssignment,
+    SyncGroupRequest,
+};
+
+/// So many groups without members can fill the limit for all groups.
+const FILLERS: usize = 4;
+
+struct Crowd {
+    maker: Maker,
+    caller: Caller,
+    session: Session,
+}
+
+/// A topic with more partitions than the whole cluster may have must never be created.
+pub async fn exceed_topics(mut maker: Maker) {
+    let mut caller = Caller::new(&maker.plan, maker.client);
+    let partitions = maker.plan.partitions().len() as u32;
+    let settings = TopicChange { partitions: Some(partitions), ..TopicChange::default() };
+    while !maker.is_over() {
+        madsim::time::sleep(pause(400, &mut maker.rng)).await;
+        match caller.client().topic("excess").create_topic(settings.clone()).await {
+            Ok(_) => maker.world.complain("limits", "a topic was created beyond the limit of partitions"),
+            Err(Error::Server(ApiError::TopicRefused { what })) => {
+                maker.world.fired(if what.contains("topics") { "too_many_topics" } else { "too_many_partitions" });
+            }
+            Err(_) => caller.failed(),
+        }
+    }
+}
+
+pub async fn fill_groups(maker: Maker) {
+    let mut crowd = Crowd { caller: maker.caller(), session: Session::new(&maker), maker };
+    for number in 0.. {
+        if crowd.maker.is_over() {
+            return;
+        }
+        if crowd.round(&format!("crowd-member-{number}")).await.is_none() {
+            crowd.caller.failed();
+            crowd.session.move_on();
+        }
+        crowd.maker.back_off().await;
+    }
+}
+
+/// Each method returns `None` if a node gave no usable response.
+impl Crowd {
+    async fn round(&mut self, group: &str) -> Option<()> {
+        for unused in self.caller.client().list_groups().await.ok()?.iter().filter(|it| it.members.is_empty()) {
+            self.caller.client().delete_group(&unused.name, None).await.ok()?;
+        }
+        let member = self.join(group).await?;
+        self.fill().await?;
+        self.use_admission(group, &member).await?;
+
+        let members = vec![LeavingMember { member_id: member.member_id.clone(), instance_id: None }];
+        self.join(&format!("{group}-late")).await;
+        self.session.call(LeaveGroupRequest { group: group.to_owned(), member_id: member.member_id, members }).await?;
+        Some(())
+    }
+
+    async fn join(&mut self, group: &str) -> Option<JoinGroupResponse> {
+        let subscription = Subscription { topics: vec![self.maker.place.topic.to_owned()], ..Default::default() };
+        let mut request = JoinGroupRequest {
+            group: group.to_owned(),
+            session_timeout_ms: 5_000,
+            rebalance_timeout_ms: 5_000,
+            protocol_type: consumer::PROTOCOL_TYPE.to_owned(),
+            protocols: vec![GroupProtocol { name: "range".to_owned(), subscription: subscription.to_bytes(false) }],
+            ..JoinGroupRequest::default()
+        };
+        let mut joined = self.session.call(request.clone()).await?;
+        if joined.error == ErrorCode::MEMBER_ID_REQUIRED {
+            request.member_id = joined.member_id;
+            joined = self.session.call(request).await?;
+        }
+        if joined.error == ErrorCode::GROUP_MAX_SIZE_REACHED {
+            self.maker.world.fired("kafka_member_refused");
+        }
+        (joined.error == ErrorCode::NONE).then_some(joined)
+    }
+
+    /// Lets the metadata of other groups grow until less than 8 bytes are left.
+    async fn fill(&mut self) -> Option<()> {
+        for filler in 0..FILLERS {
+            self.commit_as(filler, 0).await?;
+        }
+
+        // Three groups take most of the space. A binary search then finds what is left.
+        for filler in 0..3 {
+            self.commit_as(filler, 740).await?;
+        }
+
+        let mut bytes = 0;
+        for step in [1024, 512, 256, 128, 64, 32, 16, 8] {
+            if self.commit_as(3, bytes + step).await? {
+                bytes += step;
+            }
+        }
+        self.commit_as(FILLERS, 0).await.map(drop)
+    }
+
+    /// Returns whether the leader had space for the commit.
+    async fn commit_as(&mut self, filler: usize, metadata_bytes: usize) -> Option<bool> {
+        let offsets = vec![PartitionOffset { metadata: "m".repeat(metadata_bytes), ..PartitionOffset::default() }];
+        let group = format!("crowd-{filler}");
+        let called_ns = now_ns();
+        let what = match self.caller.client().commit(&group, offsets).await {
+            Ok(()) => return Some(true),
+            Err(Error::Server(ApiError::GroupRefused { what, .. })) => what,
+            Err(_) => return None,
+        };
+        self.check_refusal(&group, called_ns, metadata_bytes, &what);
+        self.maker.world.fired(match () {
+            () if what.starts_with("the cluster has") => "too_many_groups",
+            () if what.starts_with("the members and offsets") => "large_group_refused",
+            () if filler == FILLERS => "new_group_refused",
+            () => "group_growth_refused",
+        });
+        Some(false)
+    }
+
+    /// The limit that a refusal names must be near.
+    fn check_refusal(&self, group: &str, called_ns: u64, metadata_bytes: usize, what: &str) {
+        let world = &self.maker.world;
+        if !world.is_healthy_since(called_ns) {
+            return;
+        }
+
+        let Some((_, leader)) = world.leader() else { return };
+        let groups = leader.node().monitor().state().groups;
+        let is_right = match () {
+            () if what.starts_with("the cluster has") => groups.get(group).is_none(),
+            () if what.starts_with("the members and offsets") => metadata_bytes > Limits::GROUP_BYTES / 5,
+            // Groups may have expired since.
+            () if self.maker.plan.config.group_retention_ms < self.maker.plan.trouble_ms => true,
+            () => groups.bytes() + metadata_bytes > Limits::GROUP_BYTES / 2,
+        };
+        if !is_right {
+            let used = format!("{} groups have {} bytes", groups.len(), groups.bytes());
+            world.complain("limits", format!("{used}, and group {group} cannot commit {metadata_bytes} bytes: {what}"));
+        }
+    }
+
+    async fn use_admission(&mut self, group: &str, member: &JoinGroupResponse) -> Option<()> {
+        let world = self.maker.world.clone();
+        let assignment = vec![0; 10 + self.maker.place.topic.len() + 4 * self.maker.partitions() as usize];
+        let sync = SyncGroupRequest {
+            group: group.to_owned(),
+            generation: member.generation,
+            member_id: member.member_id.clone(),
+            instance_id: None,
+            assignments: vec![MemberAssignment { member_id: member.member_id.clone(), assignment: assignment.into() }],
+            protocol_type: member.protocol_type.clone(),
+            protocol: Some(member.protocol.clone()),
+        };
+        match self.session.call(sync).await?.error {
+            ErrorCode::NONE => {}
+            ErrorCode::GROUP_MAX_SIZE_REACHED => {
+                world.complain("limits", format!("group {group} was admitted, and has no space for its assignment"));
+            }
+            _ => return None,
+        }
+
+        let partitions =
+            (0..self.maker.partitions()).map(|partition| PartitionOffset { partition, ..Default::default() });
+        let offsets = TopicOffsets {
+            topic: self.maker.place.topic.to_owned(),
+            topic_id: None,
+            partitions: partitions.collect(),
+            mirror_claim: None,
+        };
+        let commit = CommitOffsetsRequest {
+            bookmarks: Vec::new(),
+            group: group.to_owned(),
+            topics: vec![offsets],
+            member_id: member.member_id.clone(),
+            generation: member.generation.cast_unsigned(),
+            fencing_token: None,
+            forward_only: false,
+        };
+        match self.caller.client().commit_offsets(commit.clone()).await {
+            Ok(()) => world.fired("admitted_group_committed"),
+            Err(Error::Server(ApiError::GroupRefused { what, .. })) => {
+                world.complain("limits", format!("group {group} was admitted, and cannot commit: {what}"));
+            }
+            Err(_) => return None,
+        }
+        self.repeat_after_a_later_commit(commit).await;
+        Some(())
+    }
+
+    /// Acts as if an attempt of `earlier` had been delayed. The model checks that the group does not move back.
+    async fn repeat_after_a_later_commit(&mut self, earlier: CommitOffsetsRequest) {
+        let mut later = earlier.clone();
+        later.topics[0].partitions[0].offset += 1;
+        if self.caller.client().commit_offsets(later).await.is_ok() {
+            let _ = self.caller.client().commit_offsets(CommitOffsetsRequest { forward_only: true, ..earlier }).await;
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Clients that run into tiny limits for groups and topics. The leader must refuse growth beyond a limit, and a group
+//! that it has admitted must still be able to commit.
+
+mod crowd;
+
+use crate::client::kafka::*;
+use crate::client::*;
+
+// The numbers of the clients.
+const GROUP_FILLER: u32 = 652;
+const TOPIC_CREATOR: u32 = 653;
+
+/// The workloads that need room for groups of their own.
+const WITH_GROUPS: &[&str] = &["consumer_groups", "kafka_groups", "kafka_admin", "transactions"];
+/// The workloads that need room for topics of their own.
+const WITH_TOPICS: &[&str] = &["compaction", "kafka_admin", "transactions"];
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StateLimits {
+    /// Whether a client fills `limits.groups` again and again.
+    pub fills_groups: bool,
+    /// Whether a client tries to create a topic beyond `limits.exact_topics`.
+    pub exceeds_topics: bool,
+}
+
+impl Workload for StateLimits {
+    const NAME: &str = "state_limits";
+    const SUMMARY: &str = "fills tiny limits for groups, topics and partitions";
+    const WORK: &[&str] = &["admitted_group_committed", "too_many_topics"];
+    const RARE_STATES: &[&str] = &[
+        "new_group_refused",
+        "group_growth_refused",
+        "large_group_refused",
+        "too_many_groups",
+        "kafka_member_refused",
+    ];
+
+    fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<StateLimits> {
+        let has_any = |names: &[&str]| plan.workloads.names().any(|name| names.contains(&name));
+        let fills_groups = !has_any(WITH_GROUPS);
+        let exceeds_topics = !has_any(WITH_TOPICS);
+        if !(fills_groups || exceeds_topics) || !super::custom().is_empty() {
+            return None;
+        }
+
+        if fills_groups {
+            plan.limits.groups = rng.random_range(5..=7);
+        }
+        plan.limits.exact_topics = exceeds_topics;
+        Some(StateLimits { fills_groups, exceeds_topics })
+    }
+
+    fn start(self, clients: &mut Clients) {
+        let plan = clients.plan().clone();
+        if self.fills_groups && plan.limits.groups > 0 {
+            clients.write_to((plan.topic_of_groups(), 0), GROUP_FILLER, crowd::fill_groups);
+        }
+        if self.exceeds_topics && plan.limits.exact_topics {
+            clients.write_to(plan.lasting(plan.busy()), TOPIC_CREATOR, crowd::exceed_topics);
+        }
+    }
+}

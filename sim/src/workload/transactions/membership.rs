@@ -1,0 +1,146 @@
+//! The consumer of a member: it joins the group, and asks where its partitions of the inputs continue.
+
+use super::*;
+use seedlog_client::kafka::consumer::{self, Assignment, Subscription};
+use seedlog_client::kafka::messages::{
+    GroupProtocol, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeavingMember,
+    MemberAssignment, OffsetFetchRequest, SyncGroupRequest,
+};
+
+const SESSION_MS: i32 = 3_000;
+const REBALANCE_MS: i32 = 1_500;
+
+#[derive(Debug, Clone, Default)]
+pub struct Identity {
+    pub member_id: String,
+    pub generation: i32,
+}
+
+pub struct Membership {
+    pub session: Session,
+    pub identity: Identity,
+    /// `None` if the member must join.
+    pub partitions: Option<Vec<u32>>,
+}
+
+/// Each method returns `None` if its request has failed.
+impl Membership {
+    pub fn new(maker: &Maker) -> Membership {
+        Membership { session: new_session(maker), identity: Identity::default(), partitions: None }
+    }
+
+    pub async fn join(&mut self, maker: &Maker) -> Option<()> {
+        let subscription = Subscription { topics: vec![INPUTS.to_owned()], ..Subscription::default() };
+        let mut request = JoinGroupRequest {
+            group: GROUP.to_owned(),
+            session_timeout_ms: SESSION_MS,
+            rebalance_timeout_ms: REBALANCE_MS,
+            member_id: self.identity.member_id.clone(),
+            instance_id: None,
+            protocol_type: consumer::PROTOCOL_TYPE.to_owned(),
+            protocols: vec![GroupProtocol { name: "rotating".to_owned(), subscription: subscription.to_bytes(false) }],
+        };
+        let mut joined = self.session.call(request.clone()).await?;
+        if joined.error == ErrorCode::MEMBER_ID_REQUIRED {
+            self.identity.member_id.clone_from(&joined.member_id);
+            request.member_id = joined.member_id;
+            joined = self.session.call(request).await?;
+        }
+        self.handle(maker, "JoinGroup", joined.error)?;
+        self.identity = Identity { member_id: joined.member_id.clone(), generation: joined.generation };
+
+        let request = SyncGroupRequest {
+            group: GROUP.to_owned(),
+            generation: joined.generation,
+            member_id: joined.member_id.clone(),
+            instance_id: None,
+            assignments: assign(&joined),
+            protocol_type: joined.protocol_type,
+            protocol: Some(joined.protocol),
+        };
+        let synced = self.session.call(request).await?;
+        self.handle(maker, "SyncGroup", synced.error)?;
+
+        let topics = consumer::decode::<Assignment>(&synced.assignment)?.topics;
+        self.partitions = Some(topics.into_iter().flat_map(|it| it.partitions).map(i32::cast_unsigned).collect());
+        Some(())
+    }
+
+    pub async fn heartbeat(&mut self, maker: &Maker) -> Option<()> {
+        let Identity { member_id, generation } = self.identity.clone();
+        let request = HeartbeatRequest { group: GROUP.to_owned(), generation, member_id, instance_id: None };
+        let response = self.session.call(request).await?;
+        self.handle(maker, "Heartbeat", response.error)
+    }
+
+    /// The group need not wait for the session of this member, whatever the response is.
+    pub async fn leave(&mut self) {
+        let Identity { member_id, .. } = std::mem::take(&mut self.identity);
+        self.partitions = None;
+        let members = vec![LeavingMember { member_id: member_id.clone(), instance_id: None }];
+        self.session.call(LeaveGroupRequest { group: GROUP.to_owned(), member_id, members }).await;
+    }
+
+    fn handle(&mut self, maker: &Maker, request: &str, error: ErrorCode) -> Option<()> {
+        match error {
+            ErrorCode::NONE => return Some(()),
+            ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION => self.partitions = None,
+            ErrorCode::UNKNOWN_MEMBER_ID => {
+                self.identity = Identity::default();
+                self.partitions = None;
+            }
+            error => {
+                expect_retriable(maker, request, error);
+                self.session.move_on();
+            }
+        }
+        None
+    }
+}
+
+/// The partitions move with each generation. Only the group's leader knows the members.
+fn assign(joined: &JoinGroupResponse) -> Vec<MemberAssignment> {
+    let count = joined.members.len() as i32;
+    let assignments = (0..).zip(&joined.members).map(|(nth, member)| {
+        let all = 0..INPUT_PARTITIONS.cast_signed();
+        let partitions = all.filter(|partition| (partition + joined.generation) % count == nth).collect();
+        let topics = vec![ByTopic { name: INPUTS.to_owned(), partitions }];
+        let assignment = Assignment { topics, ..Assignment::default() }.to_bytes();
+        MemberAssignment { member_id: member.member_id.clone(), assignment }
+    });
+    assignments.collect()
+}
+
+/// The next input of a partition. `None` while an open transaction has sent an offset for it, or after an error.
+pub async fn fetch_stable_offset(session: &mut Session, maker: &Maker, partition: u32) -> Option<u64> {
+    let Maker { client, world, .. } = maker;
+    let place = place_of(world, INPUTS)?.with(partition);
+    let topics = Some(by_topic(place, vec![partition.cast_signed()]));
+    let called_ns = now_ns();
+    let response = session.call(OffsetFetchRequest { group: GROUP.to_owned(), topics, require_stable: true }).await?;
+
+    let found = response.topics.first().map(|topic| &topic.partitions[0]);
+    let error = found.filter(|_| response.error == ErrorCode::NONE).map_or(response.error, |found| found.error);
+    let offset = match error {
+        ErrorCode::NONE => Some(found?.offset),
+        ErrorCode::UNSTABLE_OFFSET_COMMIT => {
+            world.fired("unstable_offset_refused");
+            None
+        }
+        error => {
+            expect_retriable(maker, "OffsetFetch", error);
+            session.move_on();
+            return None;
+        }
+    };
+
+    world.verify(
+        "once",
+        format_args!("client {client} asked for the stable offset of group {GROUP} in {place}"),
+        |model| {
+            let stable = |group: &Option<model::Group>| group.as_ref().map_or(Some(-1), |it| it.stable_offset(place));
+            model.group(GROUP).explains(called_ns, offset, stable)
+        },
+    );
+    offset.map(|offset| offset.max(0).cast_unsigned())
+}

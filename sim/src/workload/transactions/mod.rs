@@ -1,0 +1,238 @@
+//! Kafka transactions. Each one writes to two outputs, of which one is compacted and also gets tombstones. Beside the
+//! workload `compaction`, this output is its topic, so that transactions meet plain records, limits and table readers.
+//!
+//! Producers abort, stall past the timeout, die, and return beside their zombies. Some requests arrive only in a later
+//! transaction. The outputs have no history: the model checks each entry and each response, and the check
+//! [`transactions`](crate::checks::transactions) knows what the clients meant.
+
+mod checkpointer;
+pub mod copies;
+mod link;
+mod member;
+mod membership;
+mod operator;
+mod producer;
+mod reader;
+mod steady;
+
+use super::compaction::Compaction;
+use crate::client::kafka::*;
+use crate::client::*;
+use crate::histories::{CHANGELOG, COMPACTED_OUTPUTS, INPUTS, OUTPUTS};
+use crate::model::{self, Mismatch};
+use crate::workload::compaction::view;
+use futures_util::future::join;
+use producer::{Failure, Producer};
+use reader::{Protocol, Reader};
+use seedlog_state::transactions::TransactionEnding;
+
+// The numbers of the clients. Each process of a member has its own.
+const OPERATOR: u32 = 2_000;
+const CHECKPOINTER: u32 = 2_001;
+const LAST_PRODUCER: u32 = 2_002;
+const READERS: u32 = 2_010;
+const STEADY_PRODUCERS: u32 = 2_020;
+const COPYING_MEMBERS: u32 = 2_100;
+
+const GROUP: &str = "copiers";
+const POLL_EVERY: Duration = Duration::from_millis(50);
+/// The timeout of a transaction whose client does not mean to exceed it.
+const TIMEOUT_MS: u32 = 4_000;
+
+const INPUT_PARTITIONS: u32 = 4;
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Transactions {
+    /// Producers that commit or abort one transaction after another.
+    pub producers: u32,
+    /// Members of a group that copy its inputs, and commit their offsets in the transaction.
+    pub members: u32,
+    /// Whether a client takes a new id for each transaction, and commits from a new connection.
+    pub has_checkpointer: bool,
+    /// Whether each output has a consumer.
+    pub has_readers: bool,
+    /// Whether an operator lists and aborts transactions.
+    pub has_operator: bool,
+    /// Whether this operator also trims the outputs.
+    pub trims: bool,
+    /// If not 0: the age limit of the output that is not compacted.
+    pub retention_age_ms: u64,
+    /// Of 1,000 requests, this many arrive only after their client has left the connection.
+    pub late_per_mille: u32,
+}
+
+impl Workload for Transactions {
+    const NAME: &str = "transactions";
+    const SUMMARY: &str = "transactions with offsets, tombstones, zombies and delayed requests";
+    const WORK: &[&str] = &["transaction_committed", "transaction_aborted"];
+    const RARE_STATES: &[&str] = &[
+        "transaction_fenced",
+        "transaction_expired",
+        "aborted_record_compacted",
+        "pass_without_keys",
+        "checkpoint_committed",
+        "transaction_request_arrived_late",
+        "zombie_fenced",
+        "unstable_offset_refused",
+        "transaction_aborted_by_an_operator",
+        "transaction_request_out_of_turn",
+        "transaction_of_a_former_member_refused",
+        "aborted_sequence_refused",
+        "marker_read",
+        "woken_by_the_end_of_a_transaction",
+        "uncommitted_record_read",
+        "transactional_id_forgotten",
+        "trim_stopped_by_a_transaction",
+    ];
+    const WEIGHT: u32 = 5;
+
+    fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
+        plan.exclude_last_release();
+        plan.set_point("eager_compaction", 1_000);
+        if rng.random_bool(0.3) {
+            plan.set_point("small_compaction", 300);
+        }
+
+        let members = pick(&[0, 2], rng);
+        let mut transactions = Transactions {
+            producers: if members == 0 { 2 } else { rng.random_range(0..=1) },
+            members,
+            has_checkpointer: rng.random_bool(0.5),
+            has_readers: rng.random_bool(0.7),
+            has_operator: members > 0,
+            late_per_mille: if rng.random_bool(0.3) { 0 } else { rng.random_range(100..200) },
+            ..Transactions::default()
+        };
+        match rng.random_range(0..7) {
+            0 => {
+                transactions.has_operator = true;
+                transactions.trims = true;
+            }
+            1 => transactions.retention_age_ms = rng.random_range(500..3_000),
+            2 => {
+                transactions.has_checkpointer = true;
+                plan.limits.transaction_bytes = rng.random_range(2_500..5_000);
+            }
+            3 | 4 => {
+                plan.limits.ranges = rng.random_range(8..100);
+                // Only a pass can make room for new ranges.
+                plan.limits.extents = 0;
+            }
+            _ => {}
+        }
+        Some(transactions)
+    }
+
+    fn start(self, clients: &mut Clients) {
+        let plan = clients.plan().clone();
+        let world = clients.world().clone();
+        clients.spawn_writer(OPERATOR, work(plan.clone(), world.clone(), self));
+        clients.check_at_end(finish(plan, world));
+    }
+}
+
+/// Creates the topics, and runs their clients until they stop.
+async fn work(plan: Plan, world: World, transactions: Transactions) {
+    operator::create_topics(&plan, transactions).await;
+    let [plain, compacted] = outputs(&world).expect("the topics were just created");
+    let maker = |client, place| Maker::new(client, place, &plan, &world);
+
+    let mut writing = Vec::new();
+    for client in (COPYING_MEMBERS..).step_by(100).take(transactions.members as usize) {
+        writing.push(seedlog_runtime::spawn(member::work(maker(client, plain))));
+    }
+    for client in STEADY_PRODUCERS..STEADY_PRODUCERS + transactions.producers {
+        writing.push(seedlog_runtime::spawn(steady::work(maker(client, plain))));
+    }
+    if transactions.has_checkpointer {
+        writing.push(seedlog_runtime::spawn(checkpointer::work(maker(CHECKPOINTER, plain))));
+    }
+    if transactions.has_operator {
+        writing.push(seedlog_runtime::spawn(operator::work(maker(OPERATOR, plain), transactions)));
+    }
+    if transactions.has_readers {
+        for (client, place) in (READERS..).zip([plain, compacted]) {
+            drop(seedlog_runtime::spawn(Reader::new(maker(client, place)).follow()));
+        }
+    }
+    for task in writing {
+        task.await.expect("a client does not panic");
+    }
+
+    if transactions.retention_age_ms > 0 {
+        crate::client::admin::keep_everything(Caller::new(&plan, OPERATOR).at(plain)).await;
+    }
+}
+
+/// The check *live*: after heal, each abandoned transaction ends, a new one succeeds and wakes the waiting readers, and
+/// the readers of each node reach the end of the outputs, where the last transaction is aborted.
+async fn finish(plan: Plan, world: World) {
+    let Some(outputs) = outputs(&world) else { return };
+    let maker = |client, place| Maker::new(client, place, &plan, &world);
+
+    let all_ended = async {
+        while !world.lock().model.open_transactions.now().is_empty() {
+            clock::sleep(POLL_EVERY).await;
+        }
+    };
+    in_time(&world, CONVERGE, "a transaction stays open", all_ended).await;
+
+    let last_transactions = async {
+        let mut producer = Producer::new(maker(LAST_PRODUCER, outputs[0]), "last".to_owned(), TIMEOUT_MS);
+        for ending in [TransactionEnding::Commit, TransactionEnding::Abort] {
+            while wake_readers(&mut producer, ending).await.is_err() {}
+        }
+    };
+    // After a failed pass, the leader pauses ten times as long as the pass took. Ranges may be scarce until then.
+    let wait_max = if plan.limits.ranges > 0 { 10 * CONVERGE } else { CONVERGE };
+    in_time(&world, wait_max, "no new transaction succeeds", last_transactions).await;
+
+    let mut reads = Vec::new();
+    for node in 1..=plan.nodes {
+        let protocols = if node % 2 == 1 { Protocol::ALL } else { [Protocol::Grpc, Protocol::Kafka] };
+        for (place, protocol) in outputs.into_iter().zip(protocols) {
+            reads.push(Reader::at(maker(READER + node, place), node).read_to_the_end(protocol));
+        }
+    }
+    in_time(&world, CONVERGE, "a reader does not reach the end of an output", join_all(reads)).await;
+}
+
+async fn in_time(world: &World, wait_max: Duration, failure: &str, step: impl Future) {
+    if !world.complained() && clock::timeout(wait_max, step).await.is_err() {
+        world.complain("live", format!("long after heal, {failure}"));
+    }
+}
+
+/// Ends a transaction while readers wait for its first record, and nothing else happens in their partition.
+async fn wake_readers(producer: &mut Producer, ending: TransactionEnding) -> Result<(), Failure> {
+    producer.init(None).await?;
+    let mut transaction = producer.prepare(None);
+    producer.advance(&mut transaction, usize::MAX).await?;
+
+    let Maker { place, plan, world, .. } = producer.maker();
+    let offset = view(world, *place, model::Partition::stable_end);
+    let wait = |protocol| Reader::new(Maker::new(READERS, *place, plan, world)).expect_waking(protocol, offset);
+    let waiting = join_all(Protocol::ALL.map(wait));
+    let ended = async {
+        clock::sleep(Duration::from_millis(300)).await;
+        producer.end(&transaction, ending).await
+    };
+    join(ended, waiting).await.0
+}
+
+/// The first partition of a topic, if it exists.
+fn place_of(world: &World, topic: &'static str) -> Option<Place> {
+    let topic_id = world.lock().model.topic(topic).now().as_ref()?.id;
+    Some(Place { topic, topic_id, partition: 0 })
+}
+
+/// The plain and the compacted output.
+fn outputs(world: &World) -> Option<[Place; 2]> {
+    Some([place_of(world, OUTPUTS)?, place_of(world, COMPACTED_OUTPUTS).or_else(|| place_of(world, CHANGELOG))?])
+}
+
+/// A session with the newest versions. Only these have the generation of a commit, and `require_stable`.
+fn new_session(maker: &Maker) -> Session {
+    Session { is_old: false, ..Session::new(maker) }
+}

@@ -1,0 +1,85 @@
+//! The operator: it creates the topics, looks at transactions and offsets, aborts a transaction, and trims.
+
+use super::membership::fetch_stable_offset;
+use super::*;
+use crate::workload::compaction;
+use crate::workload::compaction::admin::{config, create_topic};
+use futures_util::future::join3;
+use seedlog_api::v1::admin_client::AdminClient;
+use seedlog_api::v1::{AbortTransactionRequest, ListTransactionsRequest};
+use seedlog_client::{ApiError, Error};
+use seedlog_runtime::rpc::channel;
+use std::collections::BTreeMap;
+
+pub async fn create_topics(plan: &Plan, transactions: Transactions) {
+    let inputs = TopicChange { partitions: Some(INPUT_PARTITIONS), ..TopicChange::default() };
+    let plain = TopicChange { age_ms_max: Some(transactions.retention_age_ms), ..TopicChange::default() };
+    let create = |name, settings| create_topic(Caller::new(plan, OPERATOR), name, settings);
+    join3(create(INPUTS, inputs), create(OUTPUTS, plain), create_compacted_output(plan)).await;
+}
+
+async fn create_compacted_output(plan: &Plan) {
+    let mut configs = vec![config("max.compaction.lag.ms", 200)];
+    // A mirror must copy every committed record of an output, so it may miss no tombstone.
+    if plan.mirror.is_none() {
+        if let Some(shared) = plan.workloads.get::<Compaction>() {
+            return compaction::admin::create(plan, shared).await;
+        }
+        configs.push(config("delete.retention.ms", 300));
+    }
+    let settings = TopicChange { cleanup_policy: Some("compact".to_owned()), configs, ..TopicChange::default() };
+    create_topic(Caller::new(plan, OPERATOR), COMPACTED_OUTPUTS, settings).await;
+}
+
+pub async fn work(mut maker: Maker, transactions: Transactions) {
+    let mut session = new_session(&maker);
+    while !maker.is_over() {
+        clock::sleep(pause(200, &mut maker.rng)).await;
+        match maker.rng.random_range(0..10) {
+            0..2 => _ = clock::timeout(PATIENCE, list_and_abort(&mut maker)).await,
+            2 if transactions.trims => trim(&mut maker).await,
+            _ => {
+                let partition = maker.rng.random_range(0..INPUT_PARTITIONS);
+                fetch_stable_offset(&mut session, &maker, partition).await;
+            }
+        }
+    }
+}
+
+/// Lists the open transactions, and sometimes aborts the first one. It may have ended by then.
+async fn list_and_abort(maker: &mut Maker) -> Option<()> {
+    let Maker { client, plan, world, rng, .. } = maker;
+    let node = rng.random_range(1..=plan.nodes);
+    let mut admin = AdminClient::new(channel(&address(plan.site, node)).expect("an address"));
+
+    let called_ns = now_ns();
+    let listed = admin.list_transactions(ListTransactionsRequest::default()).await.ok()?.into_inner().transactions;
+    let mut listed: BTreeMap<String, u64> = listed.into_iter().map(|it| (it.transactional_id, it.index)).collect();
+    world.verify("status", format_args!("client {client} listed the transactions at node {node}"), |model| {
+        model.open_transactions.explains(called_ns, listed.clone(), Clone::clone)
+    });
+
+    let (name, index) = listed.pop_first().filter(|_| rng.random_bool(0.3))?;
+    admin.abort_transaction(AbortTransactionRequest { transactional_id: name.clone(), index }).await.ok()?;
+    if world.lock().model.open_transactions.now().get(&name) == Some(&index) {
+        world.complain("atomic", format!("client {client} has aborted the transaction of {name}, which is still open"));
+    }
+    world.fired("transaction_aborted_by_an_operator");
+    Some(())
+}
+
+/// Half of the trims ask for the end of the partition, which a node must refuse behind an open transaction.
+async fn trim(maker: &mut Maker) {
+    let place = outputs(&maker.world).expect("the topics stay")[maker.rng.random_range(0..2usize)];
+    let offsets = view(&maker.world, place, |it| it.start()..=it.end());
+    let offset = if maker.rng.random_bool(0.5) { *offsets.end() } else { maker.rng.random_range(offsets) };
+
+    let client = Caller::of(&maker.plan, maker.rng.random_range(1..=maker.plan.nodes)).at(place).fresh();
+    match topics::in_time(client.trim(offset)).await {
+        Ok(first) if first < offset => {
+            maker.world.complain("retention", format!("a trim up to offset {offset} of {place} succeeded at {first}"));
+        }
+        Err(Error::Server(ApiError::TopicRefused { .. })) => maker.world.fired("trim_stopped_by_a_transaction"),
+        _ => {}
+    }
+}

@@ -1,0 +1,297 @@
+//! A transactional producer. As Kafka's clients do, it adds each partition just before its first batch, leaves a
+//! connection after an unanswered request, and raises its epoch after it has given up a batch.
+
+use super::link::Link;
+use super::membership::Identity;
+use super::*;
+use crate::checks::transactions::Inputs;
+use crate::model::PART_HEADER;
+use seedlog_client::kafka::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceOptions,
+    ProducePartition, ProduceRequest, TxnOffset, TxnOffsetCommitRequest,
+};
+use seedlog_client::{Header, ProducerSequence};
+use seedlog_state::transactions::ProducerEpoch;
+use std::collections::{BTreeMap, VecDeque};
+
+const TRIES_MAX: u32 = 8;
+/// With so many keys, a later commit seldom hides that compaction has lost a value.
+const KEYS: u32 = 24;
+
+pub struct Producer {
+    pub link: Link,
+    /// The transactional id.
+    pub name: String,
+    pub timeout_ms: u32,
+    pub epoch: ProducerEpoch,
+    sequences: BTreeMap<Place, u32>,
+    /// Whether [`Producer::rewind`] has changed a sequence in this epoch.
+    has_rewound: bool,
+}
+
+pub struct Transaction {
+    /// Its number in the ledger.
+    pub number: usize,
+    steps: VecDeque<Step>,
+    /// The producer's sequences before the transaction.
+    first_sequences: BTreeMap<Place, u32>,
+}
+
+enum Step {
+    AddPartition(Place),
+    Write(Place, Vec<Record>),
+    AddGroup,
+    SendOffset(Identity, TxnOffset),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Failure {
+    /// The producer is fenced, or has given up a request. It needs a new epoch.
+    EpochLost,
+    /// The producer has given up its offsets, and must abort.
+    OffsetsUnanswered,
+    /// The member must abort, and join its group again.
+    NotAMember,
+}
+
+impl Transaction {
+    pub fn steps_left(&self) -> usize {
+        self.steps.len()
+    }
+}
+
+impl Producer {
+    /// The producer needs [`Producer::init`] first.
+    pub fn new(maker: Maker, name: String, timeout_ms: u32) -> Producer {
+        let epoch = ProducerEpoch { id: 0, epoch: 0 };
+        Producer { link: Link::new(maker), name, timeout_ms, epoch, sequences: BTreeMap::new(), has_rewound: false }
+    }
+
+    pub fn maker(&mut self) -> &mut Maker {
+        &mut self.link.maker
+    }
+
+    /// Begins a new epoch. With `named`, only if no other producer has taken the id since (KIP-360).
+    pub async fn init(&mut self, named: Option<ProducerEpoch>) -> Result<(), Failure> {
+        let request = InitProducerIdRequest {
+            transactional_id: Some(self.name.clone()),
+            transaction_timeout_ms: self.timeout_ms.cast_signed(),
+            producer_id: named.map_or(-1, |it| it.id.cast_signed()),
+            producer_epoch: named.map_or(-1, |it| it.epoch.cast_signed()),
+        };
+        let response = self.insist(request, TRIES_MAX, |it| it.error).await?;
+
+        self.epoch =
+            ProducerEpoch { id: response.producer_id.cast_unsigned(), epoch: response.producer_epoch.cast_unsigned() };
+        self.sequences.clear();
+        self.has_rewound = false;
+        Ok(())
+    }
+
+    /// Plans a transaction that writes to both outputs. With `copied`, it also commits the offset after these inputs.
+    pub fn prepare(&mut self, copied: Option<(Identity, Inputs)>) -> Transaction {
+        self.prepare_for(2, copied)
+    }
+
+    /// Plans a transaction that writes to one output or to both.
+    pub fn prepare_for_any_outputs(&mut self) -> Transaction {
+        let output_count = pick(&[1, 1, 2], &mut self.maker().rng);
+        self.prepare_for(output_count, None)
+    }
+
+    fn prepare_for(&mut self, output_count: usize, copied: Option<(Identity, Inputs)>) -> Transaction {
+        let first_sequences = self.sequences.clone();
+        let maker = self.maker();
+        let mut places = outputs(&maker.world).expect("the topics stay");
+        places.rotate_left(maker.rng.random_range(0..2));
+
+        let inputs = copied.as_ref().map(|(_, inputs)| inputs.clone());
+        let number = maker.world.lock().ledger.begin(inputs);
+        let mut steps = VecDeque::new();
+        for place in places.into_iter().take(output_count) {
+            let count = pick(&[1, 1, 2, 3], &mut maker.rng);
+            let records = (0..count).map(|_| draw_record(maker, place, number)).collect();
+            steps.extend([Step::AddPartition(place), Step::Write(place, records)]);
+        }
+        if let Some((identity, Inputs { partition, numbers })) = copied {
+            let offset = TxnOffset {
+                partition: partition.cast_signed(),
+                offset: numbers.end.cast_signed(),
+                metadata: Some(maker.world.lock().ledger.add_part(number)),
+                ..TxnOffset::default()
+            };
+            steps.extend([Step::AddGroup, Step::SendOffset(identity, offset)]);
+        }
+        Transaction { number, steps, first_sequences }
+    }
+
+    /// Makes up to `count` further steps of the transaction.
+    pub async fn advance(&mut self, transaction: &mut Transaction, count: usize) -> Result<(), Failure> {
+        for _ in 0..count {
+            match transaction.steps.pop_front() {
+                None => break,
+                Some(Step::AddPartition(place)) => self.add_partition(place).await?,
+                Some(Step::Write(place, records)) => self.write(place, &records).await?,
+                Some(Step::AddGroup) => self.add_group().await?,
+                Some(Step::SendOffset(identity, offset)) => self.send_offset(identity, offset).await?,
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn end(&mut self, transaction: &Transaction, ending: TransactionEnding) -> Result<(), Failure> {
+        let Maker { client, world, .. } = self.maker();
+        let world = world.clone();
+        world.event(format!("client {client} is at the end of transaction {}: {ending:?}", transaction.number));
+        if ending == TransactionEnding::Abort {
+            return self.send_end(ending).await;
+        }
+
+        world.lock().ledger.ask_for_commit(transaction.number);
+        self.send_end(ending).await?;
+        let checked = world.lock().ledger.commit_acknowledged(transaction.number);
+        world.check(checked);
+        Ok(())
+    }
+
+    /// Gives the sequences of an aborted transaction to the next one. librdkafka does this if it has not received the
+    /// responses to the batches.
+    pub fn rewind(&mut self, aborted: Transaction) {
+        let Maker { client, world, .. } = self.maker();
+        world.event(format!("client {client} will reuse the sequences of transaction {}", aborted.number));
+        self.sequences = aborted.first_sequences;
+        self.has_rewound = true;
+    }
+
+    /// Clients also abort a transaction of which no node knows, unless their last one has committed.
+    pub async fn send_end(&mut self, ending: TransactionEnding) -> Result<(), Failure> {
+        let request = EndTxnRequest {
+            transactional_id: self.name.clone(),
+            producer_id: self.epoch.id.cast_signed(),
+            producer_epoch: self.epoch.epoch.cast_signed(),
+            committed: ending == TransactionEnding::Commit,
+        };
+        self.insist(request, TRIES_MAX, |it| it.error).await.map(drop)
+    }
+
+    async fn add_partition(&mut self, place: Place) -> Result<(), Failure> {
+        let request = AddPartitionsToTxnRequest {
+            transactional_id: self.name.clone(),
+            producer_id: self.epoch.id.cast_signed(),
+            producer_epoch: self.epoch.epoch.cast_signed(),
+            topics: by_topic(place, vec![place.partition.cast_signed()]),
+        };
+        self.insist(request, TRIES_MAX, |it| it.topics[0].partitions[0].error).await.map(drop)
+    }
+
+    async fn write(&mut self, place: Place, records: &[Record]) -> Result<(), Failure> {
+        let ProducerEpoch { id, epoch } = self.epoch;
+        let next = self.sequences.entry(place).or_default();
+        let sequence = std::mem::replace(next, *next + records.len() as u32);
+        let batch = requests::draw_batch(records, &mut self.maker().rng);
+        let batch = batch.in_transaction(ProducerSequence { id, epoch, sequence }).bytes().clone();
+
+        let request = ProduceRequest {
+            options: ProduceOptions { transactional_id: Some(self.name.clone()), ..ProduceOptions::default() },
+            topics: by_topic(place, vec![ProducePartition { partition: place.partition.cast_signed(), batch }]),
+        };
+        self.insist(request, TRIES_MAX, |it| it.topics[0].partitions[0].error).await?;
+        self.link.deliver_delayed(0.5).await;
+        Ok(())
+    }
+
+    async fn add_group(&mut self) -> Result<(), Failure> {
+        let request = AddOffsetsToTxnRequest {
+            transactional_id: self.name.clone(),
+            producer_id: self.epoch.id.cast_signed(),
+            producer_epoch: self.epoch.epoch.cast_signed(),
+            group: GROUP.to_owned(),
+        };
+        self.insist(request, TRIES_MAX, |it| it.error).await.map(drop)
+    }
+
+    async fn send_offset(&mut self, identity: Identity, offset: TxnOffset) -> Result<(), Failure> {
+        let request = TxnOffsetCommitRequest {
+            transactional_id: self.name.clone(),
+            group: GROUP.to_owned(),
+            producer_id: self.epoch.id.cast_signed(),
+            producer_epoch: self.epoch.epoch.cast_signed(),
+            generation: identity.generation,
+            member_id: identity.member_id,
+            instance_id: None,
+            topics: vec![ByTopic { name: INPUTS.to_owned(), partitions: vec![offset] }],
+        };
+        let tries = if self.maker().rng.random_bool(0.7) { 1 } else { TRIES_MAX };
+        self.insist(request, tries, |it| it.topics[0].partitions[0].error).await.map(drop)
+    }
+
+    /// Sends a request until it gets a final response, but at most `tries` times.
+    async fn insist<R>(
+        &mut self,
+        request: R,
+        tries: u32,
+        error_of: fn(&R::Response) -> ErrorCode,
+    ) -> Result<R::Response, Failure>
+    where
+        R: Request<Response: Send> + Clone + Send + Sync + 'static,
+    {
+        for _ in 0..tries {
+            if let Some(response) = self.link.call(request.clone()).await {
+                let error = error_of(&response);
+                if matches!(error, ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
+                    return Ok(response);
+                }
+                self.handle(R::API, error)?;
+            }
+            self.maker().back_off().await;
+        }
+        Err(if R::API == Api::TxnOffsetCommit { Failure::OffsetsUnanswered } else { Failure::EpochLost })
+    }
+
+    /// Succeeds if the client tries again.
+    fn handle(&mut self, api: Api, error: ErrorCode) -> Result<(), Failure> {
+        let Link { maker, session, .. } = &mut self.link;
+        let Maker { client, world, .. } = &*maker;
+        let failure = match error {
+            ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_ID_MAPPING => {
+                Failure::EpochLost
+            }
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if self.has_rewound => {
+                world.fired("aborted_sequence_refused");
+                Failure::EpochLost
+            }
+            ErrorCode::ILLEGAL_GENERATION | ErrorCode::UNKNOWN_MEMBER_ID if api == Api::TxnOffsetCommit => {
+                world.fired("transaction_of_a_former_member_refused");
+                Failure::NotAMember
+            }
+            // The connection has learnt the right number now.
+            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
+                world.fired("transaction_request_out_of_turn");
+                return Ok(());
+            }
+            _ => {
+                expect_retriable(maker, &format!("{api:?} as {}", self.name), error);
+                session.move_on();
+                return Ok(());
+            }
+        };
+        world.event(format!("client {client} got {error:?} for {api:?} as {}", self.name));
+        Err(failure)
+    }
+}
+
+/// A further record of the transaction with this number.
+fn draw_record(maker: &mut Maker, place: Place, number: usize) -> Record {
+    let part = maker.world.lock().ledger.add_part(number);
+    let rng = &mut maker.rng;
+    // Half of the records compete for a key that any producer has just written.
+    let distance = rng.random_range(0..8);
+    let recent_key = view(&maker.world, place, |it| it.records.values().nth_back(distance)?.record.key.clone());
+    let key = recent_key
+        .filter(|_| rng.random_bool(0.5))
+        .unwrap_or_else(|| format!("key {}", rng.random_range(0..KEYS)).into());
+    let tombstone = rng.random_bool(0.2);
+    let value = if tombstone { String::new() } else { part.repeat(rng.random_range(0..8)) };
+    let headers = vec![Header { name: PART_HEADER.into(), value: part.into() }];
+    maker.vary(Record { key: Some(key), value: value.into(), tombstone, headers, ..Record::default() })
+}
