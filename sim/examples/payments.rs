@@ -9,7 +9,7 @@ use seedlog_sim::plan::Plan;
 use seedlog_sim::rand::RngExt as _;
 use seedlog_sim::rand_chacha::ChaCha12Rng;
 use seedlog_sim::seedlog_client::{Client, Conditions, Error, Options, Record, Start};
-use seedlog_sim::workload::{Clients, Maker, Registration, Workload};
+use seedlog_sim::workload::{ClientContext, Clients, Registration, Workload};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -60,11 +60,11 @@ impl Workload for Payments {
     }
 }
 
-fn ledger_name(shop: &Maker) -> String {
+fn ledger_name(shop: &ClientContext) -> String {
     format!("ledger-{}", shop.client)
 }
 
-async fn run_shop(mut shop: Maker, settings: Payments) {
+async fn run_shop(mut shop: ClientContext, settings: Payments) {
     let topic = shop.connect().topic(&ledger_name(&shop));
     while topic.info().await.is_err() {
         _ = topic.create_topic(Default::default()).await;
@@ -89,7 +89,7 @@ async fn run_shop(mut shop: Maker, settings: Payments) {
 }
 
 /// The ledger must have each payment once.
-async fn audit(shop: Maker) {
+async fn audit(shop: ClientContext) {
     let ledger = shop.connect().topic(&ledger_name(&shop));
     let topic = ledger.info().await.expect("the cluster is healthy");
     let mut tail = ledger.partition(0).tail(Start::Earliest);

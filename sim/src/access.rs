@@ -1,4 +1,4 @@
-//! Whose certificate each caller would show.
+//! Maps the address of a caller to the identity in its client certificate, because TLS itself is not simulated.
 
 use crate::workload::access::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
 use seedlog_runtime::rpc::Identity;
@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 pub fn identity(address: SocketAddr) -> Option<Identity> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let [_, second, high, low] = ip.octets();
-    // `machine.rs` and the files in `workload` assign the addresses. The mirror has 10.50.0.1.
+    // `machine.rs` and `client/machine.rs` assign the addresses. The mirror has 10.50.0.1.
     let is_node = (1..50).contains(&second);
     let subject = match u32::from(high.saturating_sub(1)) * 200 + u32::from(low.saturating_sub(1)) {
         _ if is_node => "server",

@@ -1,4 +1,5 @@
-//! Runs seeds and plans in child processes, several at a time. One process runs one world.
+//! Runs seeds and plans in child processes, several at a time. Each run needs a new process to be deterministic,
+//! because libraries keep global counters.
 
 use crate::run::Report;
 use std::collections::BTreeMap;
@@ -11,13 +12,13 @@ use tempfile::NamedTempFile;
 
 /// A child process that gave no report: it panicked or was killed.
 #[derive(Debug)]
-pub struct Broken {
+pub struct CrashedRun {
     pub seed: u64,
     pub status: String,
     pub stderr: String,
 }
 
-impl Broken {
+impl CrashedRun {
     /// Where the child panicked, or its exit status. Two children with the same cause failed in the same way.
     pub fn cause(&self) -> String {
         let at = |line: &str| line.split_once("panicked at ").map(|(_, place)| place.trim_end_matches(':').to_owned());
@@ -29,7 +30,7 @@ impl Broken {
 }
 
 /// The name of the check that failed first, or the cause of a missing report; `None` if the run passed.
-pub fn failed_check(result: &Result<Report, Broken>) -> Option<String> {
+pub fn failed_check(result: &Result<Report, CrashedRun>) -> Option<String> {
     match result {
         Ok(report) => report.violations.first().map(|first| first.check.clone()),
         Err(broken) => Some(broken.cause()),
@@ -40,13 +41,13 @@ pub fn failed_check(result: &Result<Report, Broken>) -> Option<String> {
 ///
 /// # Errors
 /// If the child process cannot be started.
-pub fn run_plan(program: &Path, plan: &Path) -> io::Result<Result<Report, Broken>> {
+pub fn run_plan(program: &Path, plan: &Path) -> io::Result<Result<Report, CrashedRun>> {
     let mut child = ChildRun::start(program, 0, &["--plan".into(), plan.into()])?;
     let output = io::read_to_string(child.stdout())?;
     child.finish(&output)
 }
 
-/// Runs several plans, `jobs` at a time, and passes the results to `take` in order, until `take` returns false.
+/// Runs several plans, `jobs` at a time, and passes the results to `on_result` in order, until it returns false.
 ///
 /// # Errors
 /// If a child process cannot be started.
@@ -54,13 +55,13 @@ pub fn run_plans(
     program: &Path,
     plans: &[PathBuf],
     jobs: usize,
-    take: impl FnMut(Result<Report, Broken>) -> bool,
+    on_result: impl FnMut(Result<Report, CrashedRun>) -> bool,
 ) -> io::Result<()> {
-    run_all(program, plans.iter().map(|plan| (0, vec!["--plan".into(), plan.into()])), jobs, take)
+    run_all(program, plans.iter().map(|plan| (0, vec!["--plan".into(), plan.into()])), jobs, on_result)
 }
 
 /// Runs `program run --seed N --output json`, with the arguments `extra`, for each seed, `jobs` at a time. Passes the
-/// results to `take` in the order of the seeds, until `take` returns false.
+/// results to `on_result` in the order of the seeds, until `on_result` returns false.
 ///
 /// # Errors
 /// If a child process cannot be started.
@@ -69,20 +70,20 @@ pub fn run_each(
     extra: &[String],
     seeds: impl Iterator<Item = u64>,
     jobs: usize,
-    take: impl FnMut(Result<Report, Broken>) -> bool,
+    on_result: impl FnMut(Result<Report, CrashedRun>) -> bool,
 ) -> io::Result<()> {
     let arguments = |seed: u64| {
         let own = ["--seed".to_owned(), seed.to_string()];
         (seed, own.iter().chain(extra).map(OsString::from).collect())
     };
-    run_all(program, seeds.map(arguments), jobs, take)
+    run_all(program, seeds.map(arguments), jobs, on_result)
 }
 
 fn run_all(
     program: &Path,
     runs: impl Iterator<Item = (u64, Vec<OsString>)>,
     jobs: usize,
-    mut take: impl FnMut(Result<Report, Broken>) -> bool,
+    mut on_result: impl FnMut(Result<Report, CrashedRun>) -> bool,
 ) -> io::Result<()> {
     let (sender, outputs) = mpsc::channel();
     let mut runs = runs.enumerate().fuse();
@@ -108,7 +109,7 @@ fn run_all(
         finished.insert(position, child.finish(&output?)?);
         while let Some(result) = finished.remove(&next_position) {
             next_position += 1;
-            if !take(result) {
+            if !on_result(result) {
                 return Ok(());
             }
         }
@@ -145,13 +146,13 @@ impl ChildRun {
     }
 
     /// The report is the last line of `output`, because a custom workload may print others.
-    fn finish(mut self, output: &str) -> io::Result<Result<Report, Broken>> {
+    fn finish(mut self, output: &str) -> io::Result<Result<Report, CrashedRun>> {
         let status = self.process.wait()?.to_string();
         if let Ok(report) = serde_json::from_str(output.lines().last().unwrap_or_default()) {
             return Ok(Ok(report));
         }
         let stderr = String::from_utf8_lossy(&std::fs::read(self.stderr.path())?).into_owned();
-        Ok(Err(Broken { seed: self.seed, status, stderr }))
+        Ok(Err(CrashedRun { seed: self.seed, status, stderr }))
     }
 }
 
@@ -164,11 +165,12 @@ impl Drop for ChildRun {
 
 #[cfg(test)]
 mod tests {
-    use super::Broken;
+    use super::CrashedRun;
 
     #[test]
     fn two_that_died_at_the_same_place_died_of_the_same() {
-        let died = |stderr: &str| Broken { seed: 1, status: "exit status: 101".into(), stderr: stderr.into() }.cause();
+        let died =
+            |stderr: &str| CrashedRun { seed: 1, status: "exit status: 101".into(), stderr: stderr.into() }.cause();
         let one = died("noise\nthread 'main' (17) panicked at crates/log/src/read.rs:7:9:\nindex 3 is out of bounds");
         let other = died("thread 'main' (18) panicked at crates/log/src/read.rs:7:9:\nindex 4 is out of bounds");
         assert_eq!(one, "panic at crates/log/src/read.rs:7:9");

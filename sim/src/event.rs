@@ -1,4 +1,5 @@
-//! Parses one event of a run. Its first words name the subject, and the next words say what happened.
+//! Classifies the events of a trace for reports and timelines. An event is a line of text whose first words name its
+//! subject and whose next words say what happened, such as "node 2 crashes".
 
 use serde::Serialize;
 
@@ -14,7 +15,7 @@ pub enum Subject {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
+pub enum EventKind {
     /// A fault begins or ends.
     Fault,
     /// A process ends.
@@ -38,47 +39,48 @@ pub enum Kind {
     Read,
     /// Trims, retention, fences and other requests.
     Admin,
+    /// A check fails.
     Complaint,
 }
 
-impl Kind {
-    pub const ALL: [Kind; 13] = [
-        Kind::Fault,
-        Kind::Crash,
-        Kind::Start,
-        Kind::Disk,
-        Kind::Storage,
-        Kind::Log,
-        Kind::Commit,
-        Kind::Call,
-        Kind::Ack,
-        Kind::Failure,
-        Kind::Read,
-        Kind::Admin,
-        Kind::Complaint,
+impl EventKind {
+    pub const ALL: [EventKind; 13] = [
+        EventKind::Fault,
+        EventKind::Crash,
+        EventKind::Start,
+        EventKind::Disk,
+        EventKind::Storage,
+        EventKind::Log,
+        EventKind::Commit,
+        EventKind::Call,
+        EventKind::Ack,
+        EventKind::Failure,
+        EventKind::Read,
+        EventKind::Admin,
+        EventKind::Complaint,
     ];
 
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Fault => "fault",
-            Kind::Crash => "crash",
-            Kind::Start => "start",
-            Kind::Disk => "disk",
-            Kind::Storage => "storage",
-            Kind::Log => "log",
-            Kind::Commit => "commit",
-            Kind::Call => "call",
-            Kind::Ack => "ack",
-            Kind::Failure => "failure",
-            Kind::Read => "read",
-            Kind::Admin => "admin",
-            Kind::Complaint => "complaint",
+            EventKind::Fault => "fault",
+            EventKind::Crash => "crash",
+            EventKind::Start => "start",
+            EventKind::Disk => "disk",
+            EventKind::Storage => "storage",
+            EventKind::Log => "log",
+            EventKind::Commit => "commit",
+            EventKind::Call => "call",
+            EventKind::Ack => "ack",
+            EventKind::Failure => "failure",
+            EventKind::Read => "read",
+            EventKind::Admin => "admin",
+            EventKind::Complaint => "complaint",
         }
     }
 }
 
 /// The subject and the kind of an event; `None` if its words are not known.
-pub fn meaning(line: &str) -> Option<(Subject, Kind)> {
+pub fn classify(line: &str) -> Option<(Subject, EventKind)> {
     let (first, rest) = line.split_once(' ').unwrap_or((line, ""));
     let numbered = || {
         let (number, rest) = rest.split_once([' ', ':'])?;
@@ -87,53 +89,53 @@ pub fn meaning(line: &str) -> Option<(Subject, Kind)> {
     match first {
         "fault" => {
             let number = rest.strip_prefix("on node ").and_then(|rest| rest.split(':').next()?.parse().ok());
-            Some((number.map_or(Subject::World, Subject::Node), Kind::Fault))
+            Some((number.map_or(Subject::World, Subject::Node), EventKind::Fault))
         }
         "node" => {
             let (number, rest) = numbered()?;
-            Some((Subject::Node(number), of_node(rest)?))
+            Some((Subject::Node(number), node_event_kind(rest)?))
         }
         // In a cluster of one node, disk events do not name the node.
-        "disk" => Some((Subject::Node(1), Kind::Disk)),
+        "disk" => Some((Subject::Node(1), EventKind::Disk)),
         "producer" | "consumer" | "client" => {
             let (number, rest) = numbered()?;
-            Some((Subject::Client(number), of_client(rest)))
+            Some((Subject::Client(number), client_event_kind(rest)))
         }
-        "heal" | "last" | "power" | "overtaken" | "a" => Some((Subject::World, Kind::Fault)),
+        "heal" | "last" | "power" | "overtaken" | "a" => Some((Subject::World, EventKind::Fault)),
         "the" | "mirror:" | "mirror's" => {
-            let kind = if first == "the" { Kind::Fault } else { Kind::Read };
+            let kind = if first == "the" { EventKind::Fault } else { EventKind::Read };
             Some((Subject::World, kind))
         }
-        "trim" | "retention" | "topic" => Some((Subject::World, Kind::Admin)),
-        "entry" => Some((Subject::World, Kind::Commit)),
-        "reader:" => Some((Subject::World, Kind::Read)),
-        "complaint" => Some((Subject::World, Kind::Complaint)),
+        "trim" | "retention" | "topic" => Some((Subject::World, EventKind::Admin)),
+        "entry" => Some((Subject::World, EventKind::Commit)),
+        "reader:" => Some((Subject::World, EventKind::Read)),
+        "complaint" => Some((Subject::World, EventKind::Complaint)),
         _ => None,
     }
 }
 
-fn of_node(rest: &str) -> Option<Kind> {
+fn node_event_kind(rest: &str) -> Option<EventKind> {
     match rest.split([' ', ':', ',']).next()? {
-        "disk" => Some(Kind::Disk),
-        "crashes" | "stopped" => Some(Kind::Crash),
-        "restarts" | "started" | "is" | "continues" | "did" => Some(Kind::Start),
-        "purges" | "removes" | "replaces" => Some(Kind::Storage),
-        "logs" | "leads" => Some(Kind::Log),
-        "has" => Some(Kind::Fault),
+        "disk" => Some(EventKind::Disk),
+        "crashes" | "stopped" => Some(EventKind::Crash),
+        "restarts" | "started" | "is" | "continues" | "did" => Some(EventKind::Start),
+        "purges" | "removes" | "replaces" => Some(EventKind::Storage),
+        "logs" | "leads" => Some(EventKind::Log),
+        "has" => Some(EventKind::Fault),
         _ => None,
     }
 }
 
-fn of_client(rest: &str) -> Kind {
+fn client_event_kind(rest: &str) -> EventKind {
     match rest.split_once(' ').unwrap_or((rest, "")) {
-        ("calls", _) => Kind::Call,
-        ("call", answered) if answered.contains(": Ok(") => Kind::Ack,
-        ("call", _) => Kind::Failure,
-        ("logs:", _) => Kind::Log,
-        ("reads", _) => Kind::Read,
-        ("is" | "sets" | "of", _) => Kind::Admin,
+        ("calls", _) => EventKind::Call,
+        ("call", answered) if answered.contains(": Ok(") => EventKind::Ack,
+        ("call", _) => EventKind::Failure,
+        ("logs:", _) => EventKind::Log,
+        ("reads", _) => EventKind::Read,
+        ("is" | "sets" | "of", _) => EventKind::Admin,
         // An error that the client reports.
-        _ => Kind::Failure,
+        _ => EventKind::Failure,
     }
 }
 
@@ -144,38 +146,38 @@ mod tests {
     #[test]
     fn the_text_of_an_event_gives_its_subject_and_kind() {
         for (line, subject, kind) in [
-            ("fault on node 3: Pause { for_ms: 7 }", Subject::Node(3), Kind::Fault),
-            ("fault NetworkStorm { for_ms: 7 }", Subject::World, Kind::Fault),
-            ("node 2 crashes, power loss: None", Subject::Node(2), Kind::Crash),
-            ("node 12 is ready, with 7 records", Subject::Node(12), Kind::Start),
-            ("node 1 disk write /data/x at 0 length 7 content 3: Ok(())", Subject::Node(1), Kind::Disk),
-            ("disk sync /data/x at 0 length 0 content 0: Ok(())", Subject::Node(1), Kind::Disk),
-            ("producer 1 calls with 3 records, 7 so far", Subject::Client(1), Kind::Call),
-            ("producer 1 call 4: Ok(Produced { first_offset: 3 })", Subject::Client(1), Kind::Ack),
-            ("producer 1 call 4: Err(Late)", Subject::Client(1), Kind::Failure),
-            ("client 500 call 4: no leader", Subject::Client(500), Kind::Failure),
-            ("consumer 100: no answer", Subject::Client(100), Kind::Failure),
-            ("client 100 reads offset 3 of term 1", Subject::Client(100), Kind::Read),
-            ("client 400 is told Hit { offset: 3 }", Subject::Client(400), Kind::Admin),
-            ("heal", Subject::World, Kind::Fault),
-            ("the mirror is killed", Subject::World, Kind::Fault),
-            ("mirror: Began", Subject::World, Kind::Read),
-            ("complaint for raft: two leaders", Subject::World, Kind::Complaint),
+            ("fault on node 3: Pause { for_ms: 7 }", Subject::Node(3), EventKind::Fault),
+            ("fault NetworkStorm { for_ms: 7 }", Subject::World, EventKind::Fault),
+            ("node 2 crashes, power loss: None", Subject::Node(2), EventKind::Crash),
+            ("node 12 is ready, with 7 records", Subject::Node(12), EventKind::Start),
+            ("node 1 disk write /data/x at 0 length 7 content 3: Ok(())", Subject::Node(1), EventKind::Disk),
+            ("disk sync /data/x at 0 length 0 content 0: Ok(())", Subject::Node(1), EventKind::Disk),
+            ("producer 1 calls with 3 records, 7 so far", Subject::Client(1), EventKind::Call),
+            ("producer 1 call 4: Ok(Produced { first_offset: 3 })", Subject::Client(1), EventKind::Ack),
+            ("producer 1 call 4: Err(Late)", Subject::Client(1), EventKind::Failure),
+            ("client 500 call 4: no leader", Subject::Client(500), EventKind::Failure),
+            ("consumer 100: no answer", Subject::Client(100), EventKind::Failure),
+            ("client 100 reads offset 3 of term 1", Subject::Client(100), EventKind::Read),
+            ("client 400 is told Hit { offset: 3 }", Subject::Client(400), EventKind::Admin),
+            ("heal", Subject::World, EventKind::Fault),
+            ("the mirror is killed", Subject::World, EventKind::Fault),
+            ("mirror: Began", Subject::World, EventKind::Read),
+            ("complaint for raft: two leaders", Subject::World, EventKind::Complaint),
         ] {
-            assert_eq!(meaning(line), Some((subject, kind)), "{line}");
+            assert_eq!(classify(line), Some((subject, kind)), "{line}");
         }
     }
 
     #[test]
     fn canary_unknown_words() {
         for line in ["", "node", "node x crashes", "node 3 dances", "moon rises"] {
-            assert_eq!(meaning(line), None, "{line}");
+            assert_eq!(classify(line), None, "{line}");
         }
     }
 
     #[test]
     fn each_kind_has_a_name_of_its_own() {
-        let names: std::collections::BTreeSet<_> = Kind::ALL.iter().map(|kind| kind.name()).collect();
-        assert_eq!(names.len(), Kind::ALL.len());
+        let names: std::collections::BTreeSet<_> = EventKind::ALL.iter().map(|kind| kind.name()).collect();
+        assert_eq!(names.len(), EventKind::ALL.len());
     }
 }

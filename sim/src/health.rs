@@ -1,25 +1,25 @@
-//! Which nodes and links no fault disturbs, and since when. The liveness checks ask only undisturbed nodes for
-//! anything.
+//! Tracks which nodes, disks and links are free of faults, and since when. The liveness checks expect progress only
+//! from the parts of the cluster that have been undisturbed for long enough.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Simulated nanoseconds since the start of the world; `None` while a fault lasts.
-type Since = Option<u64>;
+/// When a condition began, in simulated nanoseconds; `None` if it does not hold now.
+type SinceNs = Option<u64>;
 
 #[derive(Debug, Clone)]
 pub struct Health {
-    nodes: BTreeMap<u32, Since>,
+    nodes: BTreeMap<u32, SinceNs>,
     /// By pair of nodes, the smaller number first. A link that was never cut is not in the map.
-    links: BTreeMap<(u32, u32), Since>,
+    links: BTreeMap<(u32, u32), SinceNs>,
     /// The pairs of nodes between which nothing passes, in either direction.
     cut: BTreeSet<(u32, u32)>,
     /// By node: whether all clients reach it, in both directions.
-    reach: BTreeMap<u32, Since>,
-    network: Since,
+    client_links: BTreeMap<u32, SinceNs>,
+    network: SinceNs,
     /// Since when no disk has had damage or has returned an error.
-    sound_disks: Since,
+    sound_disks: SinceNs,
     /// Since when the same node is the only leader, and its term.
-    led: Since,
+    same_leader_since: SinceNs,
     term: Option<u64>,
     /// Whether a process is paused.
     pub has_pause: bool,
@@ -33,10 +33,10 @@ impl Default for Health {
             nodes: BTreeMap::new(),
             links: BTreeMap::new(),
             cut: BTreeSet::new(),
-            reach: BTreeMap::new(),
+            client_links: BTreeMap::new(),
             network: Some(0),
             sound_disks: Some(0),
-            led: None,
+            same_leader_since: None,
             term: None,
             has_pause: false,
             stalled_disks: BTreeMap::new(),
@@ -46,17 +46,17 @@ impl Default for Health {
 
 impl Health {
     /// Sets whether the node is up and undisturbed.
-    pub fn node(&mut self, number: u32, is_healthy: bool, now_ns: u64) {
-        turn(self.nodes.entry(number).or_default(), is_healthy, now_ns);
+    pub fn set_node_healthy(&mut self, number: u32, is_healthy: bool, now_ns: u64) {
+        update_since(self.nodes.entry(number).or_default(), is_healthy, now_ns);
     }
 
     /// Sets whether two nodes reach each other in both directions.
-    pub fn link(&mut self, one: u32, other: u32, whole: bool, now_ns: u64) {
-        turn(self.links.entry(pair(one, other)).or_insert(Some(0)), whole, now_ns);
+    pub fn set_link_intact(&mut self, one: u32, other: u32, is_intact: bool, now_ns: u64) {
+        update_since(self.links.entry(pair(one, other)).or_insert(Some(0)), is_intact, now_ns);
     }
 
     /// Sets whether nothing passes between two nodes, in either direction.
-    pub fn cut(&mut self, one: u32, other: u32, is_cut: bool) {
+    pub fn set_cut(&mut self, one: u32, other: u32, is_cut: bool) {
         if is_cut {
             self.cut.insert(pair(one, other));
         } else {
@@ -73,17 +73,17 @@ impl Health {
     }
 
     /// Sets whether all clients reach the node.
-    pub fn reach(&mut self, number: u32, whole: bool, now_ns: u64) {
-        turn(self.reach.entry(number).or_insert(Some(0)), whole, now_ns);
+    pub fn set_reachable(&mut self, number: u32, is_intact: bool, now_ns: u64) {
+        update_since(self.client_links.entry(number).or_insert(Some(0)), is_intact, now_ns);
     }
 
     /// Sets whether the network is as the plan configures it, and no leadership transfer is in progress.
-    pub fn network(&mut self, calm: bool, now_ns: u64) {
-        turn(&mut self.network, calm, now_ns);
+    pub fn set_network_calm(&mut self, calm: bool, now_ns: u64) {
+        update_since(&mut self.network, calm, now_ns);
     }
 
     /// Sets whether the node's disk finishes no write.
-    pub fn stalled_disk(&mut self, number: u32, is_stalled: bool, now_ns: u64) {
+    pub fn set_disk_stalled(&mut self, number: u32, is_stalled: bool, now_ns: u64) {
         if is_stalled {
             self.stalled_disks.entry(number).or_insert(now_ns);
         } else {
@@ -92,56 +92,56 @@ impl Health {
     }
 
     /// Since when the node's disk finishes no write. `None` if it works.
-    pub fn disk_stalled_since(&self, number: u32) -> Since {
+    pub fn disk_stalled_since(&self, number: u32) -> SinceNs {
         self.stalled_disks.get(&number).copied()
     }
 
     /// Sets whether the disks of all nodes have the bytes that were written, and return them.
-    pub fn disks(&mut self, are_sound: bool, now_ns: u64) {
-        turn(&mut self.sound_disks, are_sound, now_ns);
+    pub fn set_disks_sound(&mut self, are_sound: bool, now_ns: u64) {
+        update_since(&mut self.sound_disks, are_sound, now_ns);
     }
 
-    /// A single operation of a disk has failed.
-    pub fn disk_error(&mut self, now_ns: u64) {
+    /// Records that a disk operation has failed, which restarts the period in which the disks count as sound.
+    pub fn record_disk_error(&mut self, now_ns: u64) {
         self.sound_disks = self.sound_disks.and(Some(now_ns));
     }
 
     /// Sets the term of the leader, if exactly one node leads and is ready.
-    pub fn leader(&mut self, term: Option<u64>, now_ns: u64) {
+    pub fn set_leader_term(&mut self, term: Option<u64>, now_ns: u64) {
         if self.term != term {
             self.term = term;
-            self.led = term.and(Some(now_ns));
+            self.same_leader_since = term.and(Some(now_ns));
         }
     }
 
     /// Since when there was no leader change.
-    pub fn led(&self) -> Since {
-        self.led
+    pub fn same_leader_since(&self) -> SinceNs {
+        self.same_leader_since
     }
 
     /// Since when the whole cluster is healthy: it has the same leader, and no node, disk or link has a fault.
-    pub fn healthy(&self) -> Since {
-        Some(self.connected()?.max(self.sound_disks?))
+    pub fn healthy_since(&self) -> SinceNs {
+        Some(self.connected_since()?.max(self.sound_disks?))
     }
 
-    /// As [`Health::healthy`], but a disk may be damaged or new.
-    pub fn connected(&self) -> Since {
-        let parts = self.nodes.values().chain(self.links.values()).chain(self.reach.values());
-        parts.chain([&self.network, &self.led]).try_fold(0, |all, part| Some(all.max((*part)?)))
+    /// As [`Health::healthy_since`], but a disk may be damaged or new.
+    pub fn connected_since(&self) -> SinceNs {
+        let parts = self.nodes.values().chain(self.links.values()).chain(self.client_links.values());
+        parts.chain([&self.network, &self.same_leader_since]).try_fold(0, |all, part| Some(all.max((*part)?)))
     }
 
     /// Since when the node is undisturbed.
-    pub fn undisturbed(&self, number: u32) -> Since {
+    pub fn undisturbed_since(&self, number: u32) -> SinceNs {
         self.nodes.get(&number).copied().flatten()
     }
 
     /// Since when all clients reach the node.
-    pub fn reached(&self, number: u32) -> Since {
-        Some(self.reach.get(&number).copied().unwrap_or(Some(0))?.max(self.network?))
+    pub fn reachable_since(&self, number: u32) -> SinceNs {
+        Some(self.client_links.get(&number).copied().unwrap_or(Some(0))?.max(self.network?))
     }
 
     /// Since when the two nodes reach each other.
-    pub fn linked(&self, one: u32, other: u32) -> Since {
+    pub fn linked_since(&self, one: u32, other: u32) -> SinceNs {
         let link = self.links.get(&pair(one, other)).copied().unwrap_or(Some(0));
         Some(link?.max(self.network?))
     }
@@ -151,7 +151,7 @@ fn pair(one: u32, other: u32) -> (u32, u32) {
     (one.min(other), one.max(other))
 }
 
-fn turn(since: &mut Since, is_healthy: bool, now_ns: u64) {
+fn update_since(since: &mut SinceNs, is_healthy: bool, now_ns: u64) {
     *since = if is_healthy { since.or(Some(now_ns)) } else { None };
 }
 
@@ -162,22 +162,22 @@ mod tests {
     #[test]
     fn peace_begins_when_the_last_trouble_ends() {
         let mut health = Health::default();
-        assert_eq!((health.undisturbed(1), health.linked(1, 2)), (None, Some(0)));
-        health.node(1, true, 5);
-        health.node(1, true, 7);
-        assert_eq!(health.undisturbed(1), Some(5));
-        health.link(2, 1, false, 8);
-        assert_eq!(health.linked(1, 2), None);
-        health.link(1, 2, true, 9);
-        assert_eq!((health.linked(2, 1), health.linked(1, 3)), (Some(9), Some(0)));
-        health.network(false, 10);
-        health.network(true, 11);
-        assert_eq!((health.linked(1, 2), health.linked(1, 3)), (Some(11), Some(11)));
-        health.reach(1, false, 11);
-        assert_eq!((health.reached(1), health.reached(2)), (None, Some(11)));
-        health.reach(1, true, 12);
-        assert_eq!(health.reached(1), Some(12));
-        health.node(1, false, 12);
-        assert_eq!(health.undisturbed(1), None);
+        assert_eq!((health.undisturbed_since(1), health.linked_since(1, 2)), (None, Some(0)));
+        health.set_node_healthy(1, true, 5);
+        health.set_node_healthy(1, true, 7);
+        assert_eq!(health.undisturbed_since(1), Some(5));
+        health.set_link_intact(2, 1, false, 8);
+        assert_eq!(health.linked_since(1, 2), None);
+        health.set_link_intact(1, 2, true, 9);
+        assert_eq!((health.linked_since(2, 1), health.linked_since(1, 3)), (Some(9), Some(0)));
+        health.set_network_calm(false, 10);
+        health.set_network_calm(true, 11);
+        assert_eq!((health.linked_since(1, 2), health.linked_since(1, 3)), (Some(11), Some(11)));
+        health.set_reachable(1, false, 11);
+        assert_eq!((health.reachable_since(1), health.reachable_since(2)), (None, Some(11)));
+        health.set_reachable(1, true, 12);
+        assert_eq!(health.reachable_since(1), Some(12));
+        health.set_node_healthy(1, false, 12);
+        assert_eq!(health.undisturbed_since(1), None);
     }
 }

@@ -15,24 +15,25 @@ pub const INPUTS: &str = "inputs";
 pub const OUTPUTS: &str = "outputs";
 pub const COMPACTED_OUTPUTS: &str = "compacted-outputs";
 
-/// One partition. A topic that is created again has another id, and so other places.
+/// Identifies a partition. A topic that is deleted and created again has a new id, so its partitions are distinct from
+/// the earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct TopicPartition {
     pub topic: &'static str,
     pub topic_id: u32,
     pub partition: u32,
 }
 
-impl Place {
-    pub const DEFAULT: Place = Place { topic: DEFAULT_TOPIC, topic_id: 0, partition: 0 };
+impl TopicPartition {
+    pub const DEFAULT: TopicPartition = TopicPartition { topic: DEFAULT_TOPIC, topic_id: 0, partition: 0 };
 
     /// Another partition of the same topic.
-    pub fn with(self, partition: u32) -> Place {
-        Place { partition, ..self }
+    pub fn with(self, partition: u32) -> TopicPartition {
+        TopicPartition { partition, ..self }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for TopicPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}#{}/{}", self.topic, self.topic_id, self.partition)
     }
@@ -41,7 +42,7 @@ impl fmt::Display for Place {
 /// Names a produce call by its partition, and by its number in the history of this partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CallId {
-    pub place: Place,
+    pub place: TopicPartition,
     pub number: usize,
 }
 
@@ -62,9 +63,9 @@ pub struct KnownTopic {
     pub deleted_ns: Option<u64>,
 }
 
-/// A response said whether a topic exists.
+/// A response that showed whether a topic exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Existence {
+pub struct ExistenceResponse {
     pub client: u32,
     pub topic_id: u32,
     pub exists: bool,
@@ -77,12 +78,12 @@ pub type TopicList = BTreeSet<(String, u32, usize)>;
 
 #[derive(Debug, Clone, Default)]
 pub struct Histories {
-    pub partitions: BTreeMap<Place, History>,
+    pub partitions: BTreeMap<TopicPartition, History>,
     /// By id.
     pub topics: BTreeMap<u32, KnownTopic>,
     /// Calls that named only their topic, and were not acknowledged. Any topic of this name may have their records.
     pub unplaced: Vec<(&'static str, Produce)>,
-    pub existences: Vec<Existence>,
+    pub existences: Vec<ExistenceResponse>,
     /// The topics at the end of the run, according to a client, a node or a restored backup.
     pub lists: Vec<(String, TopicList)>,
     /// See [`History::began_ms`].
@@ -90,13 +91,13 @@ pub struct Histories {
     /// See [`History::clocks_mislead`].
     pub clocks_mislead: bool,
     /// Violations that were found during the run.
-    pub complaints: Vec<Violation>,
+    pub violations: Vec<Violation>,
 }
 
 impl Histories {
-    pub fn created(&mut self, name: &'static str, topic_id: u32, partitions: u32) {
+    pub fn add_topic(&mut self, name: &'static str, topic_id: u32, partitions: u32) {
         self.topics.insert(topic_id, KnownTopic { name, partitions, deleting_ns: None, deleted_ns: None });
-        for place in self.places_of(topic_id) {
+        for place in self.partitions_of(topic_id) {
             self.partitions.entry(place).or_default();
         }
     }
@@ -107,23 +108,23 @@ impl Histories {
     }
 
     /// The partitions of a known topic.
-    pub fn places_of(&self, topic_id: u32) -> Vec<Place> {
+    pub fn partitions_of(&self, topic_id: u32) -> Vec<TopicPartition> {
         let KnownTopic { name: topic, partitions, .. } = self.topics[&topic_id];
-        (0..partitions).map(|partition| Place { topic, topic_id, partition }).collect()
+        (0..partitions).map(|partition| TopicPartition { topic, topic_id, partition }).collect()
     }
 
     /// The partitions that certainly exist now.
-    pub fn living(&self) -> Vec<Place> {
-        self.partitions.keys().copied().filter(|place| self.is_living(*place)).collect()
+    pub fn existing_partitions(&self) -> Vec<TopicPartition> {
+        self.partitions.keys().copied().filter(|place| self.certainly_exists(*place)).collect()
     }
 
-    pub fn is_living(&self, place: Place) -> bool {
+    pub fn certainly_exists(&self, place: TopicPartition) -> bool {
         self.topics.get(&place.topic_id).is_some_and(|topic| topic.deleting_ns.is_none())
     }
 
     /// The partition, if it certainly exists now.
-    pub fn find(&self, (topic, partition): (&str, u32)) -> Option<Place> {
-        self.living().into_iter().find(|place| (place.topic, place.partition) == (topic, partition))
+    pub fn find(&self, (topic, partition): (&str, u32)) -> Option<TopicPartition> {
+        self.existing_partitions().into_iter().find(|place| (place.topic, place.partition) == (topic, partition))
     }
 
     /// When a response confirmed the deletion of the topic.
@@ -132,8 +133,8 @@ impl Histories {
     }
 
     /// Changes the history of each partition of a known topic.
-    pub fn each_of(&mut self, topic_id: u32, change: impl Fn(&mut History)) {
-        for place in self.places_of(topic_id) {
+    pub fn update_partitions_of(&mut self, topic_id: u32, change: impl Fn(&mut History)) {
+        for place in self.partitions_of(topic_id) {
             change(&mut self[place]);
         }
     }
@@ -147,8 +148,8 @@ impl Histories {
         self.partitions.values().flat_map(History::acked).map(|(_, produce)| produce.values.len() as u64).sum()
     }
 
-    /// The most records that the partition can have got.
-    pub fn tried_records(&self, place: Place) -> u64 {
+    /// An upper bound for the number of records that were appended to the partition.
+    pub fn tried_records(&self, place: TopicPartition) -> u64 {
         let unplaced = self.unplaced.iter().filter(|(topic, _)| *topic == place.topic);
         self[place].tried_records() + unplaced.map(|(_, produce)| produce.values.len() as u64).sum::<u64>()
     }
@@ -166,23 +167,23 @@ impl Histories {
                 let end = history.deleted_at.unwrap_or_else(|| history.tried_records());
                 history.deleted_at = Some(end);
                 history.last_range = (end, end);
-                history.complete = true;
+                history.is_final_read_complete = true;
             }
         }
     }
 }
 
-impl Index<Place> for Histories {
+impl Index<TopicPartition> for Histories {
     type Output = History;
 
-    fn index(&self, place: Place) -> &History {
+    fn index(&self, place: TopicPartition) -> &History {
         &self.partitions[&place]
     }
 }
 
 /// A response may name a partition before its creation is confirmed.
-impl IndexMut<Place> for Histories {
-    fn index_mut(&mut self, place: Place) -> &mut History {
+impl IndexMut<TopicPartition> for Histories {
+    fn index_mut(&mut self, place: TopicPartition) -> &mut History {
         self.partitions.entry(place).or_default()
     }
 }

@@ -1,5 +1,6 @@
-//! What the clients did in one partition, and which responses they got. The checks use only this, and never the nodes'
-//! internal state. They call the records of a partition its log.
+//! The history of one partition: the clients' calls, the responses, and the records found at the end of the run. The
+//! checks that run after the simulation take it as their input. Here, "the log" means the records of this partition,
+//! and not the Raft log.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ pub struct Produce {
     /// Which of the client's successive producers made the call; each has its own producer id.
     pub life: u64,
     pub fencing_token: Option<u64>,
-    /// A producer that resumed said that the log has the records, and named no offset.
+    /// Whether a resumed producer skipped the records because the log already had them. Their offsets are unknown.
     pub is_skipped: bool,
 }
 
@@ -38,7 +39,7 @@ pub enum Outcome {
 
 /// A record that a client read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct ReadRecord {
     pub client: u32,
     pub offset: u64,
     pub value: Vec<u8>,
@@ -47,9 +48,9 @@ pub struct Seen {
     pub at_ns: u64,
 }
 
-impl Seen {
-    pub fn new(client: u32, record: &seedlog_client::Record, at_ns: u64) -> Seen {
-        Seen {
+impl ReadRecord {
+    pub fn new(client: u32, record: &seedlog_client::Record, at_ns: u64) -> ReadRecord {
+        ReadRecord {
             client,
             offset: record.offset,
             value: record.value.to_vec(),
@@ -60,17 +61,18 @@ impl Seen {
     }
 }
 
-/// The response to a call that is not a produce call.
+/// A completed call whose response revealed something about the partition, other than an acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Call {
+pub struct AnsweredCall {
     pub client: u32,
     pub called_ns: u64,
     pub returned_ns: u64,
-    pub said: Said,
+    pub said: PartitionFact,
 }
 
+/// What a response revealed about the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Said {
+pub enum PartitionFact {
     /// The read found no record; this is the range of the log.
     Range { first: u64, next: u64 },
     /// A compare-and-append was refused; this is the end of the log.
@@ -85,21 +87,21 @@ pub enum Said {
     Since { time_ms: i64, found: Option<u64>, next: u64 },
 }
 
-impl Said {
+impl PartitionFact {
     /// What the client has asked for, in words.
     pub fn question(&self) -> String {
         match self {
-            Said::Range { .. } => "the range".to_owned(),
-            Said::Next { .. } => "the end".to_owned(),
-            Said::Hit { offset } => format!("offset {offset}"),
-            Said::Trimmed { .. } => "the start".to_owned(),
-            Said::FencedBy { .. } => "the fencing token".to_owned(),
-            Said::Since { time_ms, .. } => format!("the first record since timestamp {time_ms}"),
+            PartitionFact::Range { .. } => "the range".to_owned(),
+            PartitionFact::Next { .. } => "the end".to_owned(),
+            PartitionFact::Hit { offset } => format!("offset {offset}"),
+            PartitionFact::Trimmed { .. } => "the start".to_owned(),
+            PartitionFact::FencedBy { .. } => "the fencing token".to_owned(),
+            PartitionFact::Since { time_ms, .. } => format!("the first record since timestamp {time_ms}"),
         }
     }
 }
 
-/// An administrator's fence.
+/// An administrator's call to set the fencing token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FenceCall {
     pub token: u64,
@@ -109,9 +111,9 @@ pub struct FenceCall {
     pub returned_ns: Option<u64>,
 }
 
-/// A node that serves again after a restart.
+/// The offsets that a node had when it became ready after a start, and the bounds that they must satisfy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Restarted {
+pub struct RestartOffsets {
     pub node: u32,
     pub at_ns: u64,
     pub first_offset: u64,
@@ -125,9 +127,9 @@ pub struct Restarted {
     pub trims_done: u64,
 }
 
-/// A retention that a client has set.
+/// A client's call to set the retention limits. A limit of 0 means unlimited.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limit {
+pub struct RetentionCall {
     pub bytes_max: u64,
     pub age_ms_max: u64,
     pub called_ns: u64,
@@ -136,9 +138,9 @@ pub struct Limit {
     pub ended_ns: Option<u64>,
 }
 
-/// The log starts later than before.
+/// An increase of the log's first offset, caused by a trim or by retention.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Start {
+pub struct LogStartChange {
     pub at_ns: u64,
     pub first_offset: u64,
     /// Clients had asked for trims up to this offset.
@@ -151,20 +153,22 @@ pub struct Replica {
     /// Such as "node 3".
     pub owner: String,
     pub first_offset: u64,
-    pub records: Vec<Copied>,
+    pub records: Vec<ReplicaRecord>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Copied {
+pub struct ReplicaRecord {
     pub offset: u64,
     pub term: u64,
     pub append_time_ms: i64,
     pub value: Vec<u8>,
 }
 
-impl Copied {
-    pub fn new(seedlog_log::StoredValue { offset, term, append_time_ms, bytes }: seedlog_log::StoredValue) -> Copied {
-        Copied { offset, term, append_time_ms: append_time_ms as i64, value: bytes.to_vec() }
+impl ReplicaRecord {
+    pub fn new(
+        seedlog_log::StoredValue { offset, term, append_time_ms, bytes }: seedlog_log::StoredValue,
+    ) -> ReplicaRecord {
+        ReplicaRecord { offset, term, append_time_ms: append_time_ms as i64, value: bytes.to_vec() }
     }
 }
 
@@ -172,31 +176,34 @@ impl Copied {
 pub struct History {
     pub produces: Vec<Produce>,
     /// Records that consumers read during the trouble, in order for each client.
-    pub seen: Vec<Seen>,
+    pub consumed: Vec<ReadRecord>,
     /// Records from single reads, in no order.
-    pub reads: Vec<Seen>,
-    pub calls: Vec<Call>,
+    pub reads: Vec<ReadRecord>,
+    pub calls: Vec<AnsweredCall>,
     pub fences: Vec<FenceCall>,
     /// In the order of the calls.
-    pub limits: Vec<Limit>,
+    pub limits: Vec<RetentionCall>,
     /// Each time that a node had a later trim point than all nodes before.
-    pub starts: Vec<Start>,
+    pub starts: Vec<LogStartChange>,
     /// The time of the world at its start, in milliseconds since 1970.
     pub began_ms: i64,
-    /// More than one wall clock was wrong, or the other nodes may not have heard the right ones.
+    /// Whether wrong wall clocks may have affected the append times: several clocks were wrong, or the nodes may not
+    /// have learned the time of the correct ones.
     pub clocks_mislead: bool,
     /// Whether `starts` has every trim and `reads` every trimmed record. With real processes, they do not.
     pub knows_trims: bool,
     /// Nodes that served again after a restart.
-    pub restarts: Vec<Restarted>,
+    pub restarts: Vec<RestartOffsets>,
     /// Unanswered trims by number: each may have trimmed the log up to this offset.
     pub trims_open: BTreeMap<u64, u64>,
     /// The highest trim point that a response confirmed.
     pub trims_done: u64,
-    /// Whether the reader reached the end of the log after heal. If not, another check fails, and `last` says nothing.
-    pub complete: bool,
+    /// Whether the final read reached the end of the log. If not, another check fails, and `final_records` is
+    /// incomplete.
+    pub is_final_read_complete: bool,
     /// The whole log after heal, read once from its first offset.
-    pub last: Vec<Seen>,
+    pub final_records: Vec<ReadRecord>,
+    /// The first and the next offset of the log at the final read.
     pub last_range: (u64, u64),
     /// The logs on the nodes' own disks, and perhaps a restored backup.
     pub replicas: Vec<Replica>,
@@ -206,17 +213,17 @@ pub struct History {
 
 impl History {
     /// All records that clients have read.
-    pub fn all_read(&self) -> impl Iterator<Item = &Seen> {
-        self.seen.iter().chain(&self.reads).chain(&self.last)
+    pub fn all_read(&self) -> impl Iterator<Item = &ReadRecord> {
+        self.consumed.iter().chain(&self.reads).chain(&self.final_records)
     }
 
     /// The offsets and values of all records that were read or acknowledged, also of trimmed ones.
-    pub fn placed(&self) -> impl Iterator<Item = (u64, &[u8])> {
+    pub fn records_with_offsets(&self) -> impl Iterator<Item = (u64, &[u8])> {
         let acked = self.acked().flat_map(|(first, produce)| (first..).zip(produce.values.iter().map(Vec::as_slice)));
         acked.chain(self.all_read().map(|seen| (seen.offset, seen.value.as_slice())))
     }
 
-    /// If the log appended a call that began at this time or later, [`History::placed`] has its records.
+    /// If the log appended a call that began at this time or later, [`History::records_with_offsets`] has its records.
     pub fn untrimmed_since_ns(&self) -> u64 {
         let (first, _) = self.last_range;
         let answered = self.produces.iter().filter_map(|produce| match produce.outcome {
@@ -243,11 +250,12 @@ impl History {
         if self.knows_trims {
             return self.starts.iter().rfind(|start| start.at_ns <= at_ns).map_or(0, |start| start.first_offset);
         }
-        let may_trim = |limit: &Limit| limit.called_ns <= at_ns && (limit.bytes_max > 0 || limit.age_ms_max > 0);
+        let may_trim =
+            |limit: &RetentionCall| limit.called_ns <= at_ns && (limit.bytes_max > 0 || limit.age_ms_max > 0);
         if !self.limits.iter().any(may_trim) {
             return self.trims_asked();
         }
-        if self.complete { self.last_range.0 } else { u64::MAX }
+        if self.is_final_read_complete { self.last_range.0 } else { u64::MAX }
     }
 
     /// Clients may have trimmed the log up to this offset.
@@ -255,8 +263,9 @@ impl History {
         self.trims_open.values().copied().max().unwrap_or(0).max(self.trims_done)
     }
 
-    /// A response confirmed the last limit. An earlier limit without a response may still come into force.
-    pub fn limit_confirmed(&mut self, at_ns: u64) {
+    /// Records that a response confirmed the latest retention call. An earlier call without a response may still take
+    /// effect later.
+    pub fn confirm_retention(&mut self, at_ns: u64) {
         let Some((last, earlier)) = self.limits.split_last_mut() else { return };
         last.confirmed = true;
         for limit in earlier.iter_mut().filter(|limit| limit.confirmed) {
@@ -265,10 +274,10 @@ impl History {
     }
 
     /// Records a trim point that a node has.
-    pub fn starts_at(&mut self, first_offset: u64, at_ns: u64, is_by_retention: bool) {
+    pub fn record_trim_point(&mut self, first_offset: u64, at_ns: u64, is_by_retention: bool) {
         if self.starts.last().map_or(0, |last| last.first_offset) < first_offset {
             let asked = if is_by_retention { 0 } else { self.trims_asked() };
-            self.starts.push(Start { at_ns, first_offset, asked });
+            self.starts.push(LogStartChange { at_ns, first_offset, asked });
         }
     }
 

@@ -1,5 +1,5 @@
-//! The check *feature level*: while the cluster has the first level, no node of today gets anything that only the next
-//! version can read.
+//! Determines the feature level that a message between nodes requires. `versions.rs` uses it for the check *feature
+//! level*: a node of the current version must never receive data that only the next version can read.
 
 use prost::bytes::Bytes;
 use seedlog_api::raft_v1 as raft;
@@ -10,12 +10,13 @@ use std::any::Any;
 
 /// The level that a node needs to read the message.
 pub fn needed_by(message: &dyn Any) -> FeatureLevel {
-    let entries = |entries: &[raft::Entry]| entries.iter().map(|entry| of(entry.kind(), &entry.payload)).max();
+    let entries =
+        |entries: &[raft::Entry]| entries.iter().map(|entry| payload_level(entry.kind(), &entry.payload)).max();
     let checkpoint = |piece: &Bytes| CheckpointPieces::level(piece).unwrap_or_default();
     if let Some(request) = message.downcast_ref::<raft::AppendRequest>() {
         entries(&request.entries).unwrap_or_default()
     } else if let Some(request) = message.downcast_ref::<raft::ForwardRequest>() {
-        of(if request.command { raft::Kind::Command } else { raft::Kind::Records }, &request.payload)
+        payload_level(if request.command { raft::Kind::Command } else { raft::Kind::Records }, &request.payload)
     } else if let Some(request) = message.downcast_ref::<raft::InstallSnapshotRequest>() {
         checkpoint(&request.checkpoint)
     } else if let Some(answer) = message.downcast_ref::<raft::EntriesResponse>() {
@@ -25,8 +26,8 @@ pub fn needed_by(message: &dyn Any) -> FeatureLevel {
     }
 }
 
-/// A payload that was damaged on the way needs no level.
-fn of(kind: raft::Kind, payload: &[u8]) -> FeatureLevel {
+/// The level that a node needs to decode the payload. A payload that was damaged in transit counts as the first level.
+fn payload_level(kind: raft::Kind, payload: &[u8]) -> FeatureLevel {
     let kind = match kind {
         raft::Kind::Records => EntryKind::Records,
         raft::Kind::Command => EntryKind::Command,

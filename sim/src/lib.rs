@@ -3,16 +3,28 @@
 //! them.
 //!
 //! ```text
-//! seed -> plan/ -> run.rs -> supervisor/ (faults, restarts) -> machine.rs (one agent)
-//!                         -> workload/   (clients)          -> histories.rs (a history.rs for each partition) -> checks/
-//!                         -> probes.rs   (committed entries) -> model/ (what each response must be)
-//!                         -> event.rs, trace.rs (events and their hash) -> story/ (report), timeline/ (HTML, Perfetto)
-//!                         -> rollback/   (another cluster, which goes back to an earlier copy of its data)
-//!                         -> incident/   (another cluster, which recovers from a pause, a full disk or a slow node)
+//! seed -> plan/ -> run/ -> supervisor/ (faults, restarts) -> machine.rs (one agent), links.rs (the network)
+//!                       -> workload/ (plug-ins) -> client/ (their shared code) -> histories.rs -> checks/
+//!                       -> probes.rs (committed entries) -> model/ (what each response must be)
+//!                       -> trace.rs, event.rs (events and their hash) -> story/ (report), timeline/ (HTML, Perfetto)
+//!                       -> mirror/   (a second cluster, which gets a copy of the topics)
+//!                       -> rollback/ (a side cluster, which goes back to an earlier copy of its data)
+//!                       -> incident/ (a side cluster, which recovers from a pause, a full disk or a slow node)
 //! a failing plan -> shrink/ -> a smaller one
-//! command/: the command line `cargo sim`
-//! chaos/: the same plans, clients and checks with real processes, without cfg(madsim)
 //! ```
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `world/` | the state that the supervisor, the clients and the checks of one cluster share |
+//! | `history.rs` | the calls and responses of one partition; `histories.rs` has those of all partitions |
+//! | `health.rs` | since when each node and link has been free of faults |
+//! | `messages.rs`, `segments.rs` | describe messages and segment files; duplicate and corrupt messages |
+//! | `versions.rs`, `released.rs`, `levels.rs` | nodes of two versions in one cluster |
+//! | `access.rs`, `policy.rs` | simulated certificates and the policy file |
+//! | `side_cluster.rs`, `spawn.rs` | start side clusters, and tasks on simulated machines |
+//! | `command/` | the command line `cargo sim` |
+//! | `each.rs`, `watchdog.rs` | run each seed in a child process, and end a process that hangs |
+//! | `chaos/` | the same plans, clients and checks with real processes, without `cfg(madsim)` |
 //!
 //! To test your own service against a simulated cluster, implement [`workload::Workload`] and call [`main`].
 

@@ -37,7 +37,7 @@ impl Links {
         }
     }
 
-    pub fn are_whole(&self) -> bool {
+    pub fn are_all_intact(&self) -> bool {
         self.cuts.is_empty()
     }
 

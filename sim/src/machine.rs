@@ -1,10 +1,10 @@
 //! A simulated machine: it runs one agent on its own disk, and can crash, lose power and restart.
 
-use crate::checks::cuts::Cuts;
+use crate::checks::cuts::UnsyncedTruncations;
 use crate::plan::{Config, DEFAULT_PARTITIONS, Limits, MESSAGE_OVERHEAD_BYTES, Plan};
 use crate::policy::PolicyDisk;
 use crate::probes;
-use crate::segments::Segments;
+use crate::segments::SegmentTracker;
 use crate::supervisor::gossip_keys;
 use crate::workload::access::AccessControl;
 use crate::world::{World, now_ns};
@@ -50,13 +50,13 @@ fn ip(site: u32, number: u32, moves: u32) -> IpAddr {
 
 /// What a machine reports to the supervisor.
 #[derive(Debug)]
-pub enum Signal {
+pub enum MachineSignal {
     /// The node serves.
     Ready,
     /// The planned crash at a disk operation has happened.
-    DiskDown,
+    CrashedAtDiskOperation,
     /// The planned crash at a response has happened.
-    AnswerDown,
+    CrashedAtResponse,
     /// The agent stopped by itself.
     Stopped(StopReason),
     StartFailed {
@@ -66,11 +66,11 @@ pub enum Signal {
 }
 
 /// A signal, and the process that sent it.
-pub struct Notification {
+pub struct MachineNotification {
     pub number: u32,
     /// The value of [`Machine::life`] when the process ran.
     pub life: u64,
-    pub signal: Signal,
+    pub signal: MachineSignal,
 }
 
 pub struct Machine {
@@ -87,19 +87,24 @@ pub struct Machine {
     config: Arc<Mutex<Config>>,
     /// The machine's key file.
     pub gossip_keys: watch::Sender<GossipKeys>,
-    signals: mpsc::UnboundedSender<Notification>,
+    signals: mpsc::UnboundedSender<MachineNotification>,
 }
 
 impl Machine {
     /// Creates the machine and starts it.
-    pub fn build(number: u32, plan: &Plan, world: &World, signals: mpsc::UnboundedSender<Notification>) -> Machine {
+    pub fn build(
+        number: u32,
+        plan: &Plan,
+        world: &World,
+        signals: mpsc::UnboundedSender<MachineNotification>,
+    ) -> Machine {
         let disk = SimDisk::new(disk_seed(plan.seed, number));
         let life = Arc::new(AtomicU64::new(0));
         let moves = Arc::new(AtomicU32::new(0));
         let config = Arc::new(Mutex::new(plan.config.clone()));
         let numbers = if plan.config.gossip_encrypted { &[1][..] } else { &[] };
         let (gossip_keys, key_file) = watch::channel(gossip_keys::keys(numbers));
-        observe(&disk, number, plan, world);
+        observe_disk(&disk, number, plan, world);
         let policy = plan.workloads.contains::<AccessControl>().then(|| PolicyDisk::new(disk_seed(plan.seed, number)));
         world.lock().policy_disks.extend(policy.clone());
 
@@ -131,7 +136,7 @@ impl Machine {
         let down = signal(number, life.clone(), signals.clone());
         disk.on_down(Box::new(move || {
             sim::halt(id);
-            down(Signal::DiskDown);
+            down(MachineSignal::CrashedAtDiskOperation);
         }));
         NetSim::current().add_dns_record(&name(plan.site, number), ip(plan.site, number, 0));
 
@@ -148,7 +153,7 @@ impl Machine {
     }
 
     /// As [`Machine::life`], for tasks that outlast a restart.
-    pub fn lives(&self) -> Arc<AtomicU64> {
+    pub fn life_counter(&self) -> Arc<AtomicU64> {
         self.life.clone()
     }
 
@@ -172,13 +177,13 @@ impl Machine {
     }
 
     /// Returns a function that sends the supervisor a signal from this machine's current process.
-    pub fn signal(&self) -> impl Fn(Signal) + Send + Sync + 'static {
+    pub fn signal(&self) -> impl Fn(MachineSignal) + Send + Sync + 'static {
         signal(self.number, self.life.clone(), self.signals.clone())
     }
 
     /// Kills the process; with `power_seed` the machine also loses power.
     pub fn crash(&mut self, world: &World, power_seed: Option<u64>) {
-        world.crashing(self.number);
+        world.record_crash(self.number);
         sim::halt(self.id);
         Handle::current().kill(self.id);
         self.up = false;
@@ -188,7 +193,7 @@ impl Machine {
         }
     }
 
-    /// The machine has another IP address from its next start on. It must be down.
+    /// Gives the machine a new IP address. The machine must be down.
     pub fn change_address(&mut self) {
         assert!(!self.up, "its sockets would stay where they were");
         let moves = self.moves.fetch_add(1, Ordering::Relaxed) + 1;
@@ -208,34 +213,35 @@ impl Machine {
 fn signal(
     number: u32,
     life: Arc<AtomicU64>,
-    signals: mpsc::UnboundedSender<Notification>,
-) -> impl Fn(Signal) + Send + Sync + 'static {
+    signals: mpsc::UnboundedSender<MachineNotification>,
+) -> impl Fn(MachineSignal) + Send + Sync + 'static {
     move |signal| {
         let life = life.load(Ordering::Relaxed);
         // The supervisor lives as long as the run.
-        drop(signals.send(Notification { number, life, signal }));
+        drop(signals.send(MachineNotification { number, life, signal }));
     }
 }
 
-/// The first node uses the run's own seed.
+/// The seed of a machine's disk. The first node uses the run's own seed.
 fn disk_seed(seed: u64, number: u32) -> u64 {
     if number == 1 { seed } else { keyed(seed, &["disk".into(), u64::from(number).into()]).next_u64() }
 }
 
-fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
+/// Records each operation of the disk as an event, and passes it to the checks.
+fn observe_disk(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
     let observer = world.clone();
     // In a cluster of one node, events do not name the node.
     let who = if plan.nodes > 1 { format!("node {number} ") } else { String::new() };
     let has_topics = plan.topics().len() > 1;
-    let cuts = Mutex::new(Cuts::default());
-    let segments = Mutex::new(Segments::default());
+    let cuts = Mutex::new(UnsyncedTruncations::default());
+    let segments = Mutex::new(SegmentTracker::default());
 
     disk.observe(Box::new(move |event| {
         let is_small = !event.path.extension().is_some_and(|extension| extension == "store" || extension == "index");
         match event.operation {
-            "rename" if has_topics && event.path.ends_with("start.tmp") => observer.fired("purge_with_several_topics"),
-            "read_error" if is_small => observer.fired("small_file_unreadable"),
-            "write_error" | "sync_error" if is_small => observer.fired("small_file_unwritable"),
+            "rename" if has_topics && event.path.ends_with("start.tmp") => observer.count("purge_with_several_topics"),
+            "read_error" if is_small => observer.count("small_file_unreadable"),
+            "write_error" | "sync_error" if is_small => observer.count("small_file_unwritable"),
             _ => {}
         }
 
@@ -248,26 +254,32 @@ fn observe(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
             event.content,
             event.result
         ));
-        if let Err(what) = cuts.lock().see(event) {
-            observer.complain("recovery", format!("node {number} {what}"));
+        if let Err(what) = cuts.lock().observe(event) {
+            observer.fail("recovery", format!("node {number} {what}"));
         }
 
-        let mut inner = observer.lock();
+        let mut world_state = observer.lock();
         if event.operation.ends_with("_error") {
-            inner.health.disk_error(now_ns());
+            world_state.health.record_disk_error(now_ns());
         }
         if event.path.extension().is_some_and(|extension| extension == "store") && event.operation == "write" {
-            inner.largest_segment_bytes = inner.largest_segment_bytes.max(event.position + event.length);
+            world_state.largest_segment_bytes = world_state.largest_segment_bytes.max(event.position + event.length);
         }
         if event.result.is_ok()
-            && let Some(change) = segments.lock().see(event.operation, &event.path)
+            && let Some(change) = segments.lock().describe_change(event.operation, &event.path)
         {
-            inner.event(format!("node {number} {change}"));
+            world_state.event(format!("node {number} {change}"));
         }
     }));
 }
 
-pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel, moves: u32) -> seedlog_agent::Config {
+pub fn agent_config(
+    number: u32,
+    plan: &Plan,
+    machine_config: &Config,
+    level: FeatureLevel,
+    moves: u32,
+) -> seedlog_agent::Config {
     let site = plan.site;
     let ip = ip(site, number, moves);
     let mut config = seedlog_agent::Config::new("/data".into(), SocketAddr::new(ip, RPC_PORT));
@@ -298,15 +310,15 @@ pub fn agent_config(number: u32, plan: &Plan, own: &Config, level: FeatureLevel,
     config.group_retention = Duration::from_millis(plan.config.group_retention_ms);
     config.kafka_partitions = DEFAULT_PARTITIONS;
     config.level = level;
-    // The check `steps` reads the journal, which a node keeps only for traces. Nobody takes the spans.
+    // The check `steps` reads the trace events, which a node keeps only if tracing is on. The spans are discarded.
     config.tracer = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::ZERO }).0;
     config.heartbeat = Duration::from_millis(plan.config.heartbeat_ms);
 
     config.log = seedlog_log::Config {
-        segment_bytes_max: own.segment_bytes_max,
-        index_rows_max: own.index_rows_max,
-        prewrite_bytes: own.prewrite_bytes,
-        start_check_bytes_max: own.start_check_bytes_max,
+        segment_bytes_max: machine_config.segment_bytes_max,
+        index_rows_max: machine_config.index_rows_max,
+        prewrite_bytes: machine_config.prewrite_bytes,
+        start_check_bytes_max: machine_config.start_check_bytes_max,
         ..Default::default()
     };
     // The other clusters of a run get topics and groups that are not in their plans.
@@ -360,7 +372,7 @@ struct Host {
     disk: SimDisk,
     world: World,
     /// The lock is only there because madsim requires the value to be `Sync`.
-    signals: Mutex<mpsc::UnboundedSender<Notification>>,
+    signals: Mutex<mpsc::UnboundedSender<MachineNotification>>,
     life: Arc<AtomicU64>,
     moves: Arc<AtomicU32>,
     config: Arc<Mutex<Config>>,
@@ -374,7 +386,7 @@ impl Host {
         let Host { number, world, .. } = &*self;
         let signals = self.signals.lock().clone();
         // The supervisor lives as long as the run.
-        let notify = |signal| drop(signals.send(Notification { number: *number, life, signal }));
+        let notify = |signal| drop(signals.send(MachineNotification { number: *number, life, signal }));
 
         let level = world.lock().level_of(*number);
         let config = self.agent_config(level).await;
@@ -382,7 +394,7 @@ impl Host {
             Ok(agent) => {
                 let agent = Arc::new(agent);
                 world.event(format!("node {number} started"));
-                world.started(*number, agent.clone());
+                world.record_start(*number, agent.clone());
 
                 let stopped = seedlog_runtime::select! {
                     reason = agent.stopped() => reason,
@@ -391,11 +403,11 @@ impl Host {
                     never = self.submit_next_commands(&agent, level) => match never {},
                 };
                 world.event(format!("node {number} stopped: {stopped:?}"));
-                Signal::Stopped(stopped)
+                MachineSignal::Stopped(stopped)
             }
             Err(error) => {
                 world.event(format!("node {number} did not start: {error}"));
-                Signal::StartFailed { damage: is_damage(&error), error: error.to_string() }
+                MachineSignal::StartFailed { damage: is_damage(&error), error: error.to_string() }
             }
         };
         notify(signal);
@@ -405,9 +417,9 @@ impl Host {
     }
 
     async fn agent_config(&self, level: FeatureLevel) -> seedlog_agent::Config {
-        let own = self.config.lock().clone();
+        let machine_config = self.config.lock().clone();
         let moves = self.moves.load(Ordering::Relaxed);
-        let mut config = agent_config(self.number, &self.plan, &own, level, moves);
+        let mut config = agent_config(self.number, &self.plan, &machine_config, level, moves);
         config.gossip_keys = self.key_file.clone();
         if let Some(policy) = &self.policy {
             config.acl = Some(policy.acl().await);
@@ -417,15 +429,15 @@ impl Host {
         config
     }
 
-    async fn announce_when_ready(&self, agent: &Agent, notify: impl Fn(Signal)) -> Infallible {
+    async fn announce_when_ready(&self, agent: &Agent, notify: impl Fn(MachineSignal)) -> Infallible {
         let Host { number, world, .. } = self;
         if agent.node().monitor().ready().await.is_ok() {
             let records = agent.node().monitor().status().kept_records;
             world.event(format!("node {number} is ready, with {records} records"));
-            world.restarted(*number, agent);
+            world.record_restart_offsets(*number, agent);
             world.observe();
-            world.says(*number, None, self.plan.config.heartbeat_ms);
-            notify(Signal::Ready);
+            world.record_readiness(*number, None, self.plan.config.heartbeat_ms);
+            notify(MachineSignal::Ready);
         }
         std::future::pending().await
     }
@@ -434,18 +446,18 @@ impl Host {
     async fn report_readiness(&self, agent: &Agent) -> Infallible {
         loop {
             let why_not = agent.node().monitor().why_not_ready();
-            self.world.says(self.number, why_not, self.plan.config.heartbeat_ms);
+            self.world.record_readiness(self.number, why_not, self.plan.config.heartbeat_ms);
             madsim::time::sleep(REPORT_EVERY).await;
         }
     }
 
     /// On a node of the next version, keeps submitting the command that only this version has.
     async fn submit_next_commands(&self, agent: &Agent, level: FeatureLevel) -> Infallible {
-        while level == FeatureLevel::SUPPORTED && !self.world.stopping() {
+        while level == FeatureLevel::SUPPORTED && !self.world.is_stopping() {
             madsim::time::sleep(USE_NEXT_EVERY).await;
             match agent.node().submit_command(Command::Next).await {
-                Ok(_) => self.world.fired("next_committed"),
-                Err(ProposeError::Unreadable { .. }) => self.world.fired("next_refused"),
+                Ok(_) => self.world.count("next_committed"),
+                Err(ProposeError::Unreadable { .. }) => self.world.count("next_refused"),
                 Err(_) => {}
             }
         }

@@ -1,4 +1,5 @@
-//! Describes the messages between machines in a few words, for the timeline, and finds refused bookmarks.
+//! Inspects and alters the gRPC messages on the simulated network: describes them for the timeline, checks refusals of
+//! bookmarks, and duplicates or corrupts them for the network faults.
 
 use crate::event::Subject;
 use crate::timeline::Message;
@@ -11,20 +12,19 @@ use seedlog_runtime::sim;
 use std::any::Any;
 use std::net::{IpAddr, SocketAddr};
 
-/// Complains about each `OTHER_HISTORY` whose bookmark `may_refuse` does not allow, and records each message if the
-/// world has a recording. This does not change the run.
+/// Installs an observer that fails the run if a node responds with `OTHER_HISTORY` to a bookmark for which `may_refuse`
+/// is false. It also records each message if the world has a recording. It never alters a message.
 pub fn observe(world: &World, may_refuse: impl Fn(api::Bookmark) -> bool + 'static) {
     let world = world.clone();
     let is_recorded = world.lock().recording.is_some();
     sim::observe_messages(move |message| {
         if let Some(ApiError::OtherHistory { bookmark }) = error_in(message)
             && !bookmark.parse().is_ok_and(&may_refuse)
-            && !world.complained()
+            && !world.has_failed()
         {
             let node = name_of(message.from);
             let client = name_of(message.to);
-            world
-                .complain("rollback", format!("{node} refused the bookmark {bookmark} of {client}, which is not lost"));
+            world.fail("rollback", format!("{node} refused the bookmark {bookmark} of {client}, which is not lost"));
         }
         if is_recorded {
             record(&world, message);
@@ -51,14 +51,14 @@ fn record(world: &World, message: &sim::Message<'_>) {
     let Some(from) = subject(message.from) else { return };
     let Some(to) = subject(message.to) else { return };
     let method = message.path.rsplit('/').next().unwrap_or_default();
-    let said = match message.body {
-        Ok(body) => words(body),
+    let description = match message.body {
+        Ok(body) => describe(body),
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
     };
-    let text = match (message.is_answer, said.is_empty()) {
+    let text = match (message.is_answer, description.is_empty()) {
         (_, true) => method.to_owned(),
-        (false, _) => format!("{method} {said}"),
-        (true, _) => format!("{method} answered {said}"),
+        (false, _) => format!("{method} {description}"),
+        (true, _) => format!("{method} answered {description}"),
     };
     let kind = kind(message.path, message.is_answer, &message.body.ok());
     let message = Message { at_ns: now_ns(), from, to, is_answer: message.is_answer, kind, text };
@@ -67,7 +67,7 @@ fn record(world: &World, message: &sim::Message<'_>) {
     }
 }
 
-/// The node or client with this address. `machine.rs` and `workload/mod.rs` assign the addresses.
+/// The node or client with this address. `machine.rs` and `client/machine.rs` assign the addresses.
 pub fn subject(address: SocketAddr) -> Option<Subject> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     match ip.octets() {
@@ -92,19 +92,19 @@ fn kind(path: &str, is_answer: bool, body: &Option<&dyn Any>) -> &'static str {
     }
 }
 
-fn words(body: &dyn Any) -> String {
+fn describe(body: &dyn Any) -> String {
     macro_rules! first_of {
-        ($($name:ident: $message:ty => $words:expr),* $(,)?) => {
-            $(if let Some($name) = body.downcast_ref::<$message>() { return $words; })*
+        ($($name:ident: $message:ty => $describe:expr),* $(,)?) => {
+            $(if let Some($name) = body.downcast_ref::<$message>() { return $describe; })*
         };
     }
 
     let id = |id: &Option<raft::LogId>| id.as_ref().map_or("none".to_owned(), |id| format!("{}-{}", id.term, id.index));
     let ballot = |ballot: &Option<raft::Ballot>| {
-        let words = |ballot: &raft::Ballot| {
+        let describe = |ballot: &raft::Ballot| {
             format!("term {}{}", ballot.term, if ballot.committed { ", which it leads" } else { "" })
         };
-        ballot.as_ref().map_or(String::new(), words)
+        ballot.as_ref().map_or(String::new(), describe)
     };
     first_of! {
         m: raft::AppendRequest => format!(
@@ -146,9 +146,9 @@ fn words(body: &dyn Any) -> String {
     String::new()
 }
 
-/// A copy of a request between nodes, if the second arrival must make no difference. A request to take over the
-/// leadership is not copied.
-pub fn copy(message: &dyn Any) -> Option<sim::AnyMessage> {
+/// Returns a copy of the message if it is a request between nodes that must be safe to deliver twice. A request to take
+/// over the leadership is not copied.
+pub fn duplicate(message: &dyn Any) -> Option<sim::AnyMessage> {
     macro_rules! one_of {
         ($($message:ty),* $(,)?) => {
             $(if let Some(message) = message.downcast_ref::<$message>() {
@@ -168,8 +168,9 @@ pub fn copy(message: &dyn Any) -> Option<sim::AnyMessage> {
     None
 }
 
-/// Flips the selected bit of an entry, also in its id or time, or of a checkpoint.
-pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
+/// Flips one bit in an entry (its payload, id or time) or in a checkpoint. The random number `selected` chooses the
+/// bit. Returns false if the message contains neither.
+pub fn flip_bit(message: &mut dyn Any, selected: u64) -> bool {
     let mut bytes: Vec<&mut Bytes> = Vec::new();
     let mut entries: &mut [raft::Entry] = &mut [];
     if message.is::<raft::AppendRequest>() {
@@ -189,7 +190,7 @@ pub fn flip(message: &mut dyn Any, selected: u64) -> bool {
         bytes.push(&mut entry.payload);
     }
     bytes.retain(|bytes| !bytes.is_empty());
-    // A quarter of the flips, and all of those in entries without a payload.
+    // A quarter of the flips hit an id or a time; all of them do if there is no payload.
     if !numbers.is_empty() && (bytes.is_empty() || selected.is_multiple_of(4)) {
         let selected = selected / 4;
         let count = numbers.len() as u64;
@@ -235,6 +236,6 @@ mod tests {
         assert_eq!(kind("/raft.v1.RaftService/Append", true, &append), "append answer");
         assert_eq!(kind("/raft.v1.RaftService/PreVote", false, &append), "election");
         assert_eq!(kind("/log.v1.Log/Produce", false, &append), "client");
-        assert_eq!(words(&append), ": 1 entries after none, committed none");
+        assert_eq!(describe(&append), ": 1 entries after none, committed none");
     }
 }

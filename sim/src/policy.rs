@@ -1,4 +1,4 @@
-//! The files of the access control list on each machine.
+//! The policy file of the nodes in runs with access control. Each machine keeps it on a separate disk without faults.
 
 use seedlog_auth::{Acl, MODEL, PolicyFiles};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
@@ -47,7 +47,7 @@ impl PolicyDisk {
         disk
     }
 
-    /// Writes another policy that allows the same.
+    /// Replaces the policy file with a different text that grants the simulated clients the same permissions.
     pub fn replace(&self, number: u32) {
         self.write("/new", &format!("{POLICY}p, client-{number}, *, consume\n"));
         self.0.rename("/new".as_ref(), "/policy.csv".as_ref()).expect("the disk has no faults");

@@ -1,8 +1,9 @@
-//! Feeds what the nodes write, apply and log to the model and the trace.
+//! Receives the values that the nodes pass to `seedlog_runtime::probe`. Written and applied entries go to the reference
+//! model, and log lines go to the trace.
 
 use crate::checks::log_time;
-use crate::model::{Mismatch, Proposed};
-use crate::world::{Inner, World, now_ns};
+use crate::model::{Mismatch, ProposedEntry};
+use crate::world::{World, WorldState, now_ns};
 use madsim::task::NodeId;
 use seedlog_log::{AppliedUpTo, WrittenEntry};
 use seedlog_state::Command;
@@ -16,7 +17,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::LookupSpan;
 
-/// The invariants of the state are checked once in this many entries, because that visits the whole state.
+/// The number of entries between two checks of the state's invariants. Each check visits the whole state.
 const INVARIANTS_EVERY: u64 = 8;
 
 struct LogLine(String);
@@ -25,7 +26,7 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
     let world = world.clone();
     seedlog_runtime::sim::observe_probes(machine, move |value| {
         if let Some(written) = value.downcast_ref::<WrittenEntry>() {
-            world.lock().model.written(written, now_ns());
+            world.lock().model.note_written(written, now_ns());
         } else if let Some(LogLine(line)) = value.downcast_ref() {
             world.event(format!("node {number} logs: {line}"));
         } else if let Some(AppliedUpTo(last)) = value.downcast_ref() {
@@ -40,29 +41,29 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
 
 /// A node has applied the entries up to `last`. Gives the newly committed ones to the model.
 fn apply(world: &World, number: u32, last: Option<EntryId>) -> Result<(), Mismatch> {
-    let mut inner = world.lock();
-    let committed = inner.model.applied(number, last, now_ns())?;
+    let mut world_state = world.lock();
+    let committed = world_state.model.note_applied(number, last, now_ns())?;
     for proposed in &committed {
-        commit(&mut inner, proposed)?;
+        commit(&mut world_state, proposed)?;
     }
     Ok(())
 }
 
-fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
+fn commit(world_state: &mut WorldState, proposed: &ProposedEntry) -> Result<(), Mismatch> {
     let WrittenEntry { previous, entry, state, .. } = &proposed.written;
     if previous.is_some_and(|previous| previous.term < entry.id.term) {
-        inner.event(format!("a new leader commits its first entry, in term {}", entry.id.term));
+        world_state.event(format!("a new leader commits its first entry, in term {}", entry.id.term));
     }
-    let applied = inner.model.apply(proposed);
-    for event in inner.model.take_events() {
-        inner.event(format!("entry {} {event}", entry.id.index));
+    let applied = world_state.model.apply(proposed);
+    for event in world_state.model.take_events() {
+        world_state.event(format!("entry {} {event}", entry.id.index));
     }
-    for state in inner.model.take_rare() {
-        inner.count(state);
+    for state in world_state.model.take_rare_states() {
+        world_state.count(state);
     }
     applied?;
-    for ended in inner.model.take_ended() {
-        inner.ledger.ended(&ended)?;
+    for ended in world_state.model.take_ended_transactions() {
+        world_state.ledger.check_ended(&ended)?;
     }
 
     if entry.id.index.is_multiple_of(INVARIANTS_EVERY) {
@@ -71,16 +72,16 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
             what: format!("at entry {}, {broken}", entry.id.index),
         })?;
     }
-    inner.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;
-    if !inner.history.clocks_mislead {
-        log_time::check_time(state.time_ms.cast_signed(), inner.history.began_ms, now_ns())
+    world_state.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;
+    if !world_state.history.clocks_mislead {
+        log_time::check_time(state.time_ms.cast_signed(), world_state.history.began_ms, now_ns())
             .map_err(|what| Mismatch { check: "log time", what: format!("at entry {}, {what}", entry.id.index) })?;
     }
     if entry.kind == EntryKind::Command {
         if let Ok(Command::ExpireGroups { .. }) = Command::decode(&entry.payload) {
-            inner.count("group_expired");
+            world_state.count("group_expired");
         }
-        inner.note_starts();
+        world_state.record_trim_points();
         for (name, group) in state.groups.iter() {
             crate::checks::groups::check_owners(name, group.generation())
                 .map_err(|what| Mismatch { check: "groups", what })?;
@@ -91,10 +92,10 @@ fn commit(inner: &mut Inner, proposed: &Proposed) -> Result<(), Mismatch> {
 
 /// Turns the log lines of the storage and of Raft into events, so that a report can show them.
 pub fn log_lines<S: Subscriber + for<'a> LookupSpan<'a>>() -> impl Layer<S> {
-    LogLines.with_filter(logged_targets())
+    LogLineLayer.with_filter(logged_targets())
 }
 
-/// As a filter for all layers, this makes the spans and lines of other crates cost nothing.
+/// The crates whose log lines become events. Used as a global filter, it avoids the cost of all other spans and lines.
 pub fn logged_targets() -> Targets {
     Targets::new().with_targets([
         ("seedlog_log", Level::INFO),
@@ -103,9 +104,9 @@ pub fn logged_targets() -> Targets {
     ])
 }
 
-struct LogLines;
+struct LogLineLayer;
 
-impl<S: Subscriber> Layer<S> for LogLines {
+impl<S: Subscriber> Layer<S> for LogLineLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut line = String::new();
         event.record(&mut |field: &Field, value: &dyn Debug| {

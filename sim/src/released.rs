@@ -1,4 +1,5 @@
-//! What the last release knows of a message, according to `proto/released/last`.
+//! The protobuf schema of the last release, from `proto/released/last`. `versions.rs` uses it to imitate a node of that
+//! release by removing the fields that the node would not know.
 
 use prost::DecodeError;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field};
@@ -6,12 +7,12 @@ use prost_reflect::{DescriptorPool, Kind, MessageDescriptor, MethodDescriptor};
 
 const LAST: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/last.bin"));
 
-pub struct Released(DescriptorPool);
+pub struct ReleasedSchema(DescriptorPool);
 
-impl Released {
+impl ReleasedSchema {
     /// Reads the definitions that the build embedded.
-    pub fn last() -> Released {
-        Released(DescriptorPool::decode(LAST).expect("what the build wrote"))
+    pub fn last() -> ReleasedSchema {
+        ReleasedSchema(DescriptorPool::decode(LAST).expect("what the build wrote"))
     }
 
     /// The method of a path like `/package.Service/Method`, if the last release has it.
@@ -26,13 +27,13 @@ impl Released {
 ///
 /// # Errors
 /// If the bytes are not a valid message.
-pub fn known(message: &MessageDescriptor, bytes: &[u8]) -> Result<Option<Vec<u8>>, DecodeError> {
+pub fn strip_unknown_fields(message: &MessageDescriptor, bytes: &[u8]) -> Result<Option<Vec<u8>>, DecodeError> {
     let mut kept = Vec::with_capacity(bytes.len());
-    Ok(copy(message, bytes, &mut kept)?.then_some(kept))
+    Ok(copy_known_fields(message, bytes, &mut kept)?.then_some(kept))
 }
 
 /// Copies the known fields to `kept`. Returns whether a field was left out.
-fn copy(message: &MessageDescriptor, mut bytes: &[u8], kept: &mut Vec<u8>) -> Result<bool, DecodeError> {
+fn copy_known_fields(message: &MessageDescriptor, mut bytes: &[u8], kept: &mut Vec<u8>) -> Result<bool, DecodeError> {
     let mut left_out = false;
     while !bytes.is_empty() {
         let field = bytes;
@@ -45,7 +46,7 @@ fn copy(message: &MessageDescriptor, mut bytes: &[u8], kept: &mut Vec<u8>) -> Re
                 // Skips the length, which `skip_field` has already checked.
                 decode_varint(&mut bytes)?;
                 let mut value = Vec::new();
-                left_out |= copy(&inner, &bytes[..bytes.len() - rest.len()], &mut value)?;
+                left_out |= copy_known_fields(&inner, &bytes[..bytes.len() - rest.len()], &mut value)?;
                 encode_key(number, wire, kept);
                 encode_varint(value.len() as u64, kept);
                 kept.extend(value);
@@ -92,15 +93,15 @@ mod tests {
             ..ConsumeResponse::default()
         };
         let whole = said(vec![header(b"w"), header(b"x")], 2);
-        let left = known(&consumed, &whole.encode_to_vec()).unwrap().unwrap();
+        let left = strip_unknown_fields(&consumed, &whole.encode_to_vec()).unwrap().unwrap();
         assert_eq!(ConsumeResponse::decode(&left[..]).unwrap(), said(vec![header(b""), header(b"")], 0));
-        assert_eq!(known(&consumed, &left), Ok(None));
-        assert!(known(&consumed, &whole.encode_to_vec()[..20]).is_err());
+        assert_eq!(strip_unknown_fields(&consumed, &left), Ok(None));
+        assert!(strip_unknown_fields(&consumed, &whole.encode_to_vec()[..20]).is_err());
     }
 
     #[test]
     fn the_last_release_is_asked_by_the_paths_of_today() {
-        let last = Released::last();
+        let last = ReleasedSchema::last();
         for path in ["/log.v1.Log/Produce", "/log.v1.AdminService/Trim", "/raft.v1.RaftService/Append"] {
             assert!(last.method(path).is_some(), "{path}");
         }

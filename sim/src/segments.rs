@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 #[derive(Default)]
-pub struct Segments {
+pub struct SegmentTracker {
     first_indexes: BTreeSet<u64>,
 }
 
-impl Segments {
+impl SegmentTracker {
     /// Describes a successful operation if it removes or replaces a segment.
-    pub fn see(&mut self, operation: &str, path: &Path) -> Option<String> {
+    pub fn describe_change(&mut self, operation: &str, path: &Path) -> Option<String> {
         if !matches!(operation, "rename" | "remove") {
             return None;
         }

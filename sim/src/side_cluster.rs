@@ -1,7 +1,7 @@
 //! A small cluster beside the main one of a run, with its own seed and clock. It has neither the supervisor nor the
 //! reference model, so its script brings its own faults and checks.
 
-use crate::client::CONVERGE;
+use crate::client::RECOVERY_TIMEOUT;
 use crate::links::{Link, between, both_ways, configure};
 use crate::machine::{agent_config, name};
 use crate::plan::Plan;
@@ -26,7 +26,8 @@ use std::time::Duration;
 const POLL_EVERY: Duration = Duration::from_millis(20);
 const STACK_BYTES: usize = 64 << 20;
 
-/// A simulated world belongs to its thread.
+/// Runs `simulate` on a new thread and waits for its result. The simulator's state is thread-local, so each further
+/// simulation needs its own thread.
 pub fn on_new_thread<T: Send + 'static>(simulate: impl FnOnce() -> T + Send + 'static) -> T {
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(simulate);
     thread.expect("a thread starts").join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -76,7 +77,7 @@ impl Node {
 
     pub fn kill(&self) {
         self.world.event(format!("node {} stopped", self.number));
-        self.world.ended(self.number);
+        self.world.record_stop(self.number);
         sim::halt(self.id);
         Handle::current().kill(self.id);
         self.disk.crash_process();
@@ -113,10 +114,10 @@ impl Node {
         let Node { number, disk, plan, world, .. } = self;
         let agent = match Agent::start(config(&plan, number), Arc::new(disk)).await {
             Ok(agent) => Arc::new(agent),
-            Err(error) => return world.complain("recovery", format!("node {number} did not start: {error}")),
+            Err(error) => return world.fail("recovery", format!("node {number} did not start: {error}")),
         };
         world.event(format!("node {number} started"));
-        world.started(number, agent.clone());
+        world.record_start(number, agent.clone());
         agent.stopped().await;
     }
 }
@@ -132,7 +133,8 @@ pub async fn shut_down(nodes: &[Node]) {
 /// Waits until all nodes of a cluster serve and vote.
 pub async fn wait_until_ready(nodes: &[Node]) -> Result<(), String> {
     let world = &nodes[0].world;
-    let is_whole = || nodes.iter().all(Node::is_ready) && world.leader().is_some() && world.whole_since().is_some();
+    let is_whole =
+        || nodes.iter().all(Node::is_ready) && world.leader().is_some() && world.full_membership_since().is_some();
     if wait_until(is_whole).await { Ok(()) } else { Err("not every node served and voted in time".to_owned()) }
 }
 
@@ -141,12 +143,12 @@ pub fn client_machine(client: u32) -> NodeHandle {
     Handle::current().create_node().name(format!("client-{client}")).ip(ip).build()
 }
 
-/// Returns whether the condition came true within [`CONVERGE`].
+/// Returns whether the condition came true within [`RECOVERY_TIMEOUT`].
 pub async fn wait_until(condition: impl Fn() -> bool) -> bool {
     let polling = async {
         while !condition() {
             madsim::time::sleep(POLL_EVERY).await;
         }
     };
-    clock::timeout(CONVERGE, polling).await.is_ok()
+    clock::timeout(RECOVERY_TIMEOUT, polling).await.is_ok()
 }

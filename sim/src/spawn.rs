@@ -5,7 +5,8 @@ use madsim::runtime::NodeHandle;
 use madsim::task::JoinHandle;
 
 pub trait SpawnBoxed {
-    /// Like [`NodeHandle::spawn`], whose large body is compiled again for each type of future.
+    /// Like [`NodeHandle::spawn`], but boxes the future, so that the large body of `spawn` is not compiled again for
+    /// each type of future.
     #[track_caller]
     fn spawn_boxed<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T>;
 }

@@ -1,19 +1,19 @@
-//! The trace hash: a hash over all events and their times. Two runs with the same hash did the same. (madsim's own
-//! check compares only random draws and times.)
+//! The trace of a run: all events with their times, and a hash over them. Comparing the hashes of two runs shows
+//! whether the simulation is deterministic. (madsim's own check compares only random draws and times.)
 
-use crate::event::meaning;
+use crate::event::classify;
 
 /// FNV-1a with 128 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Hash(u128);
+pub struct TraceHash(u128);
 
-impl Default for Hash {
-    fn default() -> Hash {
-        Hash(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d)
+impl Default for TraceHash {
+    fn default() -> TraceHash {
+        TraceHash(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d)
     }
 }
 
-impl Hash {
+impl TraceHash {
     pub fn add(&mut self, bytes: &[u8]) {
         for byte in bytes {
             self.0 = (self.0 ^ u128::from(*byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b);
@@ -21,7 +21,7 @@ impl Hash {
     }
 }
 
-impl std::fmt::Display for Hash {
+impl std::fmt::Display for TraceHash {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:032x}", self.0)
     }
@@ -37,7 +37,7 @@ pub struct Event {
 /// All events of a run, and their hash.
 #[derive(Debug, Default)]
 pub struct Trace {
-    hash: Hash,
+    hash: TraceHash,
     events: Vec<Event>,
     echo: bool,
     name: &'static str,
@@ -61,14 +61,14 @@ impl Trace {
     pub fn event(&mut self, at_ns: u64, text: String) {
         self.hash.add(&at_ns.to_le_bytes());
         self.hash.add(text.as_bytes());
-        crate::watchdog::something_happened();
+        crate::watchdog::record_progress();
         if self.echo {
             eprintln!("{:>12.6}s  {}{text}", at_ns as f64 / 1e9, self.name);
         }
         self.events.push(Event { at_ns, text });
     }
 
-    pub fn hash(&self) -> Hash {
+    pub fn hash(&self) -> TraceHash {
         self.hash
     }
 
@@ -76,8 +76,8 @@ impl Trace {
         &self.events
     }
 
-    /// The first event that [`meaning`] does not know.
-    pub fn unknown(&self) -> Option<&str> {
-        self.events.iter().map(|event| &*event.text).find(|text| meaning(text).is_none())
+    /// The first event that [`classify`] does not know.
+    pub fn first_unclassified_event(&self) -> Option<&str> {
+        self.events.iter().map(|event| &*event.text).find(|text| classify(text).is_none())
     }
 }

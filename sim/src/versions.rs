@@ -7,7 +7,7 @@
 use crate::event::Subject;
 use crate::levels;
 use crate::messages::subject;
-use crate::released::{Released, known};
+use crate::released::{ReleasedSchema, strip_unknown_fields};
 use crate::world::World;
 use prost::Message;
 use prost_reflect::MessageDescriptor;
@@ -18,64 +18,65 @@ use std::any::Any;
 use std::net::SocketAddr;
 use tonic::Status;
 
-/// From now on, `world` decides which nodes are of the older version.
-pub fn distinguish(world: &World) {
-    set_versions(Mixed { world: world.clone(), last: Released::last() });
+/// Makes the simulated network treat the nodes in the world's `older_nodes` as running the older version.
+pub fn install(world: &World) {
+    set_versions(MixedVersions { world: world.clone(), last: ReleasedSchema::last() });
 }
 
-struct Mixed {
+struct MixedVersions {
     world: World,
-    last: Released,
+    last: ReleasedSchema,
 }
 
 /// How many ends of a call are of the older version.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Ends {
+enum OlderEnds {
     None,
     One,
     Both,
 }
 
-impl Mixed {
-    fn ends(&self, call: Call<'_>) -> Ends {
+impl MixedVersions {
+    fn older_ends(&self, call: Call<'_>) -> OlderEnds {
         let world = self.world.lock();
         let is_previous = |address: SocketAddr| match subject(address) {
-            Some(Subject::Node(number)) => world.previous.contains(&number),
+            Some(Subject::Node(number)) => world.older_nodes.contains(&number),
             _ => false,
         };
         match (is_previous(call.client), is_previous(call.server)) {
-            (false, false) => Ends::None,
-            (true, true) => Ends::Both,
-            _ => Ends::One,
+            (false, false) => OlderEnds::None,
+            (true, true) => OlderEnds::Both,
+            _ => OlderEnds::One,
         }
     }
 
-    /// Complains if the receiver of the message cannot read it.
+    /// Fails the run if the receiver of the message cannot read it.
     fn check_level(&self, receiver: SocketAddr, message: &dyn Any) {
         let Some(Subject::Node(number)) = subject(receiver) else { return };
         let needed = levels::needed_by(message);
         let supported = self.world.lock().level_of(number);
-        if needed > supported && !self.world.complained() {
+        if needed > supported && !self.world.has_failed() {
             let what = format!("node {number} supports level {supported} and gets something of level {needed}");
-            self.world.complain("feature level", what);
+            self.world.fail("feature level", what);
         }
     }
 
-    fn left_out(&self, ends: Ends) {
-        if ends == Ends::One {
-            self.world.fired("mixed_versions");
+    fn count_omission(&self, older_ends: OlderEnds) {
+        if older_ends == OlderEnds::One {
+            self.world.count("mixed_versions");
         }
     }
 }
 
-impl Versions for Mixed {
+impl Versions for MixedVersions {
     fn both_support_method(&self, call: Call<'_>) -> bool {
-        let ends = self.ends(call);
-        let have = ends == Ends::None || self.world.lock().to_next_version || self.last.method(call.path).is_some();
-        if !have {
-            self.left_out(ends);
+        let older_ends = self.older_ends(call);
+        let is_supported =
+            older_ends == OlderEnds::None || self.world.lock().to_next_version || self.last.method(call.path).is_some();
+        if !is_supported {
+            self.count_omission(older_ends);
         }
-        have
+        is_supported
     }
 
     fn keep_common_fields(&self, call: Call<'_>, is_answer: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
@@ -84,28 +85,28 @@ impl Versions for Mixed {
             return Ok(message);
         }
 
-        let ends = self.ends(call);
-        let method = if ends == Ends::None { None } else { self.last.method(call.path) };
+        let older_ends = self.older_ends(call);
+        let method = if older_ends == OlderEnds::None { None } else { self.last.method(call.path) };
         let Some(method) = method else { return Ok(message) };
-        let of = if is_answer { method.output() } else { method.input() };
-        let (message, is_less) = less(&of, message)?;
-        if is_less {
-            self.left_out(ends);
+        let descriptor = if is_answer { method.output() } else { method.input() };
+        let (message, has_lost_fields) = downgrade(&descriptor, message)?;
+        if has_lost_fields {
+            self.count_omission(older_ends);
         }
         Ok(message)
     }
 }
 
-/// Removes the fields that `of` does not have. Returns the message, and whether a field was removed.
-fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool), Status> {
+/// Removes the fields that `descriptor` does not have. Returns the message, and whether a field was removed.
+fn downgrade(descriptor: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool), Status> {
     macro_rules! one_of {
         ($($package:ident: $($message:ident)*);* $(;)?) => {
             $($(let message = match message.downcast::<$package::$message>() {
-                Ok(message) => return less_of(of, *message),
+                Ok(message) => return downgrade_typed(descriptor, *message),
                 Err(other) => other,
             };)*)*
             drop(message);
-            panic!("a message of a type that is not in the list: a {} of today", of.full_name());
+            panic!("a message of a type that is not in the list: a {} of today", descriptor.full_name());
         };
     }
     one_of! {
@@ -130,9 +131,12 @@ fn less(of: &MessageDescriptor, message: AnyMessage) -> Result<(AnyMessage, bool
     }
 }
 
-fn less_of<M: Message + Default + 'static>(of: &MessageDescriptor, message: M) -> Result<(AnyMessage, bool), Status> {
+fn downgrade_typed<M: Message + Default + 'static>(
+    descriptor: &MessageDescriptor,
+    message: M,
+) -> Result<(AnyMessage, bool), Status> {
     let bad = |error: prost::DecodeError| Status::internal(error.to_string());
-    match known(of, &message.encode_to_vec()).map_err(bad)? {
+    match strip_unknown_fields(descriptor, &message.encode_to_vec()).map_err(bad)? {
         None => Ok((Box::new(message), false)),
         Some(left) => Ok((Box::new(M::decode(&left[..]).map_err(bad)?), true)),
     }

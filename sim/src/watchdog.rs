@@ -10,7 +10,7 @@ static EVENTS: AtomicU64 = AtomicU64::new(0);
 /// Even on a busy machine, an event happens within this real time.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub fn something_happened() {
+pub fn record_progress() {
     EVENTS.fetch_add(1, Ordering::Relaxed);
 }
 

@@ -71,7 +71,7 @@ fn main() -> std::process::ExitCode {
 }
 
 #[cfg(madsim)]
-fn verdict(result: Result<seedlog_sim::run::Report, seedlog_sim::each::Broken>) -> Result<(), String> {
+fn verdict(result: Result<seedlog_sim::run::Report, seedlog_sim::each::CrashedRun>) -> Result<(), String> {
     match result {
         Ok(done) => match done.violations.first() {
             None => Ok(()),

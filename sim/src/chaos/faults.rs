@@ -1,11 +1,11 @@
-//! What a fault of a plan means with real processes: steps, and the time of each.
+//! Translates a fault of a plan into timed steps for real processes, such as signals and firewall rules.
 
 use super::links::{Link, between};
 use super::node::NODES;
-use crate::plan::{DiskError, Fault, Way};
+use crate::plan::{DiskError, Fault, LinkDirection};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum FaultStep {
     /// SIGKILL. The page cache survives.
     Kill(u32),
     /// SIGKILL, and the last unsynced writes are taken back.
@@ -29,15 +29,15 @@ const FLAP_MS: u64 = 300;
 
 /// The steps of a fault that hits `node`, with the milliseconds after which each happens. `None`: real processes have
 /// no such fault. sim/README.md has a table of these.
-pub fn steps(fault: &Fault, node: u32) -> Option<Vec<(u64, Step)>> {
-    use Step::{BeginFault, Continue, Cut, EndFault, Kill, LosePower, Pause, Restore, Start, Stop, Transfer};
+pub fn steps(fault: &Fault, node: u32) -> Option<Vec<(u64, FaultStep)>> {
+    use FaultStep::{BeginFault, Continue, Cut, EndFault, Kill, LosePower, Pause, Restore, Start, Stop, Transfer};
     let all: Vec<u32> = (1..=NODES).collect();
     let others: Vec<u32> = all.iter().copied().filter(|other| *other != node).collect();
     let cut = |links: Vec<Link>, for_ms: u64| vec![(0, Cut(links.clone())), (for_ms, Restore(links))];
     let disk = |name, for_ms: u64| vec![(0, BeginFault(node, name, String::new())), (for_ms, EndFault(node, name))];
     let clock = |by_ms: i64| vec![(0, BeginFault(node, "clock", (by_ms / 1_000).to_string()))];
     // The nodes in `side` go down together and come back one after the other.
-    let together = |side: &[u32], down_ms: u64, spread_ms: u64, ends: &dyn Fn(u32) -> Step| {
+    let together = |side: &[u32], down_ms: u64, spread_ms: u64, ends: &dyn Fn(u32) -> FaultStep| {
         let back = (0..).zip(side).map(|(nth, node)| (down_ms + nth * spread_ms, Start(*node)));
         side.iter().map(|node| (0, ends(*node))).chain(back).collect()
     };
@@ -104,12 +104,12 @@ pub fn steps(fault: &Fault, node: u32) -> Option<Vec<(u64, Step)>> {
     })
 }
 
-fn directed(node: u32, others: &[u32], way: Way) -> Vec<Link> {
+fn directed(node: u32, others: &[u32], way: LinkDirection) -> Vec<Link> {
     let mut links = between(&[node], others);
     links.retain(|(from, _)| match way {
-        Way::Both => true,
-        Way::In => *from != node,
-        Way::Out => *from == node,
+        LinkDirection::Both => true,
+        LinkDirection::In => *from != node,
+        LinkDirection::Out => *from == node,
     });
     links
 }
@@ -121,12 +121,12 @@ mod tests {
     #[test]
     fn a_node_that_is_isolated_one_way_hears_nothing_or_is_not_heard() {
         let links = |way| match &steps(&Fault::Isolate { way, clients: false, for_ms: 7 }, 2).unwrap()[..] {
-            [(0, Step::Cut(cut)), (7, Step::Restore(restored))] if cut == restored => cut.clone(),
+            [(0, FaultStep::Cut(cut)), (7, FaultStep::Restore(restored))] if cut == restored => cut.clone(),
             other => panic!("{other:?}"),
         };
-        assert_eq!(links(Way::In), [(1, 2), (3, 2)]);
-        assert_eq!(links(Way::Out), [(2, 1), (2, 3)]);
-        assert_eq!(links(Way::Both).len(), 4);
+        assert_eq!(links(LinkDirection::In), [(1, 2), (3, 2)]);
+        assert_eq!(links(LinkDirection::Out), [(2, 1), (2, 3)]);
+        assert_eq!(links(LinkDirection::Both).len(), 4);
     }
 
     #[test]
@@ -140,7 +140,7 @@ mod tests {
                     Some(steps) => {
                         known += 1;
                         for (_, step) in steps {
-                            if let Step::Cut(links) = step {
+                            if let FaultStep::Cut(links) = step {
                                 assert!(links.iter().all(|(from, to)| from != to && *from.max(to) <= NODES));
                             }
                         }

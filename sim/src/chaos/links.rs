@@ -3,7 +3,7 @@
 use super::network::{Cut, Host, SWITCH};
 use std::collections::BTreeMap;
 
-/// From and to. 0 stands for the clients, 1 and up for the nodes.
+/// A directed link, as (sender, receiver). 0 stands for the clients, and 1 and up for the nodes.
 pub type Link = (u32, u32);
 
 /// Several faults may cut the same link; it works again when the last of them has ended.

@@ -56,7 +56,7 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// Where the programs and files of a run are.
-struct Setting {
+struct RunPaths {
     program: PathBuf,
     faults: PathBuf,
     dir: PathBuf,
@@ -66,7 +66,7 @@ pub fn main() -> ExitCode {
     let options = Options::parse();
     let mut plans = Vec::new();
     for path in &options.plans {
-        match read(path) {
+        match read_plan(path) {
             Ok(plan) => plans.push((path.display().to_string(), plan)),
             Err(error) => {
                 eprintln!("ci/chaos: {}: {error}", path.display());
@@ -84,15 +84,15 @@ pub fn main() -> ExitCode {
     for (number, (name, plan)) in plans.iter().enumerate() {
         println!("{name}: {} s of faults", plan.trouble_ms / 1_000);
         let dir = options.dir.join(number.to_string());
-        let setting = Setting { program: options.program.clone(), faults: options.faults.clone(), dir: dir.clone() };
-        let ended = run::run(plan, &setting);
-        println!("{name}: {ended}");
-        if ended.violations.is_empty() {
+        let paths = RunPaths { program: options.program.clone(), faults: options.faults.clone(), dir: dir.clone() };
+        let outcome = run::run(plan, &paths);
+        println!("{name}: {outcome}");
+        if outcome.violations.is_empty() {
             std::fs::remove_dir_all(&dir).expect("the run's own files");
             continue;
         }
         failed += 1;
-        for Violation { check, what, at_ns } in &ended.violations {
+        for Violation { check, what, at_ns } in &outcome.violations {
             let at = at_ns.map_or(String::new(), |at_ns| format!(" at {:.3} s", at_ns as f64 / 1e9));
             println!("  {check}{at}: {what}");
         }
@@ -102,7 +102,7 @@ pub fn main() -> ExitCode {
     ExitCode::from(u8::from(failed > 0))
 }
 
-fn read(path: &Path) -> Result<Plan, String> {
+fn read_plan(path: &Path) -> Result<Plan, String> {
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
     let plan: Plan = toml::from_str(&text).map_err(|error| error.to_string())?;
     match plan.nodes {

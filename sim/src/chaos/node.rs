@@ -1,7 +1,7 @@
 //! One `seedlog agent` process on its own host, and its files.
 
 use super::network::Host;
-use super::{Setting, power};
+use super::{RunPaths, power};
 use crate::plan::Config;
 use rand_chacha::ChaCha12Rng;
 use std::fs::{self, File};
@@ -38,9 +38,10 @@ pub struct Node {
 }
 
 impl Node {
-    /// Must be called on the switch. The process does not run yet.
-    pub fn new(number: u32, config: &Config, setting: &Setting) -> Node {
-        let dir = setting.dir.join(name(number));
+    /// Creates the node's host and directory, but does not start the process. Must be called inside
+    /// `network::in_a_network`.
+    pub fn new(number: u32, config: &Config, paths: &RunPaths) -> Node {
+        let dir = paths.dir.join(name(number));
         fs::create_dir_all(dir.join("faults/unsynced")).expect("a new directory");
         let others = (1..=NODES).filter(|other| *other != number).map(|other| format!("{}:{GOSSIP_PORT}", ip(other)));
         let arguments = [
@@ -56,8 +57,8 @@ impl Node {
         ];
         let host = Host::new(number as usize, ip(number));
         let arguments = arguments.map(|(name, value)| format!("--{name}={value}")).to_vec();
-        let program = setting.program.clone();
-        let faults = setting.faults.clone();
+        let program = paths.program.clone();
+        let faults = paths.faults.clone();
         Node { host, number, dir, arguments, program, faults, process: None }
     }
 
@@ -72,15 +73,15 @@ impl Node {
         self.process = Some(command.spawn().expect("the seedlog program"));
     }
 
-    pub fn runs(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
     /// Returns the exit status, once, if the process has ended.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
-        let ended = self.process.as_mut()?.try_wait().expect("a child process")?;
+    pub fn take_exit_status(&mut self) -> Option<ExitStatus> {
+        let status = self.process.as_mut()?.try_wait().expect("a child process")?;
         self.process = None;
-        Some(ended)
+        Some(status)
     }
 
     pub fn signal(&self, signal: i32) {
@@ -104,26 +105,26 @@ impl Node {
         if !data.exists() {
             return 0;
         }
-        power::lose(&data, &self.unsynced(), rng).expect("the run's own files")
+        power::undo_unsynced_writes(&data, &self.unsynced_dir(), rng).expect("the run's own files")
     }
 
-    fn unsynced(&self) -> PathBuf {
+    fn unsynced_dir(&self) -> PathBuf {
         self.dir.join("faults/unsynced")
     }
 
     /// Begins a fault of `ci/lib/faults.c`.
-    pub fn begin_fault(&self, fault: &str, with: &str) {
-        // The library may read the file at any time, so it appears as a whole.
+    pub fn begin_fault(&self, fault: &str, contents: &str) {
+        // The library may read the file at any time, so the file is created atomically.
         let new = self.dir.join("new-fault");
-        fs::write(&new, with).and_then(|()| fs::rename(&new, self.fault(fault))).expect("the run's own files");
+        fs::write(&new, contents).and_then(|()| fs::rename(&new, self.fault_file(fault))).expect("the run's own files");
     }
 
-    /// Ends it.
+    /// Ends a fault of `ci/lib/faults.c`.
     pub fn end_fault(&self, fault: &str) {
-        drop(fs::remove_file(self.fault(fault)));
+        drop(fs::remove_file(self.fault_file(fault)));
     }
 
-    fn fault(&self, fault: &str) -> PathBuf {
+    fn fault_file(&self, fault: &str) -> PathBuf {
         self.dir.join("faults").join(fault)
     }
 

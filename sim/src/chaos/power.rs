@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 /// What one write has replaced.
-struct Replaced<'a> {
+struct UndoRecord<'a> {
     file_bytes: u64,
-    at: u64,
+    position: u64,
     bytes: &'a [u8],
 }
 
 /// Takes back the last unsynced writes to each file below `data_dir`. Returns how many.
-pub fn lose(data_dir: &Path, unsynced: &Path, rng: &mut ChaCha12Rng) -> io::Result<usize> {
+pub fn undo_unsynced_writes(data_dir: &Path, unsynced: &Path, rng: &mut ChaCha12Rng) -> io::Result<usize> {
     let mut lost = 0;
     let mut paths = files(data_dir)?;
     paths.sort();
@@ -34,8 +34,8 @@ pub fn lose(data_dir: &Path, unsynced: &Path, rng: &mut ChaCha12Rng) -> io::Resu
         let writes = parse(&saved);
         let survive = rng.random_range(0..=writes.len());
         let file = File::options().write(true).open(&path)?;
-        for Replaced { file_bytes, at, bytes } in writes[survive..].iter().rev() {
-            file.write_all_at(bytes, *at)?;
+        for UndoRecord { file_bytes, position, bytes } in writes[survive..].iter().rev() {
+            file.write_all_at(bytes, *position)?;
             file.set_len(*file_bytes)?;
             lost += 1;
         }
@@ -46,13 +46,13 @@ pub fn lose(data_dir: &Path, unsynced: &Path, rng: &mut ChaCha12Rng) -> io::Resu
     Ok(lost)
 }
 
-fn parse(mut saved: &[u8]) -> Vec<Replaced<'_>> {
+fn parse(mut saved: &[u8]) -> Vec<UndoRecord<'_>> {
     let mut writes = Vec::new();
     // A process that is killed may leave an incomplete entry. Its write did not happen.
     while let Some((head, rest)) = saved.split_first_chunk::<24>() {
         let number = |nth: usize| u64::from_ne_bytes(head[8 * nth..][..8].try_into().expect("eight bytes"));
         let Some((bytes, rest)) = rest.split_at_checked(number(2) as usize) else { break };
-        writes.push(Replaced { file_bytes: number(0), at: number(1), bytes });
+        writes.push(UndoRecord { file_bytes: number(0), position: number(1), bytes });
         saved = rest;
     }
     writes
@@ -72,8 +72,8 @@ mod tests {
     use super::*;
     use seedlog_runtime::rng::keyed;
 
-    fn saved(file_bytes: u64, at: u64, bytes: &[u8]) -> Vec<u8> {
-        let numbers = [file_bytes, at, bytes.len() as u64].map(u64::to_ne_bytes).concat();
+    fn saved(file_bytes: u64, position: u64, bytes: &[u8]) -> Vec<u8> {
+        let numbers = [file_bytes, position, bytes.len() as u64].map(u64::to_ne_bytes).concat();
         [numbers, bytes.to_vec()].concat()
     }
 
@@ -93,7 +93,7 @@ mod tests {
             let born = stat.created().unwrap().duration_since(UNIX_EPOCH).unwrap().subsec_nanos();
             let writes = [saved(3, 0, b"old"), saved(3, 3, b""), b"torn".to_vec()].concat();
             fs::write(unsynced.join(format!("{}-{born}", stat.ino())), writes).unwrap();
-            let lost = lose(&data, &unsynced, &mut keyed(seed, &[])).unwrap();
+            let lost = undo_unsynced_writes(&data, &unsynced, &mut keyed(seed, &[])).unwrap();
             assert_eq!(fs::read_to_string(&path).unwrap(), states[2 - lost]);
             assert!(files(&unsynced).unwrap().is_empty());
         }

@@ -1,11 +1,11 @@
 //! Begins and ends the faults of a plan, and starts nodes again that have ended.
 
-use super::Setting;
-use super::faults::{Step, steps};
+use super::RunPaths;
+use super::faults::{FaultStep, steps};
 use super::links::Links;
 use super::network::Host;
 use super::node::{NODES, Node, address};
-use crate::plan::{Fault, Plan, Target};
+use crate::plan::{Fault, FaultTarget, Plan};
 use crate::world::World;
 use seedlog_client::{Client, Options, Role, Server};
 use seedlog_runtime::rng::keyed;
@@ -19,7 +19,7 @@ const STOP_MAX: Duration = Duration::from_secs(20);
 /// How long the supervisor waits before it starts a node again that has exited unexpectedly.
 const RESTART_DELAY_MS: u64 = 300;
 const POLL_EVERY: Duration = Duration::from_millis(20);
-const ANSWER_MAX: Duration = Duration::from_millis(300);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 pub struct Supervisor {
     world: World,
@@ -29,9 +29,10 @@ pub struct Supervisor {
     links: Links,
     began: Instant,
     /// By time in milliseconds; steps at the same time happen in the order in which they were planned.
-    steps: BTreeMap<(u64, u64), Step>,
-    planned: u64,
-    /// While a step is left, a fault may keep a node from its end. This is the last time when one was left.
+    steps: BTreeMap<(u64, u64), FaultStep>,
+    scheduled_count: u64,
+    /// The last time at which a step was pending. The shutdown timeout starts no earlier, because a fault in progress
+    /// may keep a node from exiting.
     last_step: Instant,
     /// When each node was asked to stop.
     stopping: BTreeMap<u32, Instant>,
@@ -41,9 +42,9 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts all nodes. Must be called on the switch, by the thread that carries out the plan.
-    pub fn start(plan: &Plan, setting: &Setting, world: &World, runtime: Handle) -> Supervisor {
-        let mut nodes: Vec<Node> = (1..=NODES).map(|number| Node::new(number, &plan.config, setting)).collect();
+    /// Starts all nodes. Must be called inside `network::in_a_network`, by the thread that carries out the plan.
+    pub fn start(plan: &Plan, paths: &RunPaths, world: &World, runtime: Handle) -> Supervisor {
+        let mut nodes: Vec<Node> = (1..=NODES).map(|number| Node::new(number, &plan.config, paths)).collect();
         for node in &mut nodes {
             node.start();
         }
@@ -54,7 +55,7 @@ impl Supervisor {
             links: Links::default(),
             began: Instant::now(),
             steps: BTreeMap::new(),
-            planned: 0,
+            scheduled_count: 0,
             last_step: Instant::now(),
             stopping: BTreeMap::new(),
             failed_syncs: BTreeSet::new(),
@@ -63,16 +64,16 @@ impl Supervisor {
     }
 
     /// Carries out the plan's faults.
-    pub fn trouble(&mut self, plan: &Plan) {
+    pub fn run_faults(&mut self, plan: &Plan) {
         self.began = Instant::now();
         let mut faults: Vec<_> = plan.faults.iter().collect();
         faults.sort_by_key(|planned| planned.at_ms);
         let mut faults = faults.into_iter().peekable();
         while self.now_ms() < plan.trouble_ms {
             while let Some(planned) = faults.next_if(|planned| planned.at_ms <= self.now_ms()) {
-                self.begin(planned.node, &planned.fault);
+                self.begin_fault(planned.node, &planned.fault);
             }
-            self.work();
+            self.tick();
         }
     }
 
@@ -85,17 +86,17 @@ impl Supervisor {
             node.signal(libc::SIGCONT);
         }
         for number in 1..=NODES {
-            self.after(0, Step::Start(number));
+            self.schedule_after_ms(0, FaultStep::Start(number));
         }
-        self.all_vote(wait_max)
+        self.wait_until_all_vote(wait_max)
     }
 
     /// Waits until no node is about to stop, and each node responds, and knows a leader and all voters.
-    pub fn all_vote(&mut self, wait_max: Duration) -> bool {
+    pub fn wait_until_all_vote(&mut self, wait_max: Duration) -> bool {
         let until = Instant::now() + wait_max;
         while Instant::now() < until {
-            self.work();
-            if self.stopping.is_empty() && (1..=NODES).all(|number| self.votes(number)) {
+            self.tick();
+            if self.stopping.is_empty() && (1..=NODES).all(|number| self.sees_full_cluster(number)) {
                 return true;
             }
         }
@@ -103,7 +104,7 @@ impl Supervisor {
     }
 
     /// Stops all nodes.
-    pub fn end(mut self) {
+    pub fn kill_all(mut self) {
         for node in &mut self.nodes {
             node.kill();
         }
@@ -113,33 +114,33 @@ impl Supervisor {
         self.began.elapsed().as_millis() as u64
     }
 
-    fn after(&mut self, ms: u64, step: Step) {
-        self.planned += 1;
-        self.steps.insert((self.now_ms() + ms, self.planned), step);
+    fn schedule_after_ms(&mut self, ms: u64, step: FaultStep) {
+        self.scheduled_count += 1;
+        self.steps.insert((self.now_ms() + ms, self.scheduled_count), step);
     }
 
-    fn begin(&mut self, target: Target, fault: &Fault) {
+    fn begin_fault(&mut self, target: FaultTarget, fault: &Fault) {
         let number = match target {
-            Target::Node(number) => number,
-            Target::Leader => self.leader().unwrap_or(1),
+            FaultTarget::Node(number) => number,
+            FaultTarget::Leader => self.leader().unwrap_or(1),
         };
-        let Some(steps) = steps(fault, number) else { return self.world.fired(&format!("without {}", fault.kind())) };
-        self.world.fired(fault.kind());
+        let Some(steps) = steps(fault, number) else { return self.world.count(&format!("without {}", fault.kind())) };
+        self.world.count(fault.kind());
         let text =
             if fault.has_target() { format!("fault on node {number}: {fault:?}") } else { format!("fault {fault:?}") };
         eprintln!("{:>7.3} s  {text}", self.now_ms() as f64 / 1e3);
         self.world.event(text);
         for (ms, step) in steps {
-            self.after(ms, step);
+            self.schedule_after_ms(ms, step);
         }
     }
 
     /// Takes the steps that are due, looks after the processes, and waits for a moment.
-    fn work(&mut self) {
+    fn tick(&mut self) {
         let now_ms = self.now_ms();
         while let Some(due) = self.steps.first_entry().filter(|next| next.key().0 <= now_ms) {
             let step = due.remove();
-            self.take(step);
+            self.perform(step);
         }
         if !self.steps.is_empty() {
             self.last_step = Instant::now();
@@ -151,31 +152,31 @@ impl Supervisor {
         std::thread::sleep(POLL_EVERY);
     }
 
-    fn take(&mut self, step: Step) {
+    fn perform(&mut self, step: FaultStep) {
         match step {
-            Step::Kill(number) => {
+            FaultStep::Kill(number) => {
                 self.node(number).kill();
                 self.stopping.remove(&number);
             }
-            Step::LosePower(number, seed) => {
+            FaultStep::LosePower(number, seed) => {
                 let mut rng = keyed(seed, &["power".into(), u64::from(number).into()]);
                 let lost = self.node(number).lose_power(&mut rng);
                 self.stopping.remove(&number);
                 if lost > 0 {
-                    self.world.fired("unsynced_lost");
+                    self.world.count("unsynced_lost");
                 }
             }
-            Step::Stop(number) if !self.node(number).runs() => {}
-            Step::Stop(number) => {
+            FaultStep::Stop(number) if !self.node(number).is_running() => {}
+            FaultStep::Stop(number) => {
                 self.node(number).signal(libc::SIGTERM);
                 self.stopping.insert(number, Instant::now());
             }
             // A node that still stops is started by `supervise`.
-            Step::Start(number) if self.node(number).runs() => {}
-            Step::Start(number) => self.node(number).start(),
-            Step::Pause(number) => self.node(number).signal(libc::SIGSTOP),
-            Step::Continue(number) => self.node(number).signal(libc::SIGCONT),
-            Step::BeginFault(number, fault, with) => {
+            FaultStep::Start(number) if self.node(number).is_running() => {}
+            FaultStep::Start(number) => self.node(number).start(),
+            FaultStep::Pause(number) => self.node(number).signal(libc::SIGSTOP),
+            FaultStep::Continue(number) => self.node(number).signal(libc::SIGCONT),
+            FaultStep::BeginFault(number, fault, contents) => {
                 match fault {
                     "fail" => _ = self.failed_syncs.insert(number),
                     "clock" => _ = self.wrong_clocks.insert(number),
@@ -183,12 +184,12 @@ impl Supervisor {
                 }
                 // The log's time follows a majority of the clocks.
                 self.world.lock().history.clocks_mislead |= self.wrong_clocks.len() > 1;
-                self.node(number).begin_fault(fault, &with);
+                self.node(number).begin_fault(fault, &contents);
             }
-            Step::EndFault(number, fault) => self.node(number).end_fault(fault),
-            Step::Cut(links) => self.links.cut(&links, &hosts(&self.nodes)),
-            Step::Restore(links) => self.links.restore(&links, &hosts(&self.nodes)),
-            Step::Transfer(number, to) => {
+            FaultStep::EndFault(number, fault) => self.node(number).end_fault(fault),
+            FaultStep::Cut(links) => self.links.cut(&links, &hosts(&self.nodes)),
+            FaultStep::Restore(links) => self.links.restore(&links, &hosts(&self.nodes)),
+            FaultStep::Transfer(number, to) => {
                 let servers = self.servers(number).unwrap_or_default();
                 let Some(to) = servers.into_iter().find(|server| server.rpc_addr == address(0, to)) else {
                     return;
@@ -200,11 +201,12 @@ impl Supervisor {
         }
     }
 
-    /// Judges a process that has exited unexpectedly, and starts it again.
+    /// Schedules the restart of a process that has exited. Fails the run if the exit was unexpected, or if a shutdown
+    /// takes too long.
     fn supervise(&mut self, number: u32) {
         let asked = self.stopping.get(&number).copied();
-        let ended = self.node(number).ended();
-        let complaint = match (ended, asked) {
+        let exit_status = self.node(number).take_exit_status();
+        let violation = match (exit_status, asked) {
             // A process that has just begun does not handle the signal yet.
             (Some(status), Some(_)) if status.success() || status.signal() == Some(libc::SIGTERM) => None,
             // Its disk failed, before it was asked to stop or meanwhile.
@@ -218,10 +220,10 @@ impl Supervisor {
             (None, _) => return,
         };
         self.stopping.remove(&number);
-        if let Some(what) = complaint {
-            self.world.complain("liveness", what);
+        if let Some(what) = violation {
+            self.world.fail("liveness", what);
         }
-        self.after(RESTART_DELAY_MS, Step::Start(number));
+        self.schedule_after_ms(RESTART_DELAY_MS, FaultStep::Start(number));
     }
 
     fn node(&mut self, number: u32) -> &mut Node {
@@ -230,7 +232,7 @@ impl Supervisor {
 
     /// The members according to this node.
     fn servers(&self, number: u32) -> Option<Vec<Server>> {
-        let options = Options { response_timeout: ANSWER_MAX, ..Options::default() };
+        let options = Options { response_timeout: RESPONSE_TIMEOUT, ..Options::default() };
         let client = Client::connect_with(&address(0, number), options).expect("an address");
         self.runtime.block_on(async { client.servers().await.ok() })
     }
@@ -243,7 +245,7 @@ impl Supervisor {
         (1..=NODES).find(leads)
     }
 
-    fn votes(&self, number: u32) -> bool {
+    fn sees_full_cluster(&self, number: u32) -> bool {
         self.servers(number).is_some_and(|all| {
             let voters = all.iter().filter(|server| matches!(server.role(), Role::Leader | Role::Voter)).count();
             voters == NODES as usize && all.iter().any(|server| server.is_leader)

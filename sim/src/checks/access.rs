@@ -1,55 +1,59 @@
 //! A node serves a user only if a state that the node has applied allows it. A node may lag, but it refuses a password
 //! only if the cluster does, so a login after an acknowledged `user add` is never refused.
 //!
-//! This file does not depend on the simulation: [`Attempt`] gets the states of the model and returns what is wrong.
+//! This file does not depend on the simulation: [`AccessAttempt`] gets the states of the model and returns what is
+//! wrong.
 
-use crate::model::access::{Access, Key, Login, Need, grants};
+use crate::model::access::{AccessState, Login, RequiredPermission, UserKey, grants};
 use seedlog_state::access::Binding;
 
 /// What a node has decided. An error after which a client tries again is no decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision {
+pub enum AccessDecision {
     Allowed,
     Denied,
     LoginFailed,
 }
 
 /// A request of a user. Each list of states ends when the response arrives, and has the oldest state first.
-pub struct Attempt<'a> {
+pub struct AccessAttempt<'a> {
     pub login: &'a Login,
     /// `None` if the request only logs in.
-    pub need: Option<Need>,
+    pub need: Option<RequiredPermission>,
     /// What the policy file allows to users.
-    pub in_the_files: &'a [Binding],
-    pub committed_since_login: Vec<&'a Access>,
-    pub applied_since_login: Vec<&'a Access>,
-    pub applied_since_request: Vec<&'a Access>,
+    pub policy_file_rules: &'a [Binding],
+    pub committed_since_login: Vec<&'a AccessState>,
+    pub applied_since_login: Vec<&'a AccessState>,
+    pub applied_since_request: Vec<&'a AccessState>,
 }
 
-impl Attempt<'_> {
+impl AccessAttempt<'_> {
     /// # Errors
     /// If no state explains the decision.
-    pub fn check(&self, decision: Decision) -> Result<(), String> {
-        let keys: Vec<&Key> = self.applied_since_login.iter().filter_map(|state| state.key_of(self.login)).collect();
-        if decision == Decision::LoginFailed {
-            let refuses =
-                |state: &Access| state.key_of(self.login).is_none() || keys.iter().any(|key| !state.keys.contains(key));
+    pub fn check(&self, decision: AccessDecision) -> Result<(), String> {
+        let keys: Vec<&UserKey> =
+            self.applied_since_login.iter().filter_map(|state| state.key_of(self.login)).collect();
+        if decision == AccessDecision::LoginFailed {
+            let refuses = |state: &AccessState| {
+                state.key_of(self.login).is_none() || keys.iter().any(|key| !state.keys.contains(key))
+            };
             return expect_any(&self.committed_since_login, refuses, "the password is valid in the cluster");
         }
 
         expect_any(&self.applied_since_login, |_| !keys.is_empty(), "the password is wrong on the node")?;
-        let is_allowed = decision == Decision::Allowed;
-        let agrees = |state: &Access| keys.iter().any(|key| self.is_allowed(state, key) == is_allowed);
+        let is_allowed = decision == AccessDecision::Allowed;
+        let agrees = |state: &AccessState| keys.iter().any(|key| self.is_allowed(state, key) == is_allowed);
         expect_any(&self.applied_since_request, agrees, "the node's users and ACLs say the opposite")
     }
 
-    fn is_allowed(&self, state: &Access, key: &Key) -> bool {
-        let is_in_the_files = |need| self.in_the_files.iter().any(|rule| grants(rule, &key.user, need));
-        state.keys.contains(key) && self.need.is_none_or(|need| is_in_the_files(need) || state.allows(&key.user, need))
+    fn is_allowed(&self, state: &AccessState, key: &UserKey) -> bool {
+        let policy_file_allows = |need| self.policy_file_rules.iter().any(|rule| grants(rule, &key.user, need));
+        state.keys.contains(key)
+            && self.need.is_none_or(|need| policy_file_allows(need) || state.allows(&key.user, need))
     }
 }
 
-fn expect_any(states: &[&Access], explains: impl Fn(&Access) -> bool, otherwise: &str) -> Result<(), String> {
+fn expect_any(states: &[&AccessState], explains: impl Fn(&AccessState) -> bool, otherwise: &str) -> Result<(), String> {
     if states.iter().any(|state| explains(state)) {
         return Ok(());
     }
@@ -59,15 +63,16 @@ fn expect_any(states: &[&Access], explains: impl Fn(&Access) -> bool, otherwise:
 
 #[cfg(test)]
 mod tests {
-    use super::Decision::{Allowed, Denied, LoginFailed};
+    use super::AccessDecision::{Allowed, Denied, LoginFailed};
     use super::*;
     use seedlog_auth::Password;
     use seedlog_state::access::{Mechanism, Operation, Principal, ResourceType};
 
-    const READ: Need = Need { operation: Operation::Read, resource_type: ResourceType::Topic, name: "orders" };
+    const READ: RequiredPermission =
+        RequiredPermission { operation: Operation::Read, resource_type: ResourceType::Topic, name: "orders" };
 
     /// The user `alice` has this password, and may read the topics that begin with `or`.
-    fn state(password: &str) -> Access {
+    fn state(password: &str) -> AccessState {
         let user = "alice".to_owned();
         let credential = Password::new(user.clone(), password.into()).unwrap().credential(Mechanism::Sha256, b"s", 1);
         let binding = Binding {
@@ -77,18 +82,18 @@ mod tests {
             name: "or".to_owned(),
             operation: Operation::Read,
         };
-        Access { index: 1, keys: vec![Key { user, credential }], bindings: [binding].into() }
+        AccessState { index: 1, keys: vec![UserKey { user, credential }], bindings: [binding].into() }
     }
 
     /// The decisions that are right for the password `mine`. The node has had the passwords `applied` since the login,
     /// and only the last one since the request.
-    fn right(need: Need, applied: &[&str], committed: &str) -> Vec<Decision> {
-        let applied: Vec<Access> = applied.iter().copied().map(state).collect();
+    fn right(need: RequiredPermission, applied: &[&str], committed: &str) -> Vec<AccessDecision> {
+        let applied: Vec<AccessState> = applied.iter().copied().map(state).collect();
         let committed = state(committed);
-        let attempt = Attempt {
+        let attempt = AccessAttempt {
             login: &Login { user: "alice", password: "mine".to_owned(), mechanism: None },
             need: Some(need),
-            in_the_files: &[],
+            policy_file_rules: &[],
             committed_since_login: vec![&committed],
             applied_since_login: applied.iter().collect(),
             applied_since_request: applied.last().into_iter().collect(),
@@ -100,10 +105,10 @@ mod tests {
     fn canaries_a_binding_that_grants_more_or_less_than_it_says() {
         let decisions = |need| right(need, &["mine"], "mine");
         assert_eq!(decisions(READ), [Allowed]);
-        assert_eq!(decisions(Need { operation: Operation::Describe, ..READ }), [Allowed]);
-        assert_eq!(decisions(Need { operation: Operation::Write, ..READ }), [Denied]);
-        assert_eq!(decisions(Need { resource_type: ResourceType::Group, ..READ }), [Denied]);
-        assert_eq!(decisions(Need { name: "o", ..READ }), [Denied]);
+        assert_eq!(decisions(RequiredPermission { operation: Operation::Describe, ..READ }), [Allowed]);
+        assert_eq!(decisions(RequiredPermission { operation: Operation::Write, ..READ }), [Denied]);
+        assert_eq!(decisions(RequiredPermission { resource_type: ResourceType::Group, ..READ }), [Denied]);
+        assert_eq!(decisions(RequiredPermission { name: "o", ..READ }), [Denied]);
     }
 
     #[test]

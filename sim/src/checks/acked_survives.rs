@@ -4,11 +4,12 @@ use crate::history::{History, Violation, show};
 use std::collections::BTreeMap;
 
 pub fn check(history: &History) -> Result<(), Violation> {
-    if !history.complete {
+    if !history.is_final_read_complete {
         return Ok(());
     }
 
-    let kept: BTreeMap<u64, &[u8]> = history.last.iter().map(|seen| (seen.offset, seen.value.as_slice())).collect();
+    let kept: BTreeMap<u64, &[u8]> =
+        history.final_records.iter().map(|seen| (seen.offset, seen.value.as_slice())).collect();
     let (first_offset, _) = history.last_range;
     if first_offset > history.trimmed_to(u64::MAX) && history.deleted_at.is_none() {
         return violation(format!(
@@ -71,7 +72,7 @@ mod tests {
     #[test]
     fn canary_a_log_that_starts_behind_the_trim_point() {
         let mut history = history(&[(0, &["a"]), (1, &["b"])], &[], &["a", "b"]);
-        history.last.remove(0);
+        history.final_records.remove(0);
         history.last_range = (1, 2);
         assert!(check(&history).is_err());
         history.trims_open.insert(0, 1);

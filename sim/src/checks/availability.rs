@@ -2,8 +2,8 @@
 //! other node replaces a leader that the majority hears. (Raft without pre-votes breaks the second rule: a node that
 //! was cut off comes back with a newer term.)
 //!
-//! This file does not depend on the simulation: [`Availability::see`] gets the observed states and returns what is
-//! wrong.
+//! This file does not depend on the simulation: [`AvailabilityCheck::record_tail_read`] gets the observed states and
+//! returns what is wrong.
 
 use crate::health::Health;
 use seedlog_raft::{Observation, ObservedVote};
@@ -14,42 +14,42 @@ use std::collections::BTreeMap;
 pub const SETTLED_NS: u64 = 3_000_000_000;
 /// A majority that is undisturbed for this long has a leader. The time covers three elections without a winner, and the
 /// start of a node.
-const LED_MAX_NS: u64 = 10_000_000_000;
+const LEADERLESS_NS_MAX: u64 = 10_000_000_000;
 /// With slow heartbeats, those elections take longer: the lease of the old leader and four election timeouts, each of
 /// up to eight heartbeats.
-const LED_MAX_HEARTBEATS: u64 = 40;
+const LEADERLESS_HEARTBEATS_MAX: u64 = 40;
 
 #[derive(Debug)]
-pub struct Availability {
+pub struct AvailabilityCheck {
     /// How long an undisturbed majority may be without a leader.
-    led_max_ns: u64,
-    settled: Option<Settled>,
+    leaderless_ns_max: u64,
+    settled: Option<SettledMajority>,
     /// The newest term that had a leader, and the time when it was first seen.
-    led: Option<(u64, u64)>,
+    newest_led_term: Option<(u64, u64)>,
     /// For each node: when it last heard a leader.
-    led_ns: BTreeMap<u32, u64>,
+    leader_heard_ns: BTreeMap<u32, u64>,
 }
 
 /// A leader, and the voters that have heard it for [`SETTLED_NS`].
 #[derive(Debug)]
-struct Settled {
+struct SettledMajority {
     term: u64,
     leader: u32,
     followers: Vec<u32>,
 }
 
-impl Availability {
+impl AvailabilityCheck {
     /// The check for a cluster with this heartbeat interval.
-    pub fn new(heartbeat_ms: u64) -> Availability {
-        let led_max_ns = LED_MAX_NS.max(LED_MAX_HEARTBEATS * heartbeat_ms * 1_000_000);
-        Availability { led_max_ns, settled: None, led: None, led_ns: BTreeMap::new() }
+    pub fn new(heartbeat_ms: u64) -> AvailabilityCheck {
+        let leaderless_ns_max = LEADERLESS_NS_MAX.max(LEADERLESS_HEARTBEATS_MAX * heartbeat_ms * 1_000_000);
+        AvailabilityCheck { leaderless_ns_max, settled: None, newest_led_term: None, leader_heard_ns: BTreeMap::new() }
     }
 
     /// `nodes` has all running nodes by number; `size` is the number of machines in the cluster.
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(
+    pub fn observe(
         &mut self,
         now_ns: u64,
         health: &Health,
@@ -58,33 +58,33 @@ impl Availability {
     ) -> Result<(), String> {
         let long_enough = |since: Option<u64>, long_ns| since.is_some_and(|since| since + long_ns <= now_ns);
         let is_undisturbed = |leader: u32, node: u32| {
-            long_enough(health.undisturbed(node), SETTLED_NS)
+            long_enough(health.undisturbed_since(node), SETTLED_NS)
                 && !nodes.get(&leader).is_some_and(|leader| leader.is_transferring)
-                && (leader == node || long_enough(health.linked(leader, node), SETTLED_NS))
+                && (leader == node || long_enough(health.linked_since(leader, node), SETTLED_NS))
         };
 
-        if let Some(Settled { term, leader, followers }) = self.settled.take() {
-            let stay = followers.iter().filter(|follower| is_undisturbed(leader, **follower)).count();
+        if let Some(SettledMajority { term, leader, followers }) = self.settled.take() {
+            let undisturbed_followers = followers.iter().filter(|follower| is_undisturbed(leader, **follower)).count();
             let newer = nodes.iter().find(|(_, node)| node.vote.is_some_and(|vote| vote.term > term));
             if let Some((number, node)) = newer
                 && is_undisturbed(leader, leader)
-                && (stay + 1) * 2 > size
+                && (undisturbed_followers + 1) * 2 > size
             {
                 let vote = node.vote.map_or(0, |vote| vote.term);
                 return Err(format!(
                     "node {number} is at term {vote}, although node {leader} leads term {term}, and {} of {size} nodes heard it all the time",
-                    stay + 1
+                    undisturbed_followers + 1
                 ));
             }
         }
 
         let leading = nodes.iter().filter_map(|(number, node)| Some((node.leads?, *number)));
         let Some((term, leader)) = leading.max() else { return self.check_has_leader(now_ns, health, nodes, size) };
-        if self.led.is_none_or(|(led, _)| led < term) {
-            self.led = Some((term, now_ns));
+        if self.newest_led_term.is_none_or(|(led, _)| led < term) {
+            self.newest_led_term = Some((term, now_ns));
         }
 
-        let leads_since = self.led.map(|(_, since)| since);
+        let leads_since = self.newest_led_term.map(|(_, since)| since);
         let hears = |node: &Observation| {
             node.vote.is_some_and(|vote| vote.term == term && vote.granted && vote.node_id == nodes[&leader].node_id)
         };
@@ -92,20 +92,20 @@ impl Availability {
         let followers = followers.map(|(number, _)| *number).filter(|number| is_undisturbed(leader, *number));
         let followers: Vec<u32> = followers.collect();
 
-        // Only while no change of the voters is in progress.
+        // A majority counts as settled only while no change of the voters is in progress.
         let [voters] = &nodes[&leader].voters[..] else { return Ok(()) };
         let voting = followers.iter().chain([&leader]).filter(|number| voters.contains(&nodes[number].node_id)).count();
         let none_newer = nodes.values().all(|node| node.vote.is_none_or(|vote| vote.term <= term));
         let majority = (followers.len() + 1) * 2 > size && voting == followers.len() + 1 && voters.len() == size;
         if majority && none_newer && is_undisturbed(leader, leader) && long_enough(leads_since, SETTLED_NS) {
-            self.settled = Some(Settled { term, leader, followers });
+            self.settled = Some(SettledMajority { term, leader, followers });
         }
         self.check_has_leader(now_ns, health, nodes, size)
     }
 
     /// The term and the nodes of the settled majority, the leader first.
-    pub fn settled(&self) -> Option<(u64, impl Iterator<Item = u32>)> {
-        let Settled { term, leader, followers } = self.settled.as_ref()?;
+    pub fn settled_majority(&self) -> Option<(u64, impl Iterator<Item = u32>)> {
+        let SettledMajority { term, leader, followers } = self.settled.as_ref()?;
         Some((*term, [*leader].into_iter().chain(followers.iter().copied())))
     }
 
@@ -121,32 +121,35 @@ impl Availability {
             let leads = nodes[&leader].leads;
             let leader_id = nodes[&leader].node_id;
             let granted = |vote: ObservedVote| vote.granted && vote.node_id == leader_id && Some(vote.term) == leads;
-            let hears = leader == number || health.linked(leader, number).is_some();
+            let hears = leader == number || health.linked_since(leader, number).is_some();
             hears && nodes[&number].vote.is_some_and(granted)
         };
         for &number in nodes.keys() {
             if nodes.keys().any(|&leader| follows(leader, number)) {
-                self.led_ns.insert(number, now_ns);
+                self.leader_heard_ns.insert(number, now_ns);
             }
         }
 
-        let calm = undisturbed_and_connected(now_ns, self.led_max_ns, health, nodes);
+        let calm = undisturbed_and_connected(now_ns, self.leaderless_ns_max, health, nodes);
         // All of them agree that all machines are voters.
         let voters = |number: &u32| {
             let node = &nodes[number];
             node.voters.len() == 1 && node.voters[0].len() == size && node.voters[0].contains(&node.node_id)
         };
-        let is_leaderless =
-            calm.iter().all(|number| self.led_ns.get(number).is_none_or(|led_ns| led_ns + self.led_max_ns <= now_ns));
+        let is_leaderless = calm.iter().all(|number| {
+            self.leader_heard_ns
+                .get(number)
+                .is_none_or(|leader_heard_ns| leader_heard_ns + self.leaderless_ns_max <= now_ns)
+        });
         if calm.len() * 2 <= size || !calm.iter().all(voters) || !is_leaderless {
             return Ok(());
         }
-        let seconds = self.led_max_ns / 1_000_000_000;
+        let seconds = self.leaderless_ns_max / 1_000_000_000;
         Err(format!("no node leads, although no fault has disturbed the nodes {calm:?} of {size} for {seconds} s"))
     }
 }
 
-/// The nodes that have been undisturbed, and connected to each other, for `for_ns`.
+/// Returns nodes that have all been undisturbed and connected to each other for at least `for_ns`.
 fn undisturbed_and_connected(
     now_ns: u64,
     for_ns: u64,
@@ -154,12 +157,12 @@ fn undisturbed_and_connected(
     nodes: &BTreeMap<u32, Observation>,
 ) -> Vec<u32> {
     let long_enough = |since: Option<u64>| since.is_some_and(|since| since + for_ns <= now_ns);
-    let calm = nodes.keys().copied().filter(|number| long_enough(health.undisturbed(*number)));
+    let calm = nodes.keys().copied().filter(|number| long_enough(health.undisturbed_since(*number)));
     let mut calm: Vec<u32> = calm.collect();
     // Removes nodes that do not reach the others.
     loop {
         let cut = |one: &u32| {
-            let unheard = |other: &&u32| *other != one && !long_enough(health.linked(*one, **other));
+            let unheard = |other: &&u32| *other != one && !long_enough(health.linked_since(*one, **other));
             calm.iter().filter(unheard).count()
         };
         match calm.iter().map(|one| (cut(one), *one)).max() {
@@ -214,7 +217,7 @@ mod tests {
     fn healthy() -> Health {
         let mut health = Health::default();
         for number in 1..=3 {
-            health.node(number, true, 0);
+            health.set_node_healthy(number, true, 0);
         }
         health
     }
@@ -226,68 +229,68 @@ mod tests {
 
     fn cut_off(mut health: Health) -> Health {
         for other in [1, 2] {
-            health.link(3, other, false, 0);
+            health.set_link_intact(3, other, false, 0);
         }
         health
     }
 
     #[test]
     fn canary_one_that_was_cut_off_begins_a_term() {
-        let mut availability = Availability::new(HEARTBEAT_MS);
+        let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
         let health = cut_off(healthy());
-        assert_eq!(availability.see(0, &health, &led(), 3), Ok(()));
-        assert_eq!(availability.see(4 * SECOND, &health, &led(), 3), Ok(()));
+        assert_eq!(availability.observe(0, &health, &led(), 3), Ok(()));
+        assert_eq!(availability.observe(4 * SECOND, &health, &led(), 3), Ok(()));
         let raised = nodes([leads(1, 1), node(2, (1, 1)), node(3, (2, 3))]);
-        assert!(availability.see(4 * SECOND + 1, &health, &raised, 3).is_err());
+        assert!(availability.observe(4 * SECOND + 1, &health, &raised, 3).is_err());
     }
 
     #[test]
     fn a_new_term_is_fine_when_the_leader_was_to_transfer_and_could_not() {
         // Seed 41000067: the node that was to take over leadership was cut off and came back much later.
-        let mut availability = Availability::new(HEARTBEAT_MS);
+        let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
         let health = cut_off(healthy());
         let handing = |mut nodes: BTreeMap<u32, Observation>| {
             nodes.entry(1).and_modify(|leader| leader.is_transferring = true);
             nodes
         };
-        availability.see(0, &health, &handing(led()), 3).unwrap();
-        availability.see(4 * SECOND, &health, &handing(led()), 3).unwrap();
+        availability.observe(0, &health, &handing(led()), 3).unwrap();
+        availability.observe(4 * SECOND, &health, &handing(led()), 3).unwrap();
         let raised = nodes([leads(1, 1), node(2, (1, 1)), node(3, (2, 3))]);
-        assert_eq!(availability.see(5 * SECOND, &health, &handing(raised), 3), Ok(()));
+        assert_eq!(availability.observe(5 * SECOND, &health, &handing(raised), 3), Ok(()));
     }
 
     #[test]
     fn a_new_term_is_fine_when_the_leader_is_disturbed_or_has_just_begun() {
         let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
-        let mut availability = Availability::new(HEARTBEAT_MS);
+        let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
         let mut health = cut_off(healthy());
-        availability.see(0, &health, &led(), 3).unwrap();
-        availability.see(4 * SECOND, &health, &led(), 3).unwrap();
-        health.node(1, false, 4 * SECOND);
-        assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
-        let mut availability = Availability::new(HEARTBEAT_MS);
+        availability.observe(0, &health, &led(), 3).unwrap();
+        availability.observe(4 * SECOND, &health, &led(), 3).unwrap();
+        health.set_node_healthy(1, false, 4 * SECOND);
+        assert_eq!(availability.observe(5 * SECOND, &health, &raised, 3), Ok(()));
+        let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
         let health = cut_off(healthy());
-        availability.see(4 * SECOND, &health, &led(), 3).unwrap();
-        assert_eq!(availability.see(5 * SECOND, &health, &raised, 3), Ok(()));
+        availability.observe(4 * SECOND, &health, &led(), 3).unwrap();
+        assert_eq!(availability.observe(5 * SECOND, &health, &raised, 3), Ok(()));
     }
 
     #[test]
     fn canary_no_leader_although_two_nodes_hear_each_other() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
         let health = cut_off(healthy());
-        assert_eq!(Availability::new(HEARTBEAT_MS).see(9 * SECOND, &health, &no_leader, 3), Ok(()));
-        assert!(Availability::new(HEARTBEAT_MS).see(10 * SECOND, &health, &no_leader, 3).is_err());
-        assert_eq!(Availability::new(HEARTBEAT_MS).see(10 * SECOND, &health, &led(), 3), Ok(()));
+        assert_eq!(AvailabilityCheck::new(HEARTBEAT_MS).observe(9 * SECOND, &health, &no_leader, 3), Ok(()));
+        assert!(AvailabilityCheck::new(HEARTBEAT_MS).observe(10 * SECOND, &health, &no_leader, 3).is_err());
+        assert_eq!(AvailabilityCheck::new(HEARTBEAT_MS).observe(10 * SECOND, &health, &led(), 3), Ok(()));
         let mut alone = health;
-        alone.link(1, 2, false, 0);
-        assert_eq!(Availability::new(HEARTBEAT_MS).see(10 * SECOND, &alone, &no_leader, 3), Ok(()));
+        alone.set_link_intact(1, 2, false, 0);
+        assert_eq!(AvailabilityCheck::new(HEARTBEAT_MS).observe(10 * SECOND, &alone, &no_leader, 3), Ok(()));
     }
 
     #[test]
     fn slow_heartbeats_allow_a_longer_election() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
         let health = cut_off(healthy());
-        assert_eq!(Availability::new(450).see(17 * SECOND, &health, &no_leader, 3), Ok(()));
-        assert!(Availability::new(450).see(18 * SECOND, &health, &no_leader, 3).is_err());
+        assert_eq!(AvailabilityCheck::new(450).observe(17 * SECOND, &health, &no_leader, 3), Ok(()));
+        assert!(AvailabilityCheck::new(450).observe(18 * SECOND, &health, &no_leader, 3).is_err());
     }
 }

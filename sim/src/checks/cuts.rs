@@ -1,5 +1,6 @@
-//! A node writes behind the cut of a store only after it has synced the cut. Otherwise a power loss can mix the old
-//! entries with the new ones. Few power losses show this, so the check looks at the order of the disk operations.
+//! Checks that a node syncs the truncation (cut) of a `.store` file before it writes past the new end. Otherwise a
+//! power loss can mix old entries with new ones. Few power losses expose this, so the check looks at the order of the
+//! disk operations.
 
 use seedlog_runtime::disk::sim::DiskEvent;
 use std::collections::BTreeMap;
@@ -7,14 +8,14 @@ use std::path::PathBuf;
 
 /// By store: the length to which it was cut since its last sync.
 #[derive(Debug, Default)]
-pub struct Cuts(BTreeMap<PathBuf, u64>);
+pub struct UnsyncedTruncations(BTreeMap<PathBuf, u64>);
 
-impl Cuts {
-    /// `event` is the next one of a disk.
+impl UnsyncedTruncations {
+    /// Checks the next operation of the disk.
     ///
     /// # Errors
     /// A description of the write that came too early.
-    pub fn see(&mut self, event: &DiskEvent) -> Result<(), String> {
+    pub fn observe(&mut self, event: &DiskEvent) -> Result<(), String> {
         let DiskEvent { operation, path, position, .. } = event;
         match *operation {
             "set length of" if path.extension().is_some_and(|it| it == "store") => {
@@ -37,9 +38,9 @@ mod tests {
     use super::*;
 
     fn after_a_cut(events: &[(&'static str, &str, u64)]) -> Result<(), String> {
-        let mut cuts = Cuts::default();
+        let mut cuts = UnsyncedTruncations::default();
         [("set length of", "0.store", 100)].iter().chain(events).try_for_each(|&(operation, path, position)| {
-            cuts.see(&DiskEvent { operation, path: path.into(), position, length: 0, content: 0, result: Ok(0) })
+            cuts.observe(&DiskEvent { operation, path: path.into(), position, length: 0, content: 0, result: Ok(0) })
         })
     }
 

@@ -6,13 +6,13 @@ use crate::history::{History, Violation, show};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub fn check(history: &History) -> Result<(), Violation> {
-    if !history.complete {
+    if !history.is_final_read_complete {
         return Ok(());
     }
 
     let by_value = history.by_value();
     let mut last: BTreeMap<(u32, u64), u64> = BTreeMap::new();
-    let placed: BTreeMap<u64, &[u8]> = history.placed().collect();
+    let placed: BTreeMap<u64, &[u8]> = history.records_with_offsets().collect();
     for (offset, value) in &placed {
         let Some((call, nth)) = by_value.get(value) else { continue };
         let produce = &history.produces[*call];
@@ -30,10 +30,10 @@ pub fn check(history: &History) -> Result<(), Violation> {
         }
     }
 
-    let there = placed.into_values().collect::<BTreeSet<_>>();
+    let in_log = placed.into_values().collect::<BTreeSet<_>>();
     let untrimmed_ns = history.untrimmed_since_ns();
     for produce in history.produces.iter().filter(|produce| produce.is_skipped && produce.called_ns >= untrimmed_ns) {
-        if let Some(value) = produce.values.iter().find(|value| !there.contains(value.as_slice())) {
+        if let Some(value) = produce.values.iter().find(|value| !in_log.contains(value.as_slice())) {
             let what = format!("producer {} skipped {}, which the log does not have", produce.client, show(value));
             return Err(Violation { check: "exactly once", what, at_ns: None });
         }

@@ -8,7 +8,7 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Works on a copy of the disk, whose data directory is `root`.
+/// Checks the data directory `root`. The check works on a copy, so the node's disk is not changed.
 ///
 /// # Errors
 /// A description of what is wrong.

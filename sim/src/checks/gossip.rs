@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// After heal, every node sees every other node within this simulated time. Gossip needs at most ten probe intervals to
 /// notice a death, and about as long to notice a return.
-pub const SEEN_MAX_MS: u64 = 20_000;
+pub const CONVERGENCE_MS_MAX: u64 = 20_000;
 /// For this long afterwards no node may be declared dead. Every node probes every other node a few times in this time.
 pub const STEADY_MS: u64 = 6_000;
 /// The share of messages that are lost meanwhile: some direct probes and some indirect ones. With a share of 0.1, one
@@ -13,10 +13,10 @@ pub const STEADY_MS: u64 = 6_000;
 pub const STEADY_LOSS: f64 = 0.05;
 
 /// By node id: the node ids that this node sees alive.
-pub type Views = BTreeMap<u64, Vec<u64>>;
+pub type GossipViews = BTreeMap<u64, Vec<u64>>;
 
 /// The first node that does not see a running node, and that running node.
-pub fn blind(views: &Views) -> Option<(u64, u64)> {
+pub fn find_unseen_node(views: &GossipViews) -> Option<(u64, u64)> {
     views.iter().find_map(|(observer, alive)| {
         let missing = views.keys().find(|node_id| *node_id != observer && !alive.contains(node_id));
         missing.map(|missing| (*observer, *missing))
@@ -38,13 +38,13 @@ impl Nonces {
 mod tests {
     use super::*;
 
-    fn views(of: &[(u64, &[u64])]) -> Views {
+    fn views(of: &[(u64, &[u64])]) -> GossipViews {
         of.iter().map(|(observer, alive)| (*observer, alive.to_vec())).collect()
     }
 
     #[test]
     fn nodes_that_all_see_each_other_pass() {
-        assert_eq!(blind(&views(&[(1, &[1, 2]), (2, &[1, 2, 9])])), None);
+        assert_eq!(find_unseen_node(&views(&[(1, &[1, 2]), (2, &[1, 2, 9])])), None);
     }
 
     #[test]
@@ -55,6 +55,6 @@ mod tests {
 
     #[test]
     fn canary_one_that_is_not_seen() {
-        assert_eq!(blind(&views(&[(1, &[1, 2]), (2, &[2])])), Some((2, 1)));
+        assert_eq!(find_unseen_node(&views(&[(1, &[1, 2]), (2, &[2])])), Some((2, 1)));
     }
 }

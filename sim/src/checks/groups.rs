@@ -1,30 +1,37 @@
 //! Consumer groups: a generation gives each partition one owner. Neither a delivery nor a committed offset passes a
 //! record that the group has not processed.
 
-use crate::histories::Place;
+use crate::histories::TopicPartition;
 use seedlog_client::kafka::consumer::{self, Assignment};
 use seedlog_state::groups::Generation;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
-pub struct Groups {
+pub struct ProcessedOffsets {
     /// For the groups of `Consumer`s: all records before this offset were processed or trimmed.
-    processed: BTreeMap<(&'static str, Place), u64>,
+    processed: BTreeMap<(&'static str, TopicPartition), u64>,
 }
 
-impl Groups {
+impl ProcessedOffsets {
     /// The offset after the processed records.
-    pub fn processed(&self, group: &'static str, place: Place) -> u64 {
+    pub fn processed_end(&self, group: &'static str, place: TopicPartition) -> u64 {
         self.processed.get(&(group, place)).copied().unwrap_or(0)
     }
 
-    pub fn process(&mut self, group: &'static str, place: Place, end: u64) {
-        self.processed.insert((group, place), end.max(self.processed(group, place)));
+    pub fn mark_processed(&mut self, group: &'static str, place: TopicPartition, end: u64) {
+        self.processed.insert((group, place), end.max(self.processed_end(group, place)));
     }
 
-    /// The group delivers or commits `offset`. No record before `first_offset` is left.
-    pub fn reaches(&self, group: &'static str, place: Place, offset: u64, first_offset: u64) -> Result<(), String> {
-        let end = self.processed(group, place).max(first_offset);
+    /// Checks that the group skips no record by delivering or committing `offset`. The records before `first_offset`
+    /// have been trimmed.
+    pub fn check_position(
+        &self,
+        group: &'static str,
+        place: TopicPartition,
+        offset: u64,
+        first_offset: u64,
+    ) -> Result<(), String> {
+        let end = self.processed_end(group, place).max(first_offset);
         if offset > end {
             return Err(format!("group {group} has not processed offset {end} of {place}, and is already at {offset}"));
         }
@@ -73,10 +80,10 @@ mod tests {
 
     #[test]
     fn canary_an_offset_past_the_processed_and_the_trimmed_records() {
-        let mut groups = Groups::default();
-        groups.process("g", Place::DEFAULT, 5);
-        let reached =
-            [(5, 0), (6, 0), (7, 7), (8, 7)].map(|(at, first)| groups.reaches("g", Place::DEFAULT, at, first));
+        let mut groups = ProcessedOffsets::default();
+        groups.mark_processed("g", TopicPartition::DEFAULT, 5);
+        let reached = [(5, 0), (6, 0), (7, 7), (8, 7)]
+            .map(|(at, first)| groups.check_position("g", TopicPartition::DEFAULT, at, first));
         assert_eq!(reached.map(|it| it.is_ok()), [true, false, true, false]);
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 pub fn check(history: &History) -> Result<(), Violation> {
     let mut next: BTreeMap<u32, u64> = BTreeMap::new();
-    for seen in &history.seen {
+    for seen in &history.consumed {
         let expected = next.insert(seen.client, seen.offset + 1).unwrap_or(0);
         if seen.offset < expected || (seen.offset > expected && seen.offset > history.trimmed_to(seen.at_ns)) {
             let start = history.trimmed_to(seen.at_ns);
@@ -31,7 +31,7 @@ mod tests {
     fn reads(offsets: &[u64], trimmed_to: u64) -> bool {
         let mut history = history(&[], &[], &[]);
         history.trims_done = trimmed_to;
-        history.seen = offsets.iter().map(|offset| seen(*offset, "x")).collect();
+        history.consumed = offsets.iter().map(|offset| seen(*offset, "x")).collect();
         check(&history).is_ok()
     }
 
@@ -46,8 +46,8 @@ mod tests {
         let passes = |trimmed_ns| {
             let mut history = history(&[], &[], &[]);
             history.knows_trims = true;
-            history.starts_at(7, trimmed_ns, true);
-            history.seen = vec![seen(0, "x"), seen(7, "x")];
+            history.record_trim_point(7, trimmed_ns, true);
+            history.consumed = vec![seen(0, "x"), seen(7, "x")];
             check(&history).is_ok()
         };
         assert_eq!([1, 3].map(passes), [true, false]);

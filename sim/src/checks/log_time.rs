@@ -2,7 +2,8 @@
 
 use crate::history::{History, Violation};
 
-/// The promise is one minute. The clocks of the other nodes may have run a quarter too fast for some time.
+/// How far an append time may be ahead of the true time: the guaranteed minute, plus a margin because the clocks of the
+/// other nodes may have run 25% too fast for a while.
 const AHEAD_MS_MAX: i64 = 60_000 + 15_000;
 
 pub fn check(history: &History) -> Result<(), Violation> {
@@ -11,7 +12,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
     }
 
     // Append times never decrease, so the last one is the highest.
-    let Some(last) = history.last.last() else { return Ok(()) };
+    let Some(last) = history.final_records.last() else { return Ok(()) };
     check_time(last.append_time_ms, history.began_ms, last.at_ns).map_err(|what| Violation {
         check: "log time",
         what: format!("at offset {}, {what}", last.offset),
@@ -35,7 +36,7 @@ mod tests {
     fn ahead(ms: i64, clocks_mislead: bool) -> bool {
         let mut history = history(&[(0, &["a"])], &[], &["a"]);
         history.began_ms = 1_000_000;
-        history.last[0].append_time_ms = 1_000_000 + ms;
+        history.final_records[0].append_time_ms = 1_000_000 + ms;
         history.clocks_mislead = clocks_mislead;
         check(&history).is_ok()
     }

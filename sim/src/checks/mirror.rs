@@ -6,7 +6,7 @@ use seedlog_client::Record;
 
 /// One partition in one of the clusters.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Log {
+pub struct PartitionContents {
     pub records: Vec<Record>,
     pub next_offset: u64,
 }
@@ -15,7 +15,7 @@ pub struct Log {
 ///
 /// # Errors
 /// A description of what is wrong.
-pub fn check(source: &Log, copy: &Log) -> Result<(), String> {
+pub fn check(source: &PartitionContents, copy: &PartitionContents) -> Result<(), String> {
     if copy.next_offset != source.next_offset {
         return Err(format!("the copy ends at offset {}, and the source at {}", copy.next_offset, source.next_offset));
     }
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
     use seedlog_client::Header;
 
-    fn log(first: u64, values: &[u8]) -> Log {
+    fn log(first: u64, values: &[u8]) -> PartitionContents {
         let headers = || vec![Header { name: "h".into(), value: "v".into() }];
         let record = |(offset, value): (u64, &u8)| Record {
             offset,
@@ -46,7 +46,10 @@ mod tests {
             headers: headers(),
             ..Record::default()
         };
-        Log { records: (first..).zip(values).map(record).collect(), next_offset: first + values.len() as u64 }
+        PartitionContents {
+            records: (first..).zip(values).map(record).collect(),
+            next_offset: first + values.len() as u64,
+        }
     }
 
     #[test]

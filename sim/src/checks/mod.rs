@@ -1,4 +1,8 @@
-//! The checks. Each file has one check, and canaries: tests with histories that the check must refuse.
+//! The properties that every run must satisfy. Some checks examine the clients' histories after the run (see
+//! [`check`]), and the others observe the nodes during the run.
+//!
+//! Each file states its property at the top. Tests named *canary* give a check wrong behaviour that it must reject.
+//! "After heal" means after the point in a run at which all faults end.
 
 pub mod access;
 mod acked_survives;
@@ -36,47 +40,48 @@ use std::collections::BTreeSet;
 type Check = fn(&History) -> Result<(), Violation>;
 
 pub const ALL: [(&str, Check); 35] = [
-    ("topics", noticed),
-    ("access", noticed),
+    ("topics", checked_elsewhere),
+    ("access", checked_elsewhere),
     ("acked survives", acked_survives::check),
     ("one truth", one_truth::check),
     ("exactly once", exactly_once::check),
     ("prefix", prefix::check),
     ("linearizable", linearizable::check),
     ("retention", retention::check),
-    ("space", noticed),
-    ("table", noticed),
-    ("small", noticed),
-    ("atomic", noticed),
-    ("once", noticed),
-    ("live", noticed),
+    ("space", checked_elsewhere),
+    ("table", checked_elsewhere),
+    ("small", checked_elsewhere),
+    ("atomic", checked_elsewhere),
+    ("once", checked_elsewhere),
+    ("live", checked_elsewhere),
     ("log time", log_time::check),
     ("in order", in_order::check),
-    ("raft", noticed),
-    ("steps", noticed),
-    ("gossip", noticed),
+    ("raft", checked_elsewhere),
+    ("steps", checked_elsewhere),
+    ("gossip", checked_elsewhere),
     ("recovery", recovery::check),
-    ("liveness", noticed),
-    ("readiness", noticed),
-    ("feature level", noticed),
-    ("kafka", noticed),
-    ("search", noticed),
-    ("groups", noticed),
-    ("limits", noticed),
-    ("same state", noticed),
-    ("invariants", noticed),
-    ("status", noticed),
-    ("mirror", noticed),
-    ("backup", noticed),
-    ("rollback", noticed),
-    ("incident", noticed),
-    ("situation", noticed),
+    ("liveness", checked_elsewhere),
+    ("readiness", checked_elsewhere),
+    ("feature level", checked_elsewhere),
+    ("kafka", checked_elsewhere),
+    ("search", checked_elsewhere),
+    ("groups", checked_elsewhere),
+    ("limits", checked_elsewhere),
+    ("same state", checked_elsewhere),
+    ("invariants", checked_elsewhere),
+    ("status", checked_elsewhere),
+    ("mirror", checked_elsewhere),
+    ("backup", checked_elsewhere),
+    ("rollback", checked_elsewhere),
+    ("incident", checked_elsewhere),
+    ("situation", checked_elsewhere),
 ];
 
-/// Runs all checks for each partition. The earliest violation comes first, and those without a time come last.
+/// Runs all checks for each partition, and returns the first violation of each check. They are sorted by time, and
+/// those without a time come last.
 pub fn check(histories: &mut Histories) -> Vec<Violation> {
     histories.close();
-    let mut found = histories.complaints.clone();
+    let mut found = histories.violations.clone();
     found.extend(topics::check(histories).err());
     for (_, check) in ALL {
         for (place, history) in &histories.partitions {
@@ -90,20 +95,21 @@ pub fn check(histories: &mut Histories) -> Vec<Violation> {
     found
 }
 
-/// These checks work during the run, and complain there: [`raft`], [`gossip`], [`availability`], [`served`],
-/// [`search`], [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`],
-/// [`rollback`], the situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes,
-/// and a single record is acknowledged). The check [`topics`] needs the histories of all partitions. The model makes
-/// the checks `table` and `small` of compacted topics, and together with [`transactions`] the checks `atomic`, `once`
-/// and `live`.
-fn noticed(_: &History) -> Result<(), Violation> {
+/// The placeholder in [`ALL`] for a check that does not work on the history of a single partition.
+///
+/// Most of these fail the run while it is in progress: [`raft`], [`gossip`], [`availability`], [`served`], [`search`],
+/// [`stalled_disk`], [`steps`], [`readiness`], [`groups`], [`same_state`], [`space`], [`mirror`], [`rollback`], the
+/// situation of a scenario, and liveness after heal (every node serves and votes, every tail wakes, and a single record
+/// is acknowledged). The check [`topics`] needs the histories of all partitions. The model performs the checks `table`
+/// and `small` of compacted topics, and together with [`transactions`] the checks `atomic`, `once` and `live`.
+fn checked_elsewhere(_: &History) -> Result<(), Violation> {
     Ok(())
 }
 
 #[cfg(test)]
 pub(crate) mod sample {
-    use crate::histories::{Histories, Place};
-    use crate::history::{History, Outcome, Produce, Seen, Violation};
+    use crate::histories::{Histories, TopicPartition};
+    use crate::history::{History, Outcome, Produce, ReadRecord, Violation};
 
     /// `acked` has pairs of (first offset, values); `last` is the log after heal.
     pub fn history(acked: &[(u64, &[&str])], unknown: &[&str], last: &[&str]) -> History {
@@ -122,14 +128,14 @@ pub(crate) mod sample {
         for value in unknown {
             history.produces.push(produce(Outcome::Unknown, &[value]));
         }
-        history.last = last.iter().enumerate().map(|(offset, value)| seen(offset as u64, value)).collect();
+        history.final_records = last.iter().enumerate().map(|(offset, value)| seen(offset as u64, value)).collect();
         history.last_range = (0, last.len() as u64);
-        history.complete = true;
+        history.is_final_read_complete = true;
         history
     }
 
-    pub fn seen(offset: u64, value: &str) -> Seen {
-        Seen { client: 9, offset, value: value.as_bytes().to_vec(), append_time_ms: 0, timestamp_ms: 0, at_ns: 2 }
+    pub fn seen(offset: u64, value: &str) -> ReadRecord {
+        ReadRecord { client: 9, offset, value: value.as_bytes().to_vec(), append_time_ms: 0, timestamp_ms: 0, at_ns: 2 }
     }
 
     #[test]
@@ -137,7 +143,7 @@ pub(crate) mod sample {
         for (check, _) in super::ALL {
             let mut histories = Histories::default();
             assert_eq!(super::check(&mut histories), []);
-            histories.complaints.push(Violation { check, what: "seen".into(), at_ns: Some(5) });
+            histories.violations.push(Violation { check, what: "seen".into(), at_ns: Some(5) });
             assert_eq!(super::check(&mut histories)[0].check, check);
         }
     }
@@ -148,10 +154,10 @@ pub(crate) mod sample {
             [(Some(1), "a", true), (None, "a", true), (Some(0), "a", false), (None, "b", false)]
         {
             let mut histories = Histories::default();
-            histories.created("orders", 1, 2);
+            histories.add_topic("orders", 1, 2);
             histories.topics.get_mut(&1).unwrap().deleted_ns = Some(9);
-            histories[Place { topic: "orders", topic_id: 1, partition: 1 }] = History {
-                complete: false,
+            histories[TopicPartition { topic: "orders", topic_id: 1, partition: 1 }] = History {
+                is_final_read_complete: false,
                 deleted_at,
                 reads: vec![seen(0, read)],
                 ..history(&[(0, &["a"])], &["b"], &[])

@@ -2,11 +2,11 @@
 //! read agrees with it, and so do every node's own disk and a restored
 //! backup, including terms and append times.
 
-use crate::history::{Copied, History, Outcome, Replica, Violation, show};
+use crate::history::{History, Outcome, Replica, ReplicaRecord, Violation, show};
 use std::collections::BTreeMap;
 
 pub fn check(history: &History) -> Result<(), Violation> {
-    if !history.complete {
+    if !history.is_final_read_complete {
         return Ok(());
     }
 
@@ -28,7 +28,7 @@ struct FinalLog<'a> {
 /// Checks that the final read has no gaps or duplicates, and fills `log` with it.
 fn check_final_read<'a>(history: &'a History, log: &mut FinalLog<'a>) -> Result<(), Violation> {
     let (first_offset, next_offset) = history.last_range;
-    for (seen, expected) in history.last.iter().zip(first_offset..) {
+    for (seen, expected) in history.final_records.iter().zip(first_offset..) {
         if seen.offset != expected {
             return violation(format!("after heal offset {expected} is missing: {} follows", seen.offset), None);
         }
@@ -37,11 +37,11 @@ fn check_final_read<'a>(history: &'a History, log: &mut FinalLog<'a>) -> Result<
         }
         log.values.insert(seen.offset, &seen.value);
     }
-    if history.last.len() as u64 != next_offset - first_offset {
-        let what = format!("{} records read of {first_offset}..{next_offset}", history.last.len());
+    if history.final_records.len() as u64 != next_offset - first_offset {
+        let what = format!("{} records read of {first_offset}..{next_offset}", history.final_records.len());
         return violation(what, None);
     }
-    if let Some(pair) = history.last.windows(2).find(|pair| pair[0].append_time_ms > pair[1].append_time_ms) {
+    if let Some(pair) = history.final_records.windows(2).find(|pair| pair[0].append_time_ms > pair[1].append_time_ms) {
         let what = format!("append time goes back at offset {}", pair[1].offset);
         return violation(what, None);
     }
@@ -116,7 +116,7 @@ fn check_all_reads<'a>(history: &'a History, log: &mut FinalLog<'a>) -> Result<(
 fn check_trimmed_records(history: &History) -> Result<(), Violation> {
     let (first_offset, _) = history.last_range;
     let mut trimmed = BTreeMap::new();
-    for (offset, value) in history.placed().filter(|(offset, _)| *offset < first_offset) {
+    for (offset, value) in history.records_with_offsets().filter(|(offset, _)| *offset < first_offset) {
         if let Some(other) = trimmed.insert(offset, value).filter(|other| *other != value) {
             return violation(format!("offset {offset} held both {} and {}", show(other), show(value)), None);
         }
@@ -127,10 +127,10 @@ fn check_trimmed_records(history: &History) -> Result<(), Violation> {
 /// Compares every replica with the final log and with the other replicas.
 fn check_replicas(history: &History) -> Result<(), Violation> {
     let (first_offset, next_offset) = history.last_range;
-    let mut known: BTreeMap<u64, (&str, &Copied)> = BTreeMap::new();
+    let mut known: BTreeMap<u64, (&str, &ReplicaRecord)> = BTreeMap::new();
     for Replica { owner, first_offset: first, records } in &history.replicas {
         for (copied, offset) in records.iter().zip(*first..) {
-            let Copied { term, append_time_ms, value, .. } = copied;
+            let ReplicaRecord { term, append_time_ms, value, .. } = copied;
             if copied.offset != offset {
                 return violation(format!("{owner} has offset {} where {offset} follows", copied.offset), None);
             }
@@ -148,7 +148,7 @@ fn check_replicas(history: &History) -> Result<(), Violation> {
                 return violation(what, None);
             }
 
-            let read = offset.checked_sub(first_offset).and_then(|nth| history.last.get(nth as usize));
+            let read = offset.checked_sub(first_offset).and_then(|nth| history.final_records.get(nth as usize));
             if let Some(read) = read
                 && read.value != *value
             {
@@ -174,7 +174,7 @@ fn violation(what: String, at_ns: Option<u64>) -> Result<(), Violation> {
 mod tests {
     use super::check;
     use crate::checks::sample::{history, seen};
-    use crate::history::{Copied, Outcome, Replica};
+    use crate::history::{Outcome, Replica, ReplicaRecord};
 
     #[test]
     fn unknown_outcomes_may_or_may_not_have_happened() {
@@ -196,24 +196,24 @@ mod tests {
     fn canary_a_record_twice_of_which_one_was_trimmed() {
         let mut history = history(&[(0, &["a"]), (1, &["b"])], &[], &["a", "b"]);
         history.last_range = (1, 2);
-        history.last.remove(0);
-        history.seen.push(seen(0, "a"));
+        history.final_records.remove(0);
+        history.consumed.push(seen(0, "a"));
         assert!(check(&history).is_ok());
-        history.seen.push(seen(0, "b"));
+        history.consumed.push(seen(0, "b"));
         assert!(check(&history).is_err());
     }
 
     #[test]
     fn canary_a_gap() {
         let mut history = history(&[(0, &["a"])], &["b"], &["a", "b"]);
-        history.last[1].offset = 2;
+        history.final_records[1].offset = 2;
         assert!(check(&history).is_err());
     }
 
     #[test]
     fn canary_a_read_that_the_end_denies() {
         let mut history = history(&[(0, &["a"])], &["b"], &["a"]);
-        history.seen.push(seen(1, "b"));
+        history.consumed.push(seen(1, "b"));
         assert!(check(&history).is_err());
     }
 
@@ -231,11 +231,11 @@ mod tests {
     }
 
     /// What two nodes have at the end, for a log of "a", "b".
-    fn copies(one: &[&str], other: &[&str], edit: impl Fn(&mut Copied)) -> bool {
+    fn copies(one: &[&str], other: &[&str], edit: impl Fn(&mut ReplicaRecord)) -> bool {
         let mut history = history(&[(0, &["a", "b"])], &[], &["a", "b"]);
         let copied = |(offset, value): (u64, &&str)| {
             let value = value.as_bytes().to_vec();
-            Copied { offset, term: 1, append_time_ms: 0, value }
+            ReplicaRecord { offset, term: 1, append_time_ms: 0, value }
         };
         for (owner, values) in [("node 1", one), ("node 2", other)] {
             let records = (0..).zip(values).map(copied).collect();
@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn canary_time_goes_back() {
         let mut history = history(&[(0, &["a", "b"])], &[], &["a", "b"]);
-        history.last[0].append_time_ms = 5;
+        history.final_records[0].append_time_ms = 5;
         assert!(check(&history).is_err());
     }
 }

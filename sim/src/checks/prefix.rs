@@ -5,20 +5,20 @@ use crate::history::{History, Outcome, Violation, show};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub fn check(history: &History) -> Result<(), Violation> {
-    if !history.complete {
+    if !history.is_final_read_complete {
         return Ok(());
     }
 
-    let there: BTreeSet<&[u8]> = history.placed().map(|(_, value)| value).collect();
+    let in_log: BTreeSet<&[u8]> = history.records_with_offsets().map(|(_, value)| value).collect();
     let untrimmed_ns = history.untrimmed_since_ns();
     // For each producer: the first record that is not in the log.
     let mut missing: BTreeMap<(u32, u64), &[u8]> = BTreeMap::new();
     for produce in &history.produces {
         let Some(life) = produce.in_order else { continue };
-        let of = (produce.client, life);
+        let producer = (produce.client, life);
         for value in &produce.values {
-            if let Some(missing) = missing.get(&of)
-                && there.contains(value.as_slice())
+            if let Some(missing) = missing.get(&producer)
+                && in_log.contains(value.as_slice())
             {
                 let what = format!(
                     "{} of producer {} is in the log, and {} before it is not",
@@ -32,11 +32,11 @@ pub fn check(history: &History) -> Result<(), Violation> {
             // A record that is not there may have been trimmed.
             let is_missing = match produce.outcome {
                 Outcome::Refused => true,
-                Outcome::Unknown => produce.called_ns >= untrimmed_ns && !there.contains(value.as_slice()),
+                Outcome::Unknown => produce.called_ns >= untrimmed_ns && !in_log.contains(value.as_slice()),
                 Outcome::Acked { .. } => false,
             };
             if is_missing {
-                missing.entry(of).or_insert(value);
+                missing.entry(producer).or_insert(value);
             }
         }
     }

@@ -3,23 +3,23 @@
 
 /// A leader needs up to 4 s to notice a stall, and perhaps a second attempt to transfer leadership. Then the
 /// clients must give up their calls to it.
-const PAUSE_MAX_NS: u64 = 15_000_000_000;
+const STANDSTILL_NS_MAX: u64 = 15_000_000_000;
 
 #[derive(Debug, Default)]
-pub struct Progress {
+pub struct ProgressCheck {
     /// The last position, and since when it has not changed.
     last: Option<(u64, u64)>,
 }
 
-impl Progress {
-    /// `position` must change again and again while it is `Some`. Returns whether it has changed.
+impl ProgressCheck {
+    /// Checks that `position` keeps changing, and returns whether it has changed. `None` suspends the check.
     ///
     /// # Errors
     /// If the position has not changed for 15 s. The text names the position and the time.
-    pub fn see(&mut self, now_ns: u64, position: Option<u64>) -> Result<bool, String> {
+    pub fn observe(&mut self, now_ns: u64, position: Option<u64>) -> Result<bool, String> {
         match (self.last, position) {
             (Some((last, since_ns)), Some(position)) if last == position => match now_ns - since_ns {
-                ..PAUSE_MAX_NS => Ok(false),
+                ..STANDSTILL_NS_MAX => Ok(false),
                 ns => Err(format!(
                     "the log has stood at {position} for {} ms, and only disks have faults",
                     ns / 1_000_000
@@ -40,8 +40,9 @@ mod tests {
     #[test]
     fn canary_a_position_that_stands_still_without_another_fault() {
         for (between, is_ok) in [(Some(1), false), (Some(2), true), (None, true)] {
-            let mut progress = Progress::default();
-            let seen = [(0, Some(1)), (1, between), (PAUSE_MAX_NS, Some(1))].map(|(ns, at)| progress.see(ns, at));
+            let mut progress = ProgressCheck::default();
+            let seen =
+                [(0, Some(1)), (1, between), (STANDSTILL_NS_MAX, Some(1))].map(|(ns, at)| progress.observe(ns, at));
             assert_eq!(seen[2].is_ok(), is_ok);
         }
     }

@@ -7,32 +7,33 @@
 //! - A node applies only committed entries, and a committed entry is on the disks of a majority.
 //! - A node that has applied a membership change uses the new membership.
 //!
-//! This file does not depend on the simulation: [`Raft::see`] gets the observed states and returns what is wrong.
+//! This file does not depend on the simulation: [`RaftCheck::record_tail_read`] gets the observed states and returns
+//! what is wrong.
 
 use seedlog_raft::{Observation, ObservedVote};
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub struct Raft {
+pub struct RaftCheck {
     /// By term: the leader's node id.
     leaders: BTreeMap<u64, u64>,
     /// By index: the term of the entry. Has only entries that were the last committed or applied one on some node.
     terms: BTreeMap<u64, u64>,
     /// By term: the highest index that has it in `terms`.
     term_ends: BTreeMap<u64, u64>,
-    nodes: BTreeMap<u64, Seen>,
+    nodes: BTreeMap<u64, LastReport>,
     /// By the entry that set them: the voters and learners of each committed membership.
     memberships: BTreeMap<EntryId, (Vec<Vec<u64>>, Vec<u64>)>,
     /// The last entry that a node reported as committed.
     committed: Option<EntryId>,
-    /// Rare states since the last [`Raft::take_rare`], each with its node id.
-    rare: Vec<(&'static str, u64)>,
+    /// Rare states since the last [`RaftCheck::take_rare_states`], each with its node id.
+    rare_states: Vec<(&'static str, u64)>,
 }
 
 /// The last report of one node id.
 #[derive(Debug, Clone)]
-struct Seen {
+struct LastReport {
     vote: Option<ObservedVote>,
     durable_end: u64,
     last: Option<EntryId>,
@@ -43,12 +44,12 @@ struct Seen {
     learner: bool,
 }
 
-impl Raft {
-    /// `nodes` has the reports of all running nodes at one moment.
+impl RaftCheck {
+    /// Checks the reports of all running nodes, which must have been taken at the same moment.
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(&mut self, nodes: &[Observation]) -> Result<(), String> {
+    pub fn observe(&mut self, nodes: &[Observation]) -> Result<(), String> {
         for node in nodes {
             self.check_vote(node)?;
             self.find_rare_states(node);
@@ -71,11 +72,11 @@ impl Raft {
         // If the tail is lost, the node's earlier acknowledgement still counts: the node votes for no candidate
         // that has less.
         let acknowledged_end = match self.nodes.get(&node.node_id) {
-            Some(seen) if node.tail_lost => seen.durable_end,
+            Some(report) if node.tail_lost => report.durable_end,
             _ => 0,
         };
 
-        let seen = Seen {
+        let report = LastReport {
             vote: node.vote,
             durable_end: node.durable_end.max(acknowledged_end),
             last: node.last,
@@ -85,26 +86,26 @@ impl Raft {
             leads: node.leads,
             learner,
         };
-        self.nodes.insert(node.node_id, seen);
+        self.nodes.insert(node.node_id, report);
     }
 
     /// The process ended: state that was only in memory is gone.
-    pub fn ended(&mut self, node_id: u64) {
-        if let Some(seen) = self.nodes.get_mut(&node_id) {
-            seen.cuts = 0;
-            seen.leads = None;
-            seen.committed = None;
+    pub fn note_process_end(&mut self, node_id: u64) {
+        if let Some(report) = self.nodes.get_mut(&node_id) {
+            report.cuts = 0;
+            report.leads = None;
+            report.committed = None;
         }
     }
 
     /// The disk was replaced: the node's promises are gone with it.
-    pub fn wiped(&mut self, node_id: u64) {
+    pub fn note_disk_replaced(&mut self, node_id: u64) {
         self.nodes.remove(&node_id);
     }
 
     /// Returns the rare states since the last call, each with its node id.
-    pub fn take_rare(&mut self) -> Vec<(&'static str, u64)> {
-        std::mem::take(&mut self.rare)
+    pub fn take_rare_states(&mut self) -> Vec<(&'static str, u64)> {
+        std::mem::take(&mut self.rare_states)
     }
 
     /// The newest term for which a leader was seen.
@@ -113,7 +114,7 @@ impl Raft {
     }
 
     fn check_vote(&mut self, node: &Observation) -> Result<(), String> {
-        let before = self.nodes.get(&node.node_id).and_then(|seen| seen.vote);
+        let before = self.nodes.get(&node.node_id).and_then(|report| report.vote);
         let name = node.node_id;
         match (before, node.vote) {
             (Some(before), None) => return Err(format!("node {name:x} has forgotten its vote {before:?}")),
@@ -134,13 +135,13 @@ impl Raft {
         }
     }
 
-    fn record_leader(&mut self, term: u64, leader: u64, said_by: u64) -> Result<(), String> {
+    fn record_leader(&mut self, term: u64, leader: u64, reporter: u64) -> Result<(), String> {
         match self.leaders.insert(term, leader) {
             Some(other) if other != leader => {
-                Err(format!("node {said_by:x} says that {leader:x} leads term {term}, which {other:x} led"))
+                Err(format!("node {reporter:x} says that {leader:x} leads term {term}, which {other:x} led"))
             }
             None if self.leaders.len() > 1 => {
-                self.rare.push(("leader_change", leader));
+                self.rare_states.push(("leader_change", leader));
                 Ok(())
             }
             _ => Ok(()),
@@ -149,24 +150,24 @@ impl Raft {
 
     /// Finds rare states by comparing with the node's last report from the same process.
     fn find_rare_states(&mut self, node: &Observation) {
-        let Some(seen) = self.nodes.get(&node.node_id) else { return };
-        if node.cuts > seen.cuts {
-            let installed = node.purged > seen.last;
-            self.rare.push((if installed { "snapshot_installed" } else { "truncation" }, node.node_id));
+        let Some(report) = self.nodes.get(&node.node_id) else { return };
+        if node.cuts > report.cuts {
+            let installed = node.purged > report.last;
+            self.rare_states.push((if installed { "snapshot_installed" } else { "truncation" }, node.node_id));
         }
-        if node.memory_cuts > seen.memory_cuts {
-            self.rare.push(("truncated_in_memory", node.node_id));
+        if node.memory_cuts > report.memory_cuts {
+            self.rare_states.push(("truncated_in_memory", node.node_id));
         }
-        if seen.leads.is_some() && node.leads.is_none() {
-            self.rare.push(("step_down", node.node_id));
+        if report.leads.is_some() && node.leads.is_none() {
+            self.rare_states.push(("step_down", node.node_id));
         }
-        if seen.leads.is_none() && node.leads.is_some() && node.voters.len() > 1 {
-            self.rare.push(("elected_in_joint_membership", node.node_id));
+        if report.leads.is_none() && node.leads.is_some() && node.voters.len() > 1 {
+            self.rare_states.push(("elected_in_joint_membership", node.node_id));
         }
 
         let votes = node.voters.iter().any(|voters| voters.contains(&node.node_id));
-        if seen.learner && votes && !node.learners.contains(&node.node_id) {
-            self.rare.push(("learner_promoted", node.node_id));
+        if report.learner && votes && !node.learners.contains(&node.node_id) {
+            self.rare_states.push(("learner_promoted", node.node_id));
         }
     }
 
@@ -183,7 +184,7 @@ impl Raft {
             return Err(format!("node {name:x} has applied {:?}, its log ends at {:?}", node.applied, node.last));
         }
 
-        let before = self.nodes.get(&name).and_then(|seen| seen.committed);
+        let before = self.nodes.get(&name).and_then(|report| report.committed);
         if node.committed < before {
             return Err(format!(
                 "the last committed entry of node {name:x} went back from {before:?} to {:?}",
@@ -264,11 +265,12 @@ impl Raft {
         }
 
         for voters in &node.voters {
-            let has_it = |voter: &&u64| self.nodes.get(*voter).is_some_and(|seen| seen.durable_end > committed.index);
+            let has_it =
+                |voter: &&u64| self.nodes.get(*voter).is_some_and(|report| report.durable_end > committed.index);
             let count = voters.iter().filter(has_it).count();
             if count * 2 <= voters.len() {
                 let ends: Vec<_> =
-                    voters.iter().map(|voter| self.nodes.get(voter).map(|seen| seen.durable_end)).collect();
+                    voters.iter().map(|voter| self.nodes.get(voter).map(|report| report.durable_end)).collect();
                 let what = format!(
                     "{committed} is committed on node {:x}; of the {} voters {count} have it on their disks, which end at {ends:?}",
                     node.node_id,
@@ -320,8 +322,8 @@ mod tests {
     }
 
     fn sees(steps: &[&[Observation]]) -> Result<(), String> {
-        let mut raft = Raft::default();
-        steps.iter().try_for_each(|nodes| raft.see(nodes))
+        let mut raft = RaftCheck::default();
+        steps.iter().try_for_each(|nodes| raft.observe(nodes))
     }
 
     #[test]
@@ -389,10 +391,10 @@ mod tests {
         let later = node(1, (1, 9), (1, 8));
         let earlier = node(1, (1, 9), (1, 7));
         assert!(sees(&[std::slice::from_ref(&later), std::slice::from_ref(&earlier)]).is_err());
-        let mut raft = Raft::default();
-        raft.see(&[later]).unwrap();
-        raft.ended(1);
-        assert_eq!(raft.see(&[earlier]), Ok(()));
+        let mut raft = RaftCheck::default();
+        raft.observe(&[later]).unwrap();
+        raft.note_process_end(1);
+        assert_eq!(raft.observe(&[earlier]), Ok(()));
     }
 
     #[test]
@@ -409,10 +411,10 @@ mod tests {
         let leader = || leads(node(1, (1, 5), (1, 5)), 1);
         let lost = |tail_lost| Observation { durable_end: 3, tail_lost, ..node(2, (1, 2), (1, 2)) };
         let now = |tail_lost| {
-            let mut raft = Raft::default();
-            raft.see(&before()).unwrap();
-            raft.ended(2);
-            raft.see(&[lost(tail_lost), node(3, (1, 4), (1, 4)), leader()])
+            let mut raft = RaftCheck::default();
+            raft.observe(&before()).unwrap();
+            raft.note_process_end(2);
+            raft.observe(&[lost(tail_lost), node(3, (1, 4), (1, 4)), leader()])
         };
         assert_eq!(now(true), Ok(()));
         assert!(now(false).is_err());
@@ -445,10 +447,10 @@ mod tests {
 
     #[test]
     fn rare_states_are_reported_once() {
-        let mut raft = Raft::default();
-        raft.see(&[leads(node(1, (1, 5), (1, 4)), 1), node(2, (1, 9), (1, 4))]).unwrap();
-        raft.see(&[leads(node(3, (1, 5), (1, 4)), 2), Observation { cuts: 1, ..node(2, (1, 5), (1, 4)) }]).unwrap();
-        assert_eq!(raft.take_rare(), [("leader_change", 3), ("truncation", 2)]);
-        assert!(raft.take_rare().is_empty());
+        let mut raft = RaftCheck::default();
+        raft.observe(&[leads(node(1, (1, 5), (1, 4)), 1), node(2, (1, 9), (1, 4))]).unwrap();
+        raft.observe(&[leads(node(3, (1, 5), (1, 4)), 2), Observation { cuts: 1, ..node(2, (1, 5), (1, 4)) }]).unwrap();
+        assert_eq!(raft.take_rare_states(), [("leader_change", 3), ("truncation", 2)]);
+        assert!(raft.take_rare_states().is_empty());
     }
 }

@@ -35,14 +35,21 @@ pub fn check(history: &History) -> Result<(), Violation> {
 #[cfg(test)]
 mod tests {
     use super::check;
-    use crate::history::{History, Restarted};
+    use crate::history::{History, RestartOffsets};
 
     fn restart(first_offset: u64, next_offset: u64) -> History {
         let acked_next_offset = 5;
         let tried_records = 7;
         let trims_done = 0;
-        let restarted =
-            Restarted { node: 1, at_ns: 1, first_offset, next_offset, acked_next_offset, tried_records, trims_done };
+        let restarted = RestartOffsets {
+            node: 1,
+            at_ns: 1,
+            first_offset,
+            next_offset,
+            acked_next_offset,
+            tried_records,
+            trims_done,
+        };
         History { restarts: vec![restarted], ..History::default() }
     }
 

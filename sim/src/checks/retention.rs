@@ -4,9 +4,9 @@
 //! Retention by size trims nothing while the accepted records together are within the limit. Records that were
 //! deleted before a client set the limit do not count.
 
-use crate::history::{History, Limit, Outcome, Produce, Start, Violation};
+use crate::history::{History, LogStartChange, Outcome, Produce, RetentionCall, Violation};
 
-/// More than an entry, and each record in it, takes in a segment beside the values.
+/// An upper bound on the bytes that an entry, and each record in it, takes in a segment in addition to the values.
 const OVERHEAD_BYTES: usize = 256;
 
 pub fn check(history: &History) -> Result<(), Violation> {
@@ -39,7 +39,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
 
 /// The most bytes that the leader can have compared with `limit` until `at_ns`. Later trims do not lower this number,
 /// because they can overtake a trim that the leader has already decided on.
-fn kept_bytes_max(history: &History, limit: &Limit, at_ns: u64) -> u64 {
+fn kept_bytes_max(history: &History, limit: &RetentionCall, at_ns: u64) -> u64 {
     let earlier = history.starts.iter().rfind(|start| start.at_ns < limit.called_ns);
     let deleted = earlier.map_or(0, |start| start.first_offset);
     let is_kept = |call: &&Produce| match call.outcome {
@@ -58,7 +58,7 @@ pub fn bytes_max_of(lengths: impl IntoIterator<Item = usize>) -> u64 {
 }
 
 /// Whether the record that was produced at `called_ns` may have exceeded the limit while the limit was in force.
-fn allows(limit: &Limit, start: &Start, called_ns: u64, bytes: u64) -> bool {
+fn allows(limit: &RetentionCall, start: &LogStartChange, called_ns: u64, bytes: u64) -> bool {
     let until_ns = limit.ended_ns.map_or(start.at_ns, |ended_ns| ended_ns.min(start.at_ns));
     if until_ns < called_ns || until_ns < limit.called_ns {
         return false;
@@ -78,26 +78,26 @@ mod tests {
     const MS: u64 = 1_000_000;
 
     /// Three records, produced at 100 ms. Retention trims the first two at `gone_ms`.
-    fn trimmed(limits: &[Limit], gone_ms: u64) -> bool {
+    fn trimmed(limits: &[RetentionCall], gone_ms: u64) -> bool {
         let mut history = sample::history(&[(0, &["a", "b", "c"])], &[], &[]);
         history.produces[0].called_ns = 100 * MS;
         history.limits = limits.to_vec();
-        history.starts = vec![Start { at_ns: gone_ms * MS, first_offset: 2, asked: 0 }];
+        history.starts = vec![LogStartChange { at_ns: gone_ms * MS, first_offset: 2, asked: 0 }];
         check(&history).is_ok()
     }
 
-    fn by_age(age_ms_max: u64, called_ms: u64, ended_ms: Option<u64>) -> Limit {
+    fn by_age(age_ms_max: u64, called_ms: u64, ended_ms: Option<u64>) -> RetentionCall {
         let ended_ns = ended_ms.map(|ms| ms * MS);
-        Limit { bytes_max: 0, age_ms_max, called_ns: called_ms * MS, confirmed: true, ended_ns }
+        RetentionCall { bytes_max: 0, age_ms_max, called_ns: called_ms * MS, confirmed: true, ended_ns }
     }
 
     #[test]
     fn old_records_may_go_and_so_may_those_that_a_client_trimmed() {
         assert!(trimmed(&[by_age(1_000, 0, None)], 900));
         assert!(trimmed(&[by_age(1_000, 0, Some(900)), by_age(9_000, 800, None)], 5_000));
-        assert!(trimmed(&[Limit { bytes_max: 1, ..by_age(0, 0, None) }], 101));
+        assert!(trimmed(&[RetentionCall { bytes_max: 1, ..by_age(0, 0, None) }], 101));
         let mut history = sample::history(&[(0, &["a", "b"])], &[], &[]);
-        history.starts = vec![Start { at_ns: 1, first_offset: 2, asked: 2 }];
+        history.starts = vec![LogStartChange { at_ns: 1, first_offset: 2, asked: 2 }];
         assert_eq!(check(&history), Ok(()));
     }
 
@@ -120,15 +120,15 @@ mod tests {
 
     #[test]
     fn canary_a_log_within_its_size_limit() {
-        assert!(!trimmed(&[Limit { bytes_max: 2_000, ..by_age(0, 0, None) }], 5_000));
+        assert!(!trimmed(&[RetentionCall { bytes_max: 2_000, ..by_age(0, 0, None) }], 5_000));
     }
 
     #[test]
     fn canary_a_log_that_exceeds_its_size_limit_only_with_deleted_records() {
         let passes = |called_ms| {
             let mut history = sample::history(&[(0, &["a", "b", "c"]), (3, &["d"])], &[], &[]);
-            history.limits = vec![Limit { bytes_max: 1_000, ..by_age(0, called_ms, None) }];
-            let start = |at_ms, first_offset| Start { at_ns: at_ms * MS, first_offset, asked: 3 };
+            history.limits = vec![RetentionCall { bytes_max: 1_000, ..by_age(0, called_ms, None) }];
+            let start = |at_ms, first_offset| LogStartChange { at_ns: at_ms * MS, first_offset, asked: 3 };
             history.starts = vec![start(200, 3), start(5_000, 4)];
             check(&history).is_ok()
         };

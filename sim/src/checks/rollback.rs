@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 /// What the rollback means for a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum RollbackFate {
     /// It was committed before the copy.
     Kept,
     /// It was under way during the copy or the rollback.
@@ -16,7 +16,7 @@ pub enum Fate {
     New,
 }
 
-/// How far the logs of all nodes together have come.
+/// The furthest position that the log of any node has reached. Unrelated to the extents of relocation.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Extent {
     pub applied_index: u64,
@@ -27,7 +27,7 @@ pub struct Extent {
 
 /// What really happened in the cluster.
 #[derive(Default)]
-pub struct Truth {
+pub struct GroundTruth {
     pub now: Extent,
     pub at_copy: Option<Extent>,
     pub at_rollback: Option<Extent>,
@@ -35,49 +35,49 @@ pub struct Truth {
     pub old_bookmarks: Vec<Bookmark>,
 }
 
-impl Truth {
-    pub fn fate_of_bookmark(&self, bookmark: Bookmark) -> Fate {
-        let (Some(copy), Some(_)) = (self.at_copy, self.at_rollback) else { return Fate::Kept };
+impl GroundTruth {
+    pub fn fate_of_bookmark(&self, bookmark: Bookmark) -> RollbackFate {
+        let (Some(copy), Some(_)) = (self.at_copy, self.at_rollback) else { return RollbackFate::Kept };
         if !self.old_bookmarks.contains(&bookmark) {
-            Fate::New
+            RollbackFate::New
         } else if bookmark.index <= copy.applied_index {
-            Fate::Kept
+            RollbackFate::Kept
         } else if bookmark.index <= copy.written_index {
-            Fate::Unknown
+            RollbackFate::Unknown
         } else {
-            Fate::Lost
+            RollbackFate::Lost
         }
     }
 
-    pub fn fate_of_record(&self, append_time_ms: i64) -> Fate {
+    pub fn fate_of_record(&self, append_time_ms: i64) -> RollbackFate {
         let is_after = |extent: Option<Extent>| extent.is_some_and(|extent| append_time_ms > extent.written_ms);
         if is_after(self.at_rollback) {
-            Fate::New
+            RollbackFate::New
         } else if is_after(self.at_copy) {
-            Fate::Lost
+            RollbackFate::Lost
         } else {
-            Fate::Unknown
+            RollbackFate::Unknown
         }
     }
 
     /// The fate of a change that is proposed and committed now.
-    pub fn fate_now(&self) -> Fate {
+    pub fn fate_now(&self) -> RollbackFate {
         match (self.at_copy, self.at_rollback) {
-            (None, _) => Fate::Kept,
-            (Some(_), None) => Fate::Lost,
-            (Some(_), Some(_)) => Fate::New,
+            (None, _) => RollbackFate::Kept,
+            (Some(_), None) => RollbackFate::Lost,
+            (Some(_), Some(_)) => RollbackFate::New,
         }
     }
 
     /// Whether a node may respond to the bookmark with `OTHER_HISTORY`.
     pub fn may_refuse(&self, bookmark: Bookmark) -> bool {
-        matches!(self.fate_of_bookmark(bookmark), Fate::Unknown | Fate::Lost)
+        matches!(self.fate_of_bookmark(bookmark), RollbackFate::Unknown | RollbackFate::Lost)
     }
 }
 
 /// What one client has read or written.
 #[derive(Debug, Default)]
-pub struct Experience {
+pub struct ClientObservations {
     /// The partitions in which it has seen a lost record.
     lost_in: BTreeSet<u32>,
     has_new_record: bool,
@@ -85,15 +85,15 @@ pub struct Experience {
     pub is_refused: bool,
 }
 
-impl Experience {
+impl ClientObservations {
     /// Notes a record, and returns whether the client may get it. A read of another partition may have begun before the
-    /// lost record arrived, so only [`Experience::is_settled`] looks across partitions.
-    pub fn admits(&mut self, partition: u32, fate: Fate) -> bool {
-        if fate == Fate::Lost {
+    /// lost record arrived, so only [`ClientObservations::is_settled`] looks across partitions.
+    pub fn admit_record(&mut self, partition: u32, fate: RollbackFate) -> bool {
+        if fate == RollbackFate::Lost {
             self.lost_in.insert(partition);
         }
-        self.has_new_record |= fate == Fate::New;
-        fate != Fate::New || !self.lost_in.contains(&partition)
+        self.has_new_record |= fate == RollbackFate::New;
+        fate != RollbackFate::New || !self.lost_in.contains(&partition)
     }
 
     /// Whether the client was refused, or has lost nothing and continues.
@@ -108,18 +108,19 @@ mod tests {
 
     #[test]
     fn canary_a_client_continues_after_a_lost_record() {
-        let mut client = Experience::default();
-        assert!(client.admits(0, Fate::Lost));
-        assert!(client.admits(1, Fate::New));
+        let mut client = ClientObservations::default();
+        assert!(client.admit_record(0, RollbackFate::Lost));
+        assert!(client.admit_record(1, RollbackFate::New));
         assert!(!client.is_settled());
-        assert!(!client.admits(0, Fate::New));
+        assert!(!client.admit_record(0, RollbackFate::New));
     }
 
     #[test]
     fn canary_a_node_refuses_a_bookmark_that_was_not_lost() {
         let old = |index| Bookmark { run_id: 7, term: 1, index };
         let copy = Extent { applied_index: 4, written_index: 5, written_ms: 0 };
-        let mut truth = Truth { at_copy: Some(copy), old_bookmarks: vec![old(4), old(5), old(6)], ..Truth::default() };
+        let mut truth =
+            GroundTruth { at_copy: Some(copy), old_bookmarks: vec![old(4), old(5), old(6)], ..GroundTruth::default() };
         assert!(!truth.may_refuse(old(6)));
 
         truth.at_rollback = Some(Extent::default());

@@ -6,21 +6,21 @@ use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
-/// The check remembers the states after so many entries.
+/// The number of recent states that the check keeps for comparison.
 const STATES_MAX: usize = 64;
 
 #[derive(Default)]
-pub struct SameState {
+pub struct SameStateCheck {
     /// The first node that was seen after an entry, and its state.
     states: BTreeMap<Option<EntryId>, (u32, State)>,
     /// By node: its entry at the last observation.
     seen: BTreeMap<u32, Option<EntryId>>,
 }
 
-impl SameState {
+impl SameStateCheck {
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(&mut self, node: u32, Checkpoint { last, state, .. }: Checkpoint) -> Result<(), String> {
+    pub fn observe(&mut self, node: u32, Checkpoint { last, state, .. }: Checkpoint) -> Result<(), String> {
         if self.seen.insert(node, last) == Some(last) {
             return Ok(());
         }
@@ -58,8 +58,8 @@ mod tests {
     fn canary_a_node_that_lacks_a_producer() {
         let mut complete = Checkpoint::default();
         complete.state.dry_run(Command::RegisterProducer { id: 1 }).unwrap();
-        let mut check = SameState::default();
-        assert_eq!([1, 2].map(|node| check.see(node, complete.clone())), [Ok(()), Ok(())]);
-        assert!(check.see(3, Checkpoint::default()).is_err_and(|what| what.contains("other producers")));
+        let mut check = SameStateCheck::default();
+        assert_eq!([1, 2].map(|node| check.observe(node, complete.clone())), [Ok(()), Ok(())]);
+        assert!(check.observe(3, Checkpoint::default()).is_err_and(|what| what.contains("other producers")));
     }
 }

@@ -2,7 +2,7 @@
 //! leaves less to search. So a search ends, returns no record twice, and misses no record that was committed before it
 //! began and still exists. A read from a time begins with the first record that a search since this time would return.
 
-use crate::model::{Committed, Partition};
+use crate::model::{ModelRecord, Partition};
 use seedlog_client::{Record, SearchRange, SearchRequest, SearchResponse};
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use std::ops::Range;
 const DEFAULT_RECORDS_MAX: u32 = 100;
 
 /// A partition of the model, when the response arrives.
-pub struct Searched<'a> {
+pub struct SearchedPartition<'a> {
     pub partition: &'a Partition,
     /// The stable end before the request. The response may lack later records.
     pub known_end: u64,
@@ -22,7 +22,11 @@ pub struct Searched<'a> {
 ///
 /// # Errors
 /// The first record that is wrong or missing, or what is wrong with the remaining ranges.
-pub fn check_step(topic: &[Searched<'_>], request: &SearchRequest, response: &SearchResponse) -> Result<(), String> {
+pub fn check_step(
+    topic: &[SearchedPartition<'_>],
+    request: &SearchRequest,
+    response: &SearchResponse,
+) -> Result<(), String> {
     let SearchResponse { records, remaining, .. } = response;
     let records_max = if request.max_records == 0 { DEFAULT_RECORDS_MAX } else { request.max_records };
     if records.len() > records_max as usize {
@@ -43,7 +47,7 @@ pub fn check_step(topic: &[Searched<'_>], request: &SearchRequest, response: &Se
 }
 
 /// Whether the range has only records that are newer than the search. The node adds such a range after a compaction.
-fn is_added(topic: &[Searched<'_>], request: &SearchRequest, range: &SearchRange) -> bool {
+fn is_added(topic: &[SearchedPartition<'_>], request: &SearchRequest, range: &SearchRange) -> bool {
     let asked = request.ranges.iter().find(|asked| asked.partition == range.partition);
     let first_new = match asked.filter(|asked| asked.end_offset.is_some()) {
         Some(asked) => asked.origin.map(|origin| origin.end_offset),
@@ -77,7 +81,7 @@ fn offsets_in(ranges: &[SearchRange], partition: u32) -> Range<u64> {
     ranges.iter().find(|range| range.partition == partition).map(offsets_of).unwrap_or_default()
 }
 
-impl Searched<'_> {
+impl SearchedPartition<'_> {
     /// The timestamp that readers see.
     pub fn timestamp_ms(&self, record: &Record) -> i64 {
         if self.shows_append_time { record.append_time_ms } else { record.timestamp_ms() }
@@ -95,7 +99,7 @@ impl Searched<'_> {
         let Some(first) = first else { return Ok(()) };
         // A pass may remove the record between the lookup and the read, which then begins with the next one.
         let is_removed_start =
-            |it: &Committed| it.removal.is_some() && it.is_committed() && self.matches(&request, &it.record);
+            |it: &ModelRecord| it.removal.is_some() && it.is_committed() && self.matches(&request, &it.record);
         if self.partition.records.range(passed).any(|(_, it)| is_removed_start(it)) {
             return self.check_found(&SearchRequest::default(), first);
         }
@@ -113,7 +117,9 @@ impl Searched<'_> {
         let mut ahead = asked.clone();
         for record in found {
             if !ahead.contains(&record.offset) {
-                return Err(self.about(record.offset, &format!("is returned where only {ahead:?} may follow")));
+                return Err(
+                    self.describe_offset(record.offset, &format!("is returned where only {ahead:?} may follow"))
+                );
             }
             self.check_found(request, record)?;
             if request.newest_first {
@@ -137,7 +143,7 @@ impl Searched<'_> {
     }
 
     fn check_found(&self, request: &SearchRequest, found: &Record) -> Result<(), String> {
-        let wrong = |what: &str| self.about(found.offset, &format!("is returned, and {what}"));
+        let wrong = |what: &str| self.describe_offset(found.offset, &format!("is returned, and {what}"));
         let committed = self.partition.records.get(&found.offset).ok_or_else(|| wrong("does not exist"))?;
         if !committed.is_committed() {
             return Err(wrong(&format!("is {:?}", committed.fate)));
@@ -167,7 +173,7 @@ impl Searched<'_> {
             let exists = it.is_committed() && it.removal.is_none();
             if exists && self.matches(request, &it.record) && !found.iter().any(|record| record.offset == offset) {
                 let what = format!("matches and is missed; its timestamp is {}", self.timestamp_ms(&it.record));
-                return Err(self.about(offset, &what));
+                return Err(self.describe_offset(offset, &what));
             }
         }
         Ok(())
@@ -190,7 +196,7 @@ impl Searched<'_> {
             && (text.is_empty() || fields.any(has_text) || type_matches())
     }
 
-    fn about(&self, offset: u64, what: &str) -> String {
+    fn describe_offset(&self, offset: u64, what: &str) -> String {
         format!("offset {offset} of {} {what}", self.partition.name)
     }
 }
@@ -198,7 +204,7 @@ impl Searched<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Fate, sample_partition};
+    use crate::model::{CommitStatus, sample_partition};
     use seedlog_api::v1::SearchOrigin;
 
     /// The keys are a, b, a and a, and the timestamps 10, 30, 20 and 40.
@@ -210,8 +216,8 @@ mod tests {
         partition
     }
 
-    fn searched(partition: &Partition) -> Searched<'_> {
-        Searched { partition, known_end: 4, shows_append_time: false }
+    fn searched(partition: &Partition) -> SearchedPartition<'_> {
+        SearchedPartition { partition, known_end: 4, shows_append_time: false }
     }
 
     fn ranges(offsets: Range<u64>) -> Vec<SearchRange> {
@@ -283,9 +289,9 @@ mod tests {
 
     #[test]
     fn canaries_a_record_that_is_open_aborted_or_another_one() {
-        let changes: [fn(&mut Committed); 4] = [
-            |it| it.fate = Fate::Open,
-            |it| it.fate = Fate::Aborted { index: 5 },
+        let changes: [fn(&mut ModelRecord); 4] = [
+            |it| it.fate = CommitStatus::Open,
+            |it| it.fate = CommitStatus::Aborted { index: 5 },
             |it| it.record.value = "other".into(),
             |it| it.record.timestamp_ms = Some(21),
         ];
@@ -300,7 +306,7 @@ mod tests {
     fn a_search_may_miss_records_that_are_trimmed_removed_or_new() {
         let mut partition = partition(&[2]);
         partition.offsets.set(1, 1..4);
-        let topic = [Searched { known_end: 3, ..searched(&partition) }];
+        let topic = [SearchedPartition { known_end: 3, ..searched(&partition) }];
         assert_eq!(check_step(&topic, &by_key(), &response(&[], 0..0)), Ok(()));
     }
 

@@ -1,36 +1,38 @@
 //! A client that knows the whole cluster gets a response soon after a majority works. It must not keep waiting for a
 //! node that no longer leads.
 //!
-//! This file does not depend on the simulation: [`Served::see`] gets the observed states and returns what is wrong.
+//! This file does not depend on the simulation: [`ResponseTimeCheck::record_tail_read`] gets the observed states and
+//! returns what is wrong.
 
 use crate::health::Health;
 use std::collections::BTreeMap;
 
 /// A call gets its response within this time, counted while a majority is settled and all clients reach it.
-pub const ANSWERED_MAX_NS: u64 = 3_000_000_000;
+pub const RESPONSE_NS_MAX: u64 = 3_000_000_000;
 
 #[derive(Debug, Default)]
-pub struct Served {
+pub struct ResponseTimeCheck {
     /// By client: when its current call began.
     waiting: BTreeMap<u32, u64>,
     /// The term of the settled majority, and since when it is settled.
     settled: Option<(u64, u64)>,
 }
 
-impl Served {
+impl ResponseTimeCheck {
     /// A client starts to wait (`Some`), or has its response (`None`).
-    pub fn waits(&mut self, client: u32, since_ns: Option<u64>) {
+    pub fn set_waiting(&mut self, client: u32, since_ns: Option<u64>) {
         match since_ns {
             Some(since_ns) => _ = self.waiting.insert(client, since_ns),
             None => _ = self.waiting.remove(&client),
         }
     }
 
-    /// `settled`: the term and the nodes of the settled majority, if there is one.
+    /// Checks that no client has waited too long. `settled` has the term and the nodes of the settled majority, if
+    /// there is one (see [`availability`](super::availability)).
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(
+    pub fn observe(
         &mut self,
         now_ns: u64,
         health: &Health,
@@ -48,11 +50,11 @@ impl Served {
         // All nodes of the majority must be reachable: the client may try any of them.
         let mut reached = since_ns;
         for node in nodes {
-            let Some(node_reached_ns) = health.reached(node) else { return Ok(()) };
+            let Some(node_reached_ns) = health.reachable_since(node) else { return Ok(()) };
             reached = reached.max(node_reached_ns);
         }
 
-        let is_late = |began_ns: u64| began_ns.max(reached) + ANSWERED_MAX_NS <= now_ns;
+        let is_late = |began_ns: u64| began_ns.max(reached) + RESPONSE_NS_MAX <= now_ns;
         match self.waiting.iter().find(|(_, began_ns)| is_late(**began_ns)) {
             Some((client, began_ns)) => Err(format!(
                 "client {client} has waited for {} ms for a response, although a majority in term {term} works and all clients have reached it for {} ms",
@@ -72,13 +74,13 @@ mod tests {
 
     /// The result after `ms`, checked every 10 ms, for a client that started to wait at 100 ms.
     fn after(ms: u64, settled: impl Fn(u64) -> Option<u64>, health: &Health) -> Result<(), String> {
-        let mut served = Served::default();
+        let mut served = ResponseTimeCheck::default();
         let mut said = Ok(());
         for at in (0..=ms).step_by(10) {
             if at == 100 {
-                served.waits(1, Some(at * MS));
+                served.set_waiting(1, Some(at * MS));
             }
-            said = served.see(at * MS, health, settled(at).map(|term| (term, [1, 2].into_iter())));
+            said = served.observe(at * MS, health, settled(at).map(|term| (term, [1, 2].into_iter())));
         }
         said
     }
@@ -99,9 +101,9 @@ mod tests {
     #[test]
     fn a_client_that_is_cut_off_waits_by_right() {
         let mut health = Health::default();
-        health.reach(2, false, 0);
+        health.set_reachable(2, false, 0);
         assert!(after(9_000, |_| Some(1), &health).is_ok());
-        health.reach(2, true, 7_000 * MS);
+        health.set_reachable(2, true, 7_000 * MS);
         assert!(after(9_000, |_| Some(1), &health).is_ok());
         assert!(after(10_000, |_| Some(1), &health).is_err());
     }

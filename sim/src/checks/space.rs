@@ -1,7 +1,7 @@
 //! After heal, the segments on each disk take at most 2.5 times the live bytes, plus the threshold of relocation and
 //! three segments. The live bytes come from the reference model, and the segments from the files.
 
-/// The leader leaves so many segments of dead bytes alone.
+/// The leader tolerates this many segments of dead bytes before it relocates records.
 const THRESHOLD_SEGMENTS: u64 = 16;
 
 /// `segments` has the length of each segment of one node. A batch can make a segment longer than `segment_bytes_max`.

@@ -1,31 +1,31 @@
 //! A leader whose disk finishes no write has a bounded number of records in memory, and transfers leadership.
 //!
-//! This file does not depend on the simulation: [`StalledDisk::see`] gets the observed states and returns what is
-//! wrong.
+//! This file does not depend on the simulation: [`StalledDiskCheck::record_tail_read`] gets the observed states and
+//! returns what is wrong.
 
 use crate::health::Health;
 use seedlog_raft::Observation;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Another node leads after this time, if the other nodes are undisturbed. The leader needs up to 4 s to notice the
-/// stall, and perhaps a second attempt to transfer leadership.
-const LEFT_MAX_NS: u64 = 12_000_000_000;
+/// Another node must lead within this time, if the other nodes are undisturbed. The leader needs up to 4 s to notice
+/// the stall, and perhaps a second attempt to transfer leadership.
+const TRANSFER_NS_MAX: u64 = 12_000_000_000;
 
 #[derive(Debug, Default)]
-pub struct StalledDisk {
+pub struct StalledDiskCheck {
     /// By node: since when it leads with entries that wait for the disk.
     waiting: BTreeMap<u32, u64>,
-    /// The pairs of node and term that another node followed, since the last call of [`StalledDisk::take_left`].
-    left: u64,
+    /// The number of leadership transfers since the last call of [`StalledDiskCheck::take_transfer_count`].
+    transfer_count: u64,
     counted: BTreeSet<(u32, u64)>,
 }
 
-impl StalledDisk {
+impl StalledDiskCheck {
     /// `nodes` has all running nodes by number; `size` is the number of machines in the cluster.
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(
+    pub fn observe(
         &mut self,
         now_ns: u64,
         health: &Health,
@@ -51,7 +51,7 @@ impl StalledDisk {
             }
             if newest > Some(term) {
                 if node.is_transferring && self.counted.insert((*number, term)) {
-                    self.left += 1;
+                    self.transfer_count += 1;
                 }
                 continue;
             }
@@ -59,11 +59,15 @@ impl StalledDisk {
             let since_ns = before.get(number).copied().unwrap_or(now_ns).max(stalled_ns);
             self.waiting.insert(*number, since_ns);
             let others = nodes.keys().filter(|other| *other != number && nodes[*other].voters == node.voters);
-            let linked = |one: u32, other: u32| one == other || long(health.linked(one, other), now_ns);
-            let others: Vec<u32> = others.copied().filter(|other| long(health.undisturbed(*other), now_ns)).collect();
+            let linked =
+                |one: u32, other: u32| one == other || has_lasted_long_enough(health.linked_since(one, other), now_ns);
+            let others: Vec<u32> = others
+                .copied()
+                .filter(|other| has_lasted_long_enough(health.undisturbed_since(*other), now_ns))
+                .collect();
             let all_linked =
                 others.iter().all(|one| linked(*number, *one) && others.iter().all(|it| linked(*one, *it)));
-            if others.len() * 2 > size && all_linked && long(Some(since_ns), now_ns) {
+            if others.len() * 2 > size && all_linked && has_lasted_long_enough(Some(since_ns), now_ns) {
                 let ms = (now_ns - since_ns) / 1_000_000;
                 return Err(format!("node {number} still leads, although its disk has finished no write for {ms} ms"));
             }
@@ -72,13 +76,13 @@ impl StalledDisk {
     }
 
     /// How many leaders with a stalled disk have transferred leadership, since the last call.
-    pub fn take_left(&mut self) -> u64 {
-        std::mem::take(&mut self.left)
+    pub fn take_transfer_count(&mut self) -> u64 {
+        std::mem::take(&mut self.transfer_count)
     }
 }
 
-fn long(since: Option<u64>, now_ns: u64) -> bool {
-    since.is_some_and(|since| since + LEFT_MAX_NS <= now_ns)
+fn has_lasted_long_enough(since: Option<u64>, now_ns: u64) -> bool {
+    since.is_some_and(|since| since + TRANSFER_NS_MAX <= now_ns)
 }
 
 #[cfg(test)]
@@ -110,19 +114,19 @@ mod tests {
         }
     }
 
-    /// Node 1 leads with a stalled disk for `LEFT_MAX_NS`. Returns what the check says at the end, and whether the
+    /// Node 1 leads with a stalled disk for `TRANSFER_NS_MAX`. Returns what the check says at the end, and whether the
     /// leadership left node 1.
     fn after(successor: Option<u64>, is_calm: bool, unsynced_bytes: usize) -> (Result<(), String>, u64) {
         let nodes = [node(1, Some(1), unsynced_bytes), node(2, successor, 0), node(3, None, 0)];
         let nodes: BTreeMap<u32, Observation> = (1..).zip(nodes).collect();
-        let mut check = StalledDisk::default();
+        let mut check = StalledDiskCheck::default();
         let mut health = Health::default();
-        health.stalled_disk(1, true, 0);
+        health.set_disk_stalled(1, true, 0);
         for number in 2..4 {
-            health.node(number, is_calm, 0);
+            health.set_node_healthy(number, is_calm, 0);
         }
-        let first = check.see(0, &health, &nodes, 3, 100);
-        (first.and_then(|()| check.see(LEFT_MAX_NS, &health, &nodes, 3, 100)), check.take_left())
+        let first = check.observe(0, &health, &nodes, 3, 100);
+        (first.and_then(|()| check.observe(TRANSFER_NS_MAX, &health, &nodes, 3, 100)), check.take_transfer_count())
     }
 
     #[test]

@@ -9,13 +9,13 @@ use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
-pub struct Steps {
-    nodes: BTreeMap<u64, Life>,
+pub struct JournalCheck {
+    nodes: BTreeMap<u64, ProcessDurability>,
 }
 
 /// What a process knows to be durable.
 #[derive(Debug, Default)]
-struct Life {
+struct ProcessDurability {
     /// The number of the next step in the journal.
     next: u64,
     /// By node: the last entry that it has made durable.
@@ -24,43 +24,43 @@ struct Life {
     has_gap: bool,
 }
 
-impl Steps {
+impl JournalCheck {
     /// The number of the first step that this check has not seen.
-    pub fn next(&self, node_id: u64) -> u64 {
-        self.nodes.get(&node_id).map_or(0, |life| life.next)
+    pub fn next_step(&self, node_id: u64) -> u64 {
+        self.nodes.get(&node_id).map_or(0, |process| process.next)
     }
 
-    /// `steps` are the next steps of `node`, up to number `end`. `node` is its state after them.
+    /// Checks the new `steps` in a node's journal, which end before number `end`. `node` is its state after them.
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn see(&mut self, node: &Observation, steps: &[TraceEvent], end: u64) -> Result<(), String> {
+    pub fn observe(&mut self, node: &Observation, steps: &[TraceEvent], end: u64) -> Result<(), String> {
         let me = node.node_id;
-        let life = self.nodes.entry(me).or_default();
-        life.has_gap |= end - life.next > steps.len() as u64;
-        life.next = end;
+        let process = self.nodes.entry(me).or_default();
+        process.has_gap |= end - process.next > steps.len() as u64;
+        process.next = end;
         for TraceEvent { action, last, .. } in steps {
             match action {
-                TraceEventKind::Sync => drop(life.durable.insert(me, *last)),
+                TraceEventKind::Sync => drop(process.durable.insert(me, *last)),
                 // Heartbeats and entries have streams of their own, so an older response may come later.
                 TraceEventKind::Replicate { peer } => {
-                    let known = life.durable.entry(*peer).or_insert(*last);
+                    let known = process.durable.entry(*peer).or_insert(*last);
                     *known = (*known).max(*last);
                 }
-                TraceEventKind::Apply if !life.has_gap => life.check_applied(node, *last)?,
+                TraceEventKind::Apply if !process.has_gap => process.check_applied(node, *last)?,
                 TraceEventKind::Apply | TraceEventKind::Write | TraceEventKind::Commit => {}
             }
         }
-        life.check_durable(node)
+        process.check_durable(node)
     }
 
     /// The process ended, and its journal with it.
-    pub fn ended(&mut self, node_id: u64) {
+    pub fn note_process_end(&mut self, node_id: u64) {
         self.nodes.remove(&node_id);
     }
 }
 
-impl Life {
+impl ProcessDurability {
     fn check_durable(&self, node: &Observation) -> Result<(), String> {
         let Observation { node_id, durable_end, durable, last, .. } = *node;
         let synced = self.durable.get(&node_id);
@@ -143,7 +143,7 @@ mod tests {
             ended: now,
         };
         let steps: Vec<TraceEvent> = steps.iter().map(step).collect();
-        Steps::default().see(node, &steps, steps.len() as u64)
+        JournalCheck::default().observe(node, &steps, steps.len() as u64)
     }
 
     #[test]
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(sees(&Observation { leads: Some(3), ..leader() }, &steps), Ok(()));
         let later = Observation { voters_since: Some(EntryId { term: 2, index: 8 }), ..leader() };
         assert_eq!(sees(&later, &steps), Ok(()));
-        assert_eq!(Steps::default().see(&leader(), &[], 5), Ok(()));
+        assert_eq!(JournalCheck::default().observe(&leader(), &[], 5), Ok(()));
     }
 
     #[test]

@@ -1,19 +1,19 @@
 //! No record is in a foreign partition, and nothing comes back after a deletion. A topic exists from its creation
 //! until its deletion, for all clients, nodes and backups.
 
-use crate::histories::{Existence, Histories, Place, TopicList};
+use crate::histories::{ExistenceResponse, Histories, TopicList, TopicPartition};
 use crate::history::{Violation, show};
 use std::collections::BTreeMap;
 
 pub fn check(histories: &Histories) -> Result<(), Violation> {
     let violation = |what| Violation { check: "topics", what, at_ns: None };
-    records(histories).map_err(violation)?;
-    responses(histories).map_err(violation)?;
-    lists(histories).map_err(violation)
+    check_records(histories).map_err(violation)?;
+    check_responses(histories).map_err(violation)?;
+    check_lists(histories).map_err(violation)
 }
 
-fn records(histories: &Histories) -> Result<(), String> {
-    let mut sent: BTreeMap<&[u8], Vec<Place>> = BTreeMap::new();
+fn check_records(histories: &Histories) -> Result<(), String> {
+    let mut sent: BTreeMap<&[u8], Vec<TopicPartition>> = BTreeMap::new();
     for (place, history) in &histories.partitions {
         for value in history.produces.iter().flat_map(|produce| &produce.values) {
             sent.entry(value).or_default().push(*place);
@@ -22,7 +22,9 @@ fn records(histories: &Histories) -> Result<(), String> {
 
     for (place, history) in &histories.partitions {
         let copied = history.replicas.iter().flat_map(|replica| &replica.records);
-        for (offset, value) in history.placed().chain(copied.map(|copied| (copied.offset, copied.value.as_slice()))) {
+        for (offset, value) in
+            history.records_with_offsets().chain(copied.map(|copied| (copied.offset, copied.value.as_slice())))
+        {
             // The check "one truth" finds records that no client sent.
             let Some(allowed) = sent.get_mut(value) else { continue };
             if !allowed.contains(place) {
@@ -40,8 +42,8 @@ fn records(histories: &Histories) -> Result<(), String> {
     Ok(())
 }
 
-fn responses(histories: &Histories) -> Result<(), String> {
-    for Existence { client, topic_id, exists, called_ns, returned_ns } in &histories.existences {
+fn check_responses(histories: &Histories) -> Result<(), String> {
+    for ExistenceResponse { client, topic_id, exists, called_ns, returned_ns } in &histories.existences {
         let Some(topic) = histories.topics.get(topic_id) else { continue };
         if *exists && topic.deleted_ns.is_some_and(|at_ns| at_ns < *called_ns) {
             return Err(format!("client {client} asked for {}, and got the deleted topic {topic_id}", topic.name));
@@ -53,7 +55,7 @@ fn responses(histories: &Histories) -> Result<(), String> {
     Ok(())
 }
 
-fn lists(histories: &Histories) -> Result<(), String> {
+fn check_lists(histories: &Histories) -> Result<(), String> {
     let living = histories.topics.iter().filter(|(_, topic)| topic.deleted_ns.is_none());
     let living: TopicList = living.map(|(id, topic)| (topic.name.to_owned(), *id, topic.partitions as usize)).collect();
     let differs = |list: &TopicList| list.iter().filter(|(name, ..)| histories.has_recorded(name)).ne(&living);
@@ -69,14 +71,14 @@ mod tests {
     use crate::checks::sample::{history, seen};
     use crate::history::Produce;
 
-    const OLD: Place = Place { topic: "orders", topic_id: 1, partition: 0 };
-    const NEW: Place = Place { topic_id: 2, ..OLD };
+    const OLD: TopicPartition = TopicPartition { topic: "orders", topic_id: 1, partition: 0 };
+    const NEW: TopicPartition = TopicPartition { topic_id: 2, ..OLD };
 
     /// The topic is deleted between the times 10 and 20, and created again with two partitions.
     fn passes(change: impl Fn(&mut Histories)) -> bool {
         let mut histories = Histories::default();
-        histories.created("orders", 1, 1);
-        histories.created("orders", 2, 2);
+        histories.add_topic("orders", 1, 1);
+        histories.add_topic("orders", 2, 2);
         let old = histories.topics.get_mut(&1).unwrap();
         old.deleting_ns = Some(10);
         old.deleted_ns = Some(20);
@@ -90,7 +92,7 @@ mod tests {
 
     #[test]
     fn canaries_a_record_in_another_partition_or_in_a_namesake() {
-        let read = |places: &[Place], value| {
+        let read = |places: &[TopicPartition], value| {
             passes(|histories| {
                 for place in places {
                     histories[*place].reads.push(seen(1, value));
@@ -99,7 +101,7 @@ mod tests {
         };
         assert!(read(&[OLD], "late") && read(&[OLD], "named") && read(&[NEW.with(1)], "named"));
         assert!(!read(&[NEW.with(1)], "new") && !read(&[NEW], "old") && !read(&[NEW], "late"));
-        assert!(!read(&[OLD, NEW], "named") && !read(&[Place::DEFAULT], "named"));
+        assert!(!read(&[OLD, NEW], "named") && !read(&[TopicPartition::DEFAULT], "named"));
     }
 
     #[test]
@@ -111,7 +113,7 @@ mod tests {
     #[test]
     fn canaries_a_topic_that_is_gone_too_early_or_too_late() {
         let said = |topic_id, exists, called_ns| {
-            let answer = Existence { client: 1, topic_id, exists, called_ns, returned_ns: called_ns + 1 };
+            let answer = ExistenceResponse { client: 1, topic_id, exists, called_ns, returned_ns: called_ns + 1 };
             passes(|histories| histories.existences.push(answer.clone()))
         };
         assert!(said(1, true, 15) && said(1, false, 15));

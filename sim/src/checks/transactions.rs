@@ -4,28 +4,28 @@
 //!   acknowledged commit has happened. No new epoch aborts a transaction that an application has checkpointed.
 //! - *once*: the committed transactions of an input partition cover its inputs in order, without a gap or a repeat.
 
-use crate::model::{Cause, Ended, Mismatch};
+use crate::model::{EndCause, EndedTransaction, Mismatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// The transactions of all clients, by their numbers.
 #[derive(Default)]
-pub struct Ledger {
-    transactions: Vec<Intent>,
+pub struct TransactionLedger {
+    transactions: Vec<TransactionIntent>,
     /// By input partition: the first input without an output.
     next_inputs: BTreeMap<u32, u64>,
 }
 
 /// The numbered inputs that one transaction copies.
 #[derive(Debug, Clone)]
-pub struct Inputs {
+pub struct InputRange {
     pub partition: u32,
     pub numbers: Range<u64>,
 }
 
 #[derive(Default)]
-struct Intent {
-    inputs: Option<Inputs>,
+struct TransactionIntent {
+    inputs: Option<InputRange>,
     /// The names of its records, and the metadata of its offset.
     parts: BTreeSet<String>,
     is_checkpointed: bool,
@@ -33,14 +33,14 @@ struct Intent {
     is_committed: bool,
 }
 
-impl Ledger {
+impl TransactionLedger {
     /// Returns the number of the new transaction.
-    pub fn begin(&mut self, inputs: Option<Inputs>) -> usize {
-        self.transactions.push(Intent { inputs, ..Intent::default() });
+    pub fn begin(&mut self, inputs: Option<InputRange>) -> usize {
+        self.transactions.push(TransactionIntent { inputs, ..TransactionIntent::default() });
         self.transactions.len() - 1
     }
 
-    /// Returns the unique text of a further part.
+    /// Adds a part (a record or an offset) to the transaction, and returns the part's unique name.
     pub fn add_part(&mut self, number: usize) -> String {
         let parts = &mut self.transactions[number].parts;
         let part = format!("{number}.{}", parts.len());
@@ -60,18 +60,18 @@ impl Ledger {
 
     /// # Errors
     /// If the transaction is not committed.
-    pub fn commit_acknowledged(&self, number: usize) -> Result<(), Mismatch> {
+    pub fn check_acknowledged_commit(&self, number: usize) -> Result<(), Mismatch> {
         if self.transactions[number].is_committed {
             return Ok(());
         }
         Err(not_atomic(format!("the commit of transaction {number} is acknowledged, but no entry has committed it")))
     }
 
-    /// An entry has ended a transaction.
+    /// Compares a transaction that an entry has ended with the intent of its client.
     ///
     /// # Errors
-    /// If no client has meant this.
-    pub fn ended(&mut self, Ended { cause, parts }: &Ended) -> Result<(), Mismatch> {
+    /// If the outcome contradicts that intent.
+    pub fn check_ended(&mut self, EndedTransaction { cause, parts }: &EndedTransaction) -> Result<(), Mismatch> {
         let Some(first) = parts.first() else { return Ok(()) };
         let number = first.split('.').next().and_then(|number| number.parse::<usize>().ok());
         let Some(number) = number.filter(|number| *number < self.transactions.len()) else {
@@ -79,11 +79,11 @@ impl Ledger {
         };
 
         match cause {
-            Cause::Commit => self.commit(number, parts),
-            Cause::NewEpoch if self.transactions[number].is_checkpointed => {
+            EndCause::Commit => self.commit(number, parts),
+            EndCause::NewEpoch if self.transactions[number].is_checkpointed => {
                 Err(not_atomic(format!("a delayed InitProducerId aborts the checkpointed transaction {number}")))
             }
-            Cause::NewEpoch | Cause::Abort | Cause::Expiry => Ok(()),
+            EndCause::NewEpoch | EndCause::Abort | EndCause::Expiry => Ok(()),
         }
     }
 
@@ -99,7 +99,7 @@ impl Ledger {
         }
         intent.is_committed = true;
 
-        let Some(Inputs { partition, numbers }) = intent.inputs.clone() else { return Ok(()) };
+        let Some(InputRange { partition, numbers }) = intent.inputs.clone() else { return Ok(()) };
         let next = self.next_inputs.insert(partition, numbers.end).unwrap_or(0);
         if numbers.start != next {
             let what = format!("transaction {number} copies inputs {numbers:?} of partition {partition}, not {next}");
@@ -118,10 +118,10 @@ mod tests {
     use super::*;
 
     /// Each transaction has two parts, and copies these inputs.
-    fn ledger(inputs: &[Range<u64>]) -> Ledger {
-        let mut ledger = Ledger::default();
+    fn ledger(inputs: &[Range<u64>]) -> TransactionLedger {
+        let mut ledger = TransactionLedger::default();
         for numbers in inputs {
-            let number = ledger.begin(Some(Inputs { partition: 0, numbers: numbers.clone() }));
+            let number = ledger.begin(Some(InputRange { partition: 0, numbers: numbers.clone() }));
             ledger.add_part(number);
             ledger.add_part(number);
             ledger.ask_for_commit(number);
@@ -129,14 +129,14 @@ mod tests {
         ledger
     }
 
-    fn failed_check(ledger: &mut Ledger, cause: Cause, parts: &[&str]) -> Option<&'static str> {
-        let ended = Ended { cause, parts: parts.iter().map(ToString::to_string).collect() };
-        ledger.ended(&ended).err().map(|mismatch| mismatch.check)
+    fn failed_check(ledger: &mut TransactionLedger, cause: EndCause, parts: &[&str]) -> Option<&'static str> {
+        let ended = EndedTransaction { cause, parts: parts.iter().map(ToString::to_string).collect() };
+        ledger.check_ended(&ended).err().map(|mismatch| mismatch.check)
     }
 
     #[test]
     fn canaries_a_commit_with_a_missing_a_repeated_or_a_foreign_part() {
-        let commit = |parts| failed_check(&mut ledger(&[0..1, 1..2]), Cause::Commit, parts);
+        let commit = |parts| failed_check(&mut ledger(&[0..1, 1..2]), EndCause::Commit, parts);
         assert_eq!(commit(&["0.1", "0.0"]), None);
         for parts in [&["0.0"][..], &["0.0", "0.0", "0.1"], &["0.0", "0.1", "1.1"], &["7.0"]] {
             assert_eq!(commit(parts), Some("atomic"), "{parts:?}");
@@ -146,29 +146,29 @@ mod tests {
     #[test]
     fn canaries_a_commit_that_nobody_asked_for_and_an_acknowledged_one_that_did_not_happen() {
         let mut ledger = ledger(&[0..1, 1..2]);
-        assert!(ledger.commit_acknowledged(0).is_err());
-        assert_eq!(failed_check(&mut ledger, Cause::Commit, &["0.0", "0.1"]), None);
-        assert!(ledger.commit_acknowledged(0).is_ok());
+        assert!(ledger.check_acknowledged_commit(0).is_err());
+        assert_eq!(failed_check(&mut ledger, EndCause::Commit, &["0.0", "0.1"]), None);
+        assert!(ledger.check_acknowledged_commit(0).is_ok());
 
         ledger.transactions[1].wants_commit = false;
-        assert_eq!(failed_check(&mut ledger, Cause::Commit, &["1.0", "1.1"]), Some("atomic"));
+        assert_eq!(failed_check(&mut ledger, EndCause::Commit, &["1.0", "1.1"]), Some("atomic"));
     }
 
     #[test]
     fn canary_a_new_epoch_that_aborts_a_checkpointed_transaction() {
         let mut ledger = ledger(&[0..1, 1..2]);
         ledger.checkpoint(1);
-        assert_eq!(failed_check(&mut ledger, Cause::NewEpoch, &["0.0"]), None);
-        assert_eq!(failed_check(&mut ledger, Cause::Expiry, &["1.0"]), None);
-        assert_eq!(failed_check(&mut ledger, Cause::NewEpoch, &["1.0"]), Some("atomic"));
+        assert_eq!(failed_check(&mut ledger, EndCause::NewEpoch, &["0.0"]), None);
+        assert_eq!(failed_check(&mut ledger, EndCause::Expiry, &["1.0"]), None);
+        assert_eq!(failed_check(&mut ledger, EndCause::NewEpoch, &["1.0"]), Some("atomic"));
     }
 
     #[test]
     fn canaries_an_input_with_two_outputs_and_one_with_none() {
         for (second, expected) in [(2..3, None), (1..3, Some("once")), (3..4, Some("once"))] {
             let mut ledger = ledger(&[0..2, second]);
-            assert_eq!(failed_check(&mut ledger, Cause::Commit, &["0.0", "0.1"]), None);
-            assert_eq!(failed_check(&mut ledger, Cause::Commit, &["1.0", "1.1"]), expected);
+            assert_eq!(failed_check(&mut ledger, EndCause::Commit, &["0.0", "0.1"]), None);
+            assert_eq!(failed_check(&mut ledger, EndCause::Commit, &["1.0", "1.1"]), expected);
         }
     }
 }

@@ -1,14 +1,16 @@
-//! Trims and changes of the retention, with their entries in the history.
+//! Trims partitions and changes the retention of topics. Each call is recorded in the history before it is sent, so
+//! that the checks know which records may be gone.
 
 use super::*;
-use crate::history::Limit;
+use crate::history::RetentionCall;
 use seedlog_client::Retention;
 use std::future::Future;
 
-/// Records the trim and its response. Returns whether the response confirmed it.
-pub async fn noted(
+/// Runs `trim` and records it in the history. Returns whether it succeeded. A trim that failed stays open in the
+/// history, because it may still take effect.
+pub async fn run_trim(
     world: &World,
-    place: Place,
+    place: TopicPartition,
     first_offset: u64,
     trim: impl Future<Output = Result<u64, String>>,
 ) -> bool {
@@ -23,31 +25,31 @@ pub async fn noted(
     let trimmed = trim.await;
     world.event(format!("trim of {place} to {first_offset}: {trimmed:?}"));
     let Ok(answer) = trimmed else { return false };
-    said(world, ADMIN, place, called_ns, Said::Trimmed { first: answer });
-    world.fired("trim");
+    record_response(world, ADMIN, place, called_ns, PartitionFact::Trimmed { first: answer });
+    world.count("trim");
     let mut world = world.lock();
     world.history[place].trims_open.remove(&number);
     world.history[place].trims_done = world.history[place].trims_done.max(answer);
     true
 }
 
-/// Records the retention and its response.
-pub async fn set_retention(world: &World, caller: &mut Caller, place: Place, retention: Retention) {
+/// Sets the retention of the topic of `place`, and records the call and its outcome in the history.
+pub async fn set_retention(world: &World, caller: &mut Caller, place: TopicPartition, retention: Retention) {
     let Retention { bytes_max, age_ms_max } = retention;
-    let limit = Limit { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
-    world.lock().history.each_of(place.topic_id, |history| history.limits.push(limit.clone()));
-    let answer = caller.client().set_topic(change_to(retention)).await.map(drop);
+    let limit = RetentionCall { bytes_max, age_ms_max, called_ns: now_ns(), confirmed: false, ended_ns: None };
+    world.lock().history.update_partitions_of(place.topic_id, |history| history.limits.push(limit.clone()));
+    let answer = caller.client().set_topic(retention_change(retention)).await.map(drop);
     if answer.is_ok() {
-        world.lock().history.each_of(place.topic_id, |history| history.limit_confirmed(now_ns()));
+        world.lock().history.update_partitions_of(place.topic_id, |history| history.confirm_retention(now_ns()));
     }
     world.event(format!("retention {retention:?} of {}: {answer:?}", place.topic));
 }
 
-/// Removes the retention for good.
-pub async fn keep_everything(mut caller: Caller) {
-    caller.insist(|client| async move { client.set_topic(change_to(Retention::default())).await }).await;
+/// Removes the retention limits of the caller's topic. Retries until this succeeds.
+pub async fn remove_retention(mut caller: Caller) {
+    caller.retry_until_ok(|client| async move { client.set_topic(retention_change(Retention::default())).await }).await;
 }
 
-fn change_to(Retention { bytes_max, age_ms_max }: Retention) -> TopicChange {
+fn retention_change(Retention { bytes_max, age_ms_max }: Retention) -> TopicChange {
     TopicChange { bytes_max: Some(bytes_max), age_ms_max: Some(age_ms_max), ..TopicChange::default() }
 }

@@ -1,28 +1,35 @@
-//! A client that knows only the names of the topics. It writes to all of them and leaves the partition to the node or
-//! the library. Its writes create a topic that was deleted, and its reads must never get one.
+//! A client that addresses topics by name, without their ids. It writes to all topics and lets the node or the library
+//! choose the partition. Its writes create a deleted topic again, and its reads must never return records of a deleted
+//! topic.
 
 use super::*;
 use seedlog_client::{Cluster, Start, partition_of_key};
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 
-struct ByName {
+struct ByNameClient {
     plan: Plan,
     world: World,
     caller: Caller,
     cluster: Cluster,
     rng: ChaCha12Rng,
-    made: u64,
+    record_count: u64,
 }
 
 pub async fn work(plan: Plan, world: World) {
     let caller = Caller::new(&plan, BY_NAME);
-    let cluster = cluster::find(BY_NAME, &plan);
-    let mut client =
-        ByName { plan: plan.clone(), world, caller, cluster, rng: keyed(plan.seed, &["by name".into()]), made: 0 };
+    let cluster = cluster::connect(BY_NAME, &plan);
+    let mut client = ByNameClient {
+        plan: plan.clone(),
+        world,
+        caller,
+        cluster,
+        rng: keyed(plan.seed, &["by name".into()]),
+        record_count: 0,
+    };
     let topics = plan.topics();
-    while !client.world.stopping() {
-        madsim::time::sleep(pause(plan.traffic.pause_ms_mean.max(100), &mut client.rng)).await;
+    while !client.world.is_stopping() {
+        madsim::time::sleep(draw_pause(plan.traffic.pause_ms_mean.max(100), &mut client.rng)).await;
         // The last topic is chosen most often, because it may be deleted.
         let (topic, partitions) = topics[client.rng.random_range(0..topics.len() + 2).min(topics.len() - 1)];
         match client.rng.random_range(0..4) {
@@ -34,24 +41,24 @@ pub async fn work(plan: Plan, world: World) {
     // A deletion ends the library's producer of the topic. The library must replace it.
     for (topic, partitions) in topics.into_iter().filter(|(topic, _)| plan.deletes(topic)) {
         while !client.write(topic, partitions, true).await {
-            madsim::time::sleep(backoff(&mut client.rng)).await;
+            madsim::time::sleep(draw_backoff(&mut client.rng)).await;
         }
     }
 }
 
-impl ByName {
+impl ByNameClient {
     /// Returns whether the record was acknowledged.
     async fn write(&mut self, topic: &'static str, partitions: u32, by_the_library: bool) -> bool {
         let world = &self.world;
-        self.made += 1;
-        let value = format!("{BY_NAME}.{}:", self.made).into_bytes();
+        self.record_count += 1;
+        let value = format!("{BY_NAME}.{}:", self.record_count).into_bytes();
         let key = self.rng.random_bool(0.5).then(|| value.clone().into());
         let record = Record { value: value.clone().into(), ..Record::default() };
         let record = Record { key: key.clone(), ..records::vary(record, &self.plan, &mut self.rng) };
         let noted = Produce { client: BY_NAME, values: vec![value], called_ns: now_ns(), ..Produce::default() };
         world.lock().history.unplaced.push((topic, noted));
         let answer = if by_the_library {
-            self.cluster.topic(topic).produce(record).await.map(cluster::produced)
+            self.cluster.topic(topic).produce(record).await.map(cluster::to_produced)
         } else {
             self.caller.client().topic(topic).produce(vec![record]).await
         };
@@ -59,30 +66,30 @@ impl ByName {
         let produced = match answer {
             Ok(produced) => produced,
             Err(error) => {
-                world.event(format!("producer {BY_NAME} call {} to {topic}: {error}", self.made));
+                world.event(format!("producer {BY_NAME} call {} to {topic}: {error}", self.record_count));
                 let outcome = if error.outcome() == Certainty::Unknown { Outcome::Unknown } else { Outcome::Refused };
                 world.lock().history.unplaced.push((topic, Produce { outcome, ..noted }));
-                self.caller.failed();
+                self.caller.fail_over();
                 return false;
             }
         };
-        let place = Place { topic, topic_id: produced.topic_id, partition: produced.partition };
+        let place = TopicPartition { topic, topic_id: produced.topic_id, partition: produced.partition };
         if !world.lock().history.topics.contains_key(&place.topic_id) {
-            world.fired("created_by_a_write");
+            world.count("created_by_a_write");
         }
 
         // A topic that a write has created has only partition 0 at first.
         if key.is_some_and(|key| ![0, partition_of_key(&key, partitions)].contains(&place.partition)) {
-            world.complain("topics", format!("the key of record {} does not belong to {place}", self.made));
+            world.fail("topics", format!("the key of record {} does not belong to {place}", self.record_count));
         }
-        answered(world, BY_NAME, world.calls(place, noted), &Ok(produced));
+        record_produce_response(world, BY_NAME, world.record_produce(place, noted), &Ok(produced));
         true
     }
 
     async fn read(&mut self, topic: &'static str, partitions: u32) {
         let partition = self.rng.random_range(0..partitions);
         if !read(self.world.clone(), self.caller.client().clone(), topic, partition).await {
-            self.caller.failed();
+            self.caller.fail_over();
         }
     }
 }
@@ -98,14 +105,15 @@ pub async fn read(world: World, client: Client, topic: &'static str, partition: 
     };
     match clock::timeout(Duration::from_millis(300), reading).await {
         Ok(Ok(Some((record, topic_id)))) => {
-            let answer = Existence { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
+            let answer =
+                ExistenceResponse { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
             world.lock().history.existences.push(answer);
-            fetcher::note(&world, BY_NAME, Place { topic, topic_id, partition }, vec![record]);
-            world.fired("read_by_name");
+            fetcher::record_read(&world, BY_NAME, TopicPartition { topic, topic_id, partition }, vec![record]);
+            world.count("read_by_name");
         }
         Ok(Err(error)) => {
             if let Some(place) = known {
-                sent_away(&world, BY_NAME, place, &error);
+                check_read_error(&world, BY_NAME, place, &error);
             }
         }
         _ => return false,

@@ -1,8 +1,8 @@
 //! Chooses the node that a client asks. The client stays with one node for a while, and changes after an error or
 //! after a random number of calls.
 
-use super::{bound, client_of};
-use crate::histories::Place;
+use super::{bind_to_partition, connect_to_node};
+use crate::histories::TopicPartition;
 use crate::plan::Plan;
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
@@ -11,15 +11,16 @@ use seedlog_runtime::rng::keyed;
 use std::time::Duration;
 
 /// The most calls that a client makes before it changes the node.
-const STAY_MAX: u32 = 60;
+const CALLS_PER_NODE_MAX: u32 = 60;
 
+/// A gRPC connection to one node at a time.
 pub struct Caller {
     site: u32,
     nodes: u32,
-    at: u32,
-    place: Place,
+    node: u32,
+    place: TopicPartition,
     /// The number of calls until the client changes the node.
-    stay: u32,
+    calls_left: u32,
     rng: ChaCha12Rng,
     tail_records_max: u32,
     client: Option<Client>,
@@ -28,14 +29,14 @@ pub struct Caller {
 impl Caller {
     pub fn new(plan: &Plan, number: u32) -> Caller {
         let mut rng = keyed(plan.seed, &["route".into(), u64::from(number).into()]);
-        let at = rng.random_range(1..=plan.nodes);
-        let stay = rng.random_range(1..=STAY_MAX);
+        let node = rng.random_range(1..=plan.nodes);
+        let calls_left = rng.random_range(1..=CALLS_PER_NODE_MAX);
         Caller {
             site: plan.site,
             nodes: plan.nodes,
-            at,
-            place: Place::DEFAULT,
-            stay,
+            node,
+            place: TopicPartition::DEFAULT,
+            calls_left,
             rng,
             tail_records_max: 64,
             client: None,
@@ -43,74 +44,76 @@ impl Caller {
     }
 
     /// A caller that always asks `node`.
-    pub fn of(plan: &Plan, node: u32) -> Caller {
-        Caller { nodes: 1, at: node, ..Caller::new(plan, node) }
+    pub fn pinned_to(plan: &Plan, node: u32) -> Caller {
+        Caller { nodes: 1, node, ..Caller::new(plan, node) }
     }
 
-    /// The calls go to this partition.
-    pub fn at(self, place: Place) -> Caller {
+    /// Directs the calls to this partition.
+    pub fn at(self, place: TopicPartition) -> Caller {
         Caller { place, ..self }
     }
 
-    /// Repeats a call at changing servers until it succeeds.
-    pub async fn insist<T, F: Future<Output = Result<T, Error>>>(&mut self, call: impl Fn(Client) -> F) -> T {
+    /// Repeats a call until it succeeds, and chooses a random node after each failure.
+    pub async fn retry_until_ok<T, F: Future<Output = Result<T, Error>>>(&mut self, call: impl Fn(Client) -> F) -> T {
         loop {
             if let Ok(answer) = call(self.client().clone()).await {
                 return answer;
             }
-            self.failed();
+            self.fail_over();
             madsim::time::sleep(Duration::from_millis(100)).await;
         }
     }
 
-    pub fn with_tail(self, tail_records_max: u32) -> Caller {
+    pub fn with_tail_records_max(self, tail_records_max: u32) -> Caller {
         Caller { tail_records_max, ..self }
     }
 
     /// Returns the client for the next call. The client connects at its first call.
     pub fn client(&mut self) -> &Client {
-        match self.stay.checked_sub(1) {
-            Some(left) => self.stay = left,
+        match self.calls_left.checked_sub(1) {
+            Some(left) => self.calls_left = left,
             None => {
-                self.stay = self.rng.random_range(1..=STAY_MAX);
-                self.move_on();
+                self.calls_left = self.rng.random_range(1..=CALLS_PER_NODE_MAX);
+                self.switch_node();
             }
         }
-        self.client.get_or_insert_with(|| bound(client_of(self.site, self.at, self.tail_records_max), self.place))
+        self.client.get_or_insert_with(|| {
+            bind_to_partition(connect_to_node(self.site, self.node, self.tail_records_max), self.place)
+        })
     }
 
-    /// A client with its own connection, for a stream.
-    pub fn fresh(&mut self) -> Client {
+    /// Opens a new connection and returns its client.
+    pub fn fresh_client(&mut self) -> Client {
         self.client = None;
         self.client().clone()
     }
 
     /// Call this when a call or stream has failed. It chooses the node for the next call at random; this may be the
     /// same one.
-    pub fn failed(&mut self) {
+    pub fn fail_over(&mut self) {
         self.client = None;
-        self.move_on();
+        self.switch_node();
     }
 
     pub fn move_to(&mut self, node: u32) {
-        self.at = node;
+        self.node = node;
         self.client = None;
     }
 
     /// The node of the last call.
     pub fn node(&self) -> u32 {
-        self.at
+        self.node
     }
 
     /// The number of records to read from a stream before the client changes the node.
-    pub fn patience(&mut self) -> u64 {
+    pub fn draw_records_until_switch(&mut self) -> u64 {
         if self.nodes == 1 { u64::MAX } else { self.rng.random_range(1..=2_000) }
     }
 
-    fn move_on(&mut self) {
+    fn switch_node(&mut self) {
         if self.nodes > 1 {
             // Usually another node, sometimes the same one again.
-            self.at = self.rng.random_range(1..=self.nodes);
+            self.node = self.rng.random_range(1..=self.nodes);
             self.client = None;
         }
     }

@@ -1,24 +1,24 @@
-//! The state that the task of each client has.
+//! [`ClientContext`], which a workload passes to the task of each of its clients.
 
 use super::*;
 use seedlog_client::Cluster;
 use seedlog_runtime::rng::keyed;
 
 /// A client's number, its random numbers, and its access to the cluster and to the report of the run.
-pub struct Maker {
+pub struct ClientContext {
     pub client: u32,
     /// The partition of the next call.
-    pub(crate) place: Place,
+    pub(crate) place: TopicPartition,
     pub rng: ChaCha12Rng,
     pub(crate) plan: Plan,
     pub(crate) world: World,
-    made: u64,
+    record_count: u64,
 }
 
-impl Maker {
-    pub(crate) fn new(client: u32, place: Place, plan: &Plan, world: &World) -> Maker {
+impl ClientContext {
+    pub(crate) fn new(client: u32, place: TopicPartition, plan: &Plan, world: &World) -> ClientContext {
         let rng = keyed(plan.seed, &["producer".into(), u64::from(client).into(), u64::from(place.topic_id).into()]);
-        Maker { client, place, rng, plan: plan.clone(), world: world.clone(), made: 0 }
+        ClientContext { client, place, rng, plan: plan.clone(), world: world.clone(), record_count: 0 }
     }
 
     pub(crate) fn caller(&self) -> Caller {
@@ -27,7 +27,7 @@ impl Maker {
 
     /// Connects the client library to the simulated cluster. Call this inside the client's task.
     pub fn connect(&self) -> Cluster {
-        cluster::find(self.client, &self.plan)
+        cluster::connect(self.client, &self.plan)
     }
 
     /// The addresses of all nodes, for a service that configures its own connection.
@@ -42,12 +42,12 @@ impl Maker {
 
     /// Increments one of the counters in [`Workload::WORK`] or [`Workload::RARE_STATES`].
     pub fn count(&self, counter: &str) {
-        self.world.fired(counter);
+        self.world.count(counter);
     }
 
     /// Fails the run. `shrink` keeps the plans that fail the same `check`.
     pub fn fail(&self, check: &'static str, message: impl Into<String>) {
-        self.world.complain(check, message);
+        self.world.fail(check, message);
     }
 
     /// Gives the record random headers and a random type, and a key and a timestamp unless it has them.
@@ -57,7 +57,7 @@ impl Maker {
 
     /// Whether the client must stop writing.
     pub fn is_over(&self) -> bool {
-        self.world.stopping() || is_long_deleted(&self.world, self.place)
+        self.world.is_stopping() || is_long_deleted(&self.world, self.place)
     }
 
     /// The number of partitions of the client's topic.
@@ -66,40 +66,41 @@ impl Maker {
     }
 
     /// Chooses any partition of the topic for the next call, and returns its number.
-    pub(crate) fn move_on(&mut self) -> u32 {
+    pub(crate) fn choose_partition(&mut self) -> u32 {
         self.place.partition = self.rng.random_range(0..self.partitions());
         self.place.partition
     }
 
-    /// Makes the records of one call, and notes the call. `noted` has its other fields.
-    pub(crate) fn call(&mut self, noted: Produce) -> (CallId, Vec<Record>) {
+    /// Generates the records of one produce call and adds the call to the history, without sending it. The history
+    /// entry takes its remaining fields from `noted`.
+    pub(crate) fn prepare_produce(&mut self, noted: Produce) -> (CallId, Vec<Record>) {
         let count = self.rng.random_range(1..=self.plan.traffic.batch_records_max);
-        self.call_with(count, noted)
+        self.prepare_produce_of(count, noted)
     }
 
-    /// The same with `count` records.
-    pub(crate) fn call_with(&mut self, count: u32, noted: Produce) -> (CallId, Vec<Record>) {
+    /// Like [`Self::prepare_produce`], with exactly `count` records.
+    pub(crate) fn prepare_produce_of(&mut self, count: u32, noted: Produce) -> (CallId, Vec<Record>) {
         let mut values = Vec::new();
         let mut records = Vec::new();
         for _ in 0..count {
-            let value = records::draw_value(self.name(), &self.plan, &mut self.rng);
-            self.made += 1;
+            let value = records::draw_value(self.next_value_prefix(), &self.plan, &mut self.rng);
+            self.record_count += 1;
             records.push(self.vary(Record { value: value.clone().into(), ..Record::default() }));
             values.push(value);
         }
 
         let called_ns = now_ns();
-        self.world.event(format!("producer {} calls with {count} records, {} so far", self.client, self.made));
-        let call = self.world.calls(self.place, Produce { client: self.client, values, called_ns, ..noted });
+        self.world.event(format!("producer {} calls with {count} records, {} so far", self.client, self.record_count));
+        let call = self.world.record_produce(self.place, Produce { client: self.client, values, called_ns, ..noted });
         (call, records)
     }
 
     /// The unique beginning of the next value.
-    fn name(&self) -> String {
-        let Maker { client, made, place: Place { topic_id, .. }, .. } = self;
+    fn next_value_prefix(&self) -> String {
+        let ClientContext { client, record_count, place: TopicPartition { topic_id, .. }, .. } = self;
         match self.plan.site {
-            0 => format!("{client}.{topic_id}.{made}:"),
-            site => format!("{client}.{topic_id}.{made} of site {site}:"),
+            0 => format!("{client}.{topic_id}.{record_count}:"),
+            site => format!("{client}.{topic_id}.{record_count} of site {site}:"),
         }
     }
 
@@ -109,16 +110,17 @@ impl Maker {
         let is_old = self.plan.old_topic() == Some(self.place.topic);
         // The last pause must end long before the run does.
         let mean_ms = if is_old { (16 * usual_ms).min(800) } else { usual_ms };
-        madsim::time::sleep(pause(mean_ms, &mut self.rng)).await;
+        madsim::time::sleep(draw_pause(mean_ms, &mut self.rng)).await;
     }
 
     /// Sleeps for 20 to 200 ms before a retry.
     pub async fn back_off(&mut self) {
-        madsim::time::sleep(backoff(&mut self.rng)).await;
+        madsim::time::sleep(draw_backoff(&mut self.rng)).await;
     }
 }
 
-/// Clients continue for a while after a deletion, so that their calls meet the topic's namesake.
-pub fn is_long_deleted(world: &World, place: Place) -> bool {
+/// Whether the topic was deleted more than 400 ms ago. Clients continue until then, so that some of their calls arrive
+/// when a new topic has the same name.
+pub fn is_long_deleted(world: &World, place: TopicPartition) -> bool {
     world.lock().history.deleted_ns(place.topic_id).is_some_and(|at_ns| now_ns() > at_ns + 400_000_000)
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 /// The findings that earlier faults and tiny limits can leave behind.
-const LASTING: [&str; 6] =
+const TOLERATED_FINDINGS: [&str; 6] =
     ["COMPACTION_BLOCKED", "COMPACTION_SLOW", "DISK_LOSES_DATA", "ENTRIES_LOST", "NEAR_LIMIT", "SPACE_HELD_BACK"];
 
 struct Inspector {
@@ -19,15 +19,16 @@ struct Inspector {
 }
 
 pub async fn inspect(plan: Plan, world: World, node: u32) {
-    let inspector = Inspector { client: Caller::of(&plan, node).fresh(), world, node, began_ns: now_ns() };
+    let inspector =
+        Inspector { client: Caller::pinned_to(&plan, node).fresh_client(), world, node, began_ns: now_ns() };
     let inspected = async {
-        inspector.topics().await?;
-        inspector.groups().await?;
-        inspector.status(&plan).await?;
-        inspector.diagnosis().await
+        inspector.check_topics().await?;
+        inspector.check_groups().await?;
+        inspector.check_status(&plan).await?;
+        inspector.check_diagnosis().await
     };
     match inspected.await {
-        Ok(()) => inspector.world.fired("node_inspected"),
+        Ok(()) => inspector.world.count("node_inspected"),
         Err(Error::Server(error)) => inspector.expect("the error", Some(error.to_string()), None),
         // The network may lose a connection.
         Err(_) => {}
@@ -37,19 +38,18 @@ pub async fn inspect(plan: Plan, world: World, node: u32) {
 impl Inspector {
     fn expect<T: PartialEq + Debug>(&self, what: &str, reported: T, expected: T) {
         if reported != expected && self.world.is_healthy_since(self.began_ns) {
-            self.world
-                .complain("status", format!("node {} reports {what} {reported:?}, expected {expected:?}", self.node));
+            self.world.fail("status", format!("node {} reports {what} {reported:?}, expected {expected:?}", self.node));
         }
     }
 
-    async fn topics(&self) -> Result<(), Error> {
+    async fn check_topics(&self) -> Result<(), Error> {
         let listed = self.client.list_topics().await?;
-        for place in self.world.living() {
+        for place in self.world.existing_partitions() {
             let topic = listed.topics.iter().find(|topic| topic.id == place.topic_id);
             let reported =
                 topic.and_then(|topic| topic.partitions.get(place.partition as usize)).copied().unwrap_or_default();
-            let range = Said::Range { first: reported.first_offset, next: reported.next_offset };
-            said(&self.world, READER, place, self.began_ns, range);
+            let range = PartitionFact::Range { first: reported.first_offset, next: reported.next_offset };
+            record_response(&self.world, READER, place, self.began_ns, range);
 
             let last_time_ms = {
                 let model = &self.world.lock().model;
@@ -67,7 +67,7 @@ impl Inspector {
         Ok(())
     }
 
-    async fn groups(&self) -> Result<(), Error> {
+    async fn check_groups(&self) -> Result<(), Error> {
         let listed = self.client.list_groups().await?;
         let names = self.world.lock().model.group_names();
         for name in names {
@@ -98,7 +98,7 @@ impl Inspector {
 
         let reported = reported.map(|group| (group.generation, group.members.len(), offsets));
         self.world.verify("status", format_args!("node {} describes group {name}", self.node), |model| {
-            model.group(name).explains(self.began_ns, reported, |group| {
+            model.group(name).check_linearizable(self.began_ns, reported, |group| {
                 let mut group = group.clone()?;
                 for (place, offset) in group.offsets.iter_mut().filter(|(_, offset)| **offset == EARLIEST) {
                     *offset = starts.get(place).copied().unwrap_or(EARLIEST);
@@ -108,7 +108,7 @@ impl Inspector {
         });
     }
 
-    async fn status(&self, plan: &Plan) -> Result<(), Error> {
+    async fn check_status(&self, plan: &Plan) -> Result<(), Error> {
         let before = self.world.lock().model.record_counts();
         let servers = self.client.servers().await?;
         let leader = self.world.leader().map(|(number, _)| number);
@@ -134,13 +134,13 @@ impl Inspector {
         Ok(())
     }
 
-    async fn diagnosis(&self) -> Result<(), Error> {
+    async fn check_diagnosis(&self) -> Result<(), Error> {
         let findings = self.client.diagnose(false).await?.findings;
         let mut certain = findings.into_iter().filter(|it| it.certainty() == Likelihood::Certain);
         // The clients of groups commit strange offsets on purpose.
         self.expect(
             "the finding",
-            certain.find(|it| !LASTING.contains(&&*it.reason) && !it.reason.starts_with("GROUP")),
+            certain.find(|it| !TOLERATED_FINDINGS.contains(&&*it.reason) && !it.reason.starts_with("GROUP")),
             None,
         );
 

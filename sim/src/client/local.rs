@@ -1,6 +1,6 @@
 //! Clients on a node's own machine, which reach the node although it is cut off.
 
-use super::admin::noted;
+use super::admin::run_trim;
 use super::*;
 use crate::spawn::SpawnBoxed as _;
 use crate::world::partition;
@@ -12,22 +12,23 @@ use std::ops::Range;
 
 /// Makes three produce calls from a client on the node's own machine, which reaches a leader that is cut off. Each call
 /// has one record of about half of `bytes`, or a very short one.
-pub async fn produce_there(world: World, number: u32, machine: NodeId, bytes: usize) {
+pub async fn produce_on_node(world: World, number: u32, machine: NodeId, bytes: usize) {
     for _ in 0..3 {
         let Some(node) = Handle::current().get_node(machine) else { return };
         let site = world.site();
-        let Some(place) = world.busy() else { return };
-        let noted = Produce { client: ON_THE_SPOT, ..Produce::default() };
-        let (call, record) = producer::single(&world, place, bytes / 2, noted);
+        let Some(place) = world.busy_partition() else { return };
+        let noted = Produce { client: LOCAL_CLIENT, ..Produce::default() };
+        let (call, record) = producer::prepare_single_record(&world, place, bytes / 2, noted);
         // Waits long enough for the node to reconnect and learn the outcome.
-        let options = Options { response_timeout: 4 * PATIENCE, ..Options::default() };
-        let producing = node
-            .spawn_boxed(async move { bound(client_with(site, number, options), place).produce(vec![record]).await });
+        let options = Options { response_timeout: 4 * RESPONSE_TIMEOUT, ..Options::default() };
+        let producing = node.spawn_boxed(async move {
+            bind_to_partition(connect_with_options(site, number, options), place).produce(vec![record]).await
+        });
         let world = world.clone();
         drop(seedlog_runtime::spawn(async move {
             // If the machine goes down, the task ends, and the outcome stays unknown.
             if let Ok(answer) = producing.await {
-                answered(&world, ON_THE_SPOT, call, &answer);
+                record_produce_response(&world, LOCAL_CLIENT, call, &answer);
             }
         }));
         madsim::time::sleep(Duration::from_millis(10)).await;
@@ -35,30 +36,40 @@ pub async fn produce_there(world: World, number: u32, machine: NodeId, bytes: us
 }
 
 /// Asks a node directly for one trim, so that a crash can hit the trim.
-pub async fn trim(world: World, number: u32, machine: NodeId, place: Place, first_offset: u64) {
+pub async fn trim(world: World, number: u32, machine: NodeId, place: TopicPartition, first_offset: u64) {
     let Some(agent) = world.agent(number) else { return };
     let Some(node) = Handle::current().get_node(machine) else { return };
     let Some(partition) = partition(&agent, place) else { return };
     // Runs on the node's machine and ends if the machine goes down.
     let trim = node.spawn_boxed(async move { partition.trim(first_offset).await.map_err(|error| error.to_string()) });
     let trim = async {
-        match clock::timeout(PATIENCE, trim).await {
+        match clock::timeout(RESPONSE_TIMEOUT, trim).await {
             Ok(Ok(trimmed)) => trimmed,
             Ok(Err(_)) => Err("the node went down".to_owned()),
             Err(_) => Err("no answer".to_owned()),
         }
     };
-    noted(&world, place, first_offset, trim).await;
+    run_trim(&world, place, first_offset, trim).await;
 }
 
-/// As [`trim`], for records that a client on the machine has read before. The checks then notice a duplicate even if
-/// one of the two records is gone.
-pub async fn read_and_trim(world: World, number: u32, machine: NodeId, place: Place, records: Range<u64>) {
+/// Reads `records` on the node's machine and then trims them. Because of the read, the checks notice a duplicate even
+/// if one of its two copies is trimmed.
+pub async fn read_and_trim(world: World, number: u32, machine: NodeId, place: TopicPartition, records: Range<u64>) {
     let Some(node) = Handle::current().get_node(machine) else { return };
-    let client = client_with(world.site(), number, Options { response_timeout: PATIENCE, ..Options::default() });
+    let client = connect_with_options(
+        world.site(),
+        number,
+        Options { response_timeout: RESPONSE_TIMEOUT, ..Options::default() },
+    );
     // Ends without a result if the machine goes down.
     let _ = node
-        .spawn_boxed(reader::read_some(bound(client, place), world.clone(), ON_THE_SPOT, place, records.clone()))
+        .spawn_boxed(reader::read_range(
+            bind_to_partition(client, place),
+            world.clone(),
+            LOCAL_CLIENT,
+            place,
+            records.clone(),
+        ))
         .await;
     trim(world, number, machine, place, records.end).await;
 }
@@ -72,7 +83,7 @@ pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
         return;
     }
 
-    for partition in world.living().into_iter().filter_map(|place| partition(&agent, place)) {
+    for partition in world.existing_partitions().into_iter().filter_map(|place| partition(&agent, place)) {
         let world = world.clone();
         drop(node.spawn_boxed(async move {
             let (mut offset, end) = partition.range();
@@ -81,7 +92,7 @@ pub fn read_repaired(world: &World, number: u32, machine: NodeId) {
                     Ok(read) => offset = read.next_offset,
                     Err(ReadError::Log(error)) if error.damaged_index().is_some() => {
                         let what = format!("node {number} cannot read its log after a repair: {error}");
-                        return world.complain("recovery", what);
+                        return world.fail("recovery", what);
                     }
                     // The other clients still trim and delete.
                     Err(_) => return,

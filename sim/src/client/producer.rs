@@ -1,86 +1,97 @@
-//! Producers that do not retry: after an unknown outcome they continue with the next record.
+//! Producers that do not retry: after an unknown outcome they continue with the next record. This module also checks
+//! and records the responses that other producers get.
 
 use super::*;
 use crate::history::show;
 use tokio::sync::mpsc;
 
-/// Records a call with one record of at least `bytes` bytes, for a client without a [`Maker`].
-pub fn single(world: &World, place: Place, bytes: usize, noted: Produce) -> (CallId, Record) {
+/// Generates one record of at least `bytes` bytes and adds its produce call to the history, without sending it. Needs
+/// no [`ClientContext`].
+pub fn prepare_single_record(world: &World, place: TopicPartition, bytes: usize, noted: Produce) -> (CallId, Record) {
     let number = world.lock().history[place].produces.len();
     let mut value = format!("{}.{number} to {place}:", noted.client).into_bytes();
     value.resize(value.len().max(bytes), b'.');
-    let call = world.calls(place, Produce { values: vec![value.clone()], called_ns: now_ns(), ..noted });
+    let call = world.record_produce(place, Produce { values: vec![value.clone()], called_ns: now_ns(), ..noted });
     (call, Record { value: value.into(), ..Record::default() })
 }
 
-pub async fn unary(mut maker: Maker) {
-    let mut caller = maker.caller();
-    while !maker.is_over() {
-        maker.pause().await;
-        let (call, records) = maker.call(Produce::default());
+/// Sends one produce call at a time.
+pub async fn unary(mut context: ClientContext) {
+    let mut caller = context.caller();
+    while !context.is_over() {
+        context.pause().await;
+        let (call, records) = context.prepare_produce(Produce::default());
         let client = caller.client().clone();
-        let forwarded = maker.world.is_follower(caller.node());
+        let forwarded = context.world.is_follower(caller.node());
         let response = client.produce(records).await;
-        if forwarded && response.is_ok() && maker.world.is_follower(caller.node()) {
-            maker.world.fired("forwarded_produce");
+        if forwarded && response.is_ok() && context.world.is_follower(caller.node()) {
+            context.world.count("forwarded_produce");
         }
-        answered(&maker.world, maker.client, call, &response);
+        record_produce_response(&context.world, context.client, call, &response);
         if response.is_ok() {
-            maker.count("native_batch_acked");
+            context.count("native_batch_acked");
         } else {
-            caller.failed();
-            maker.back_off().await;
+            caller.fail_over();
+            context.back_off().await;
         }
     }
 }
 
-pub async fn pipelined(mut maker: Maker) {
-    let mut caller = maker.caller();
-    while !maker.is_over() {
-        maker.back_off().await;
-        let opened = caller.fresh().produce_stream().await;
+/// Sends bursts of produce calls through a stream, without waiting for their responses.
+pub async fn pipelined(mut context: ClientContext) {
+    let mut caller = context.caller();
+    while !context.is_over() {
+        context.back_off().await;
+        let opened = caller.fresh_client().produce_stream().await;
         let Ok((mut requests, mut responses)) = opened else {
-            caller.failed();
+            caller.fail_over();
             continue;
         };
         let (called, mut calls) = mpsc::unbounded_channel();
-        let world = maker.world.clone();
-        let client = maker.client;
+        let world = context.world.clone();
+        let client = context.client;
         // Responses come in the order of the calls. After an error, the outcome of the remaining calls is unknown.
         let answering = seedlog_runtime::spawn(async move {
             while let Some(call) = calls.recv().await {
                 let Some(response) = responses.next().await else { return };
-                answered(&world, client, call, &response);
+                record_produce_response(&world, client, call, &response);
                 if response.is_err() {
                     return;
                 }
-                world.fired("native_batch_acked");
+                world.count("native_batch_acked");
             }
         });
         let mut calls_now = 0u32;
-        while !maker.is_over() && !answering.is_finished() {
-            let (call, records) = maker.call(Produce::default());
+        while !context.is_over() && !answering.is_finished() {
+            let (call, records) = context.prepare_produce(Produce::default());
             // The receiver is gone only if the stream is.
             let sent = called.send(call).is_ok() && requests.send(records).await.is_ok();
             if !sent {
                 break;
             }
             calls_now += 1;
-            let burst_calls = maker.plan.traffic.burst_calls.max(1);
+            let burst_calls = context.plan.traffic.burst_calls.max(1);
             if calls_now.is_multiple_of(burst_calls) {
                 for _ in 0..burst_calls {
-                    maker.pause().await;
+                    context.pause().await;
                 }
             }
         }
         drop(requests);
         drop(called);
-        caller.failed();
+        caller.fail_over();
         answering.await.expect("it does not panic");
     }
 }
 
-pub fn answered(world: &World, client: u32, call: CallId, response: &Result<seedlog_client::Produced, Error>) {
+/// Checks the response to a produce call, and records the outcome in the history. A call that was acknowledged
+/// before keeps that outcome, and must not get another offset.
+pub fn record_produce_response(
+    world: &World,
+    client: u32,
+    call: CallId,
+    response: &Result<seedlog_client::Produced, Error>,
+) {
     let outcome = match response {
         Ok(produced) => Outcome::Acked { first_offset: produced.first_offset, at_ns: now_ns() },
         Err(error) if error.outcome() == Certainty::NotWritten => Outcome::Refused,
@@ -101,7 +112,7 @@ pub fn answered(world: &World, client: u32, call: CallId, response: &Result<seed
     match (earlier, response) {
         (Outcome::Acked { first_offset, .. }, Ok(again)) if again.first_offset != first_offset => {
             let what = format!("call {call} of client {client} was acked at {first_offset}, and again: {again:?}");
-            world.complain("exactly once", what);
+            world.fail("exactly once", what);
         }
         (Outcome::Acked { .. }, _) => {}
         _ => world.lock().history[call].outcome = outcome,
@@ -114,18 +125,18 @@ fn check_response(world: &World, client: u32, call: CallId, response: &Result<se
     let count = world.lock().history[call].values.len();
     match response {
         Ok(produced) if (produced.topic_id, produced.partition) != (place.topic_id, place.partition) => {
-            world.complain("topics", format!("call {call} of client {client} went elsewhere: {produced:?}"));
+            world.fail("topics", format!("call {call} of client {client} went elsewhere: {produced:?}"));
         }
         Ok(produced) if produced.count as usize != count => {
             let what = format!("call {call} of client {client} was acked with a count of {}", produced.count);
-            world.complain("one truth", what);
+            world.fail("one truth", what);
         }
-        Err(Error::Server(ApiError::DiskFull { .. })) => world.fired("refused_without_room"),
-        Err(Error::Server(ApiError::Fenced { .. })) => world.fired("fenced"),
+        Err(Error::Server(ApiError::DiskFull { .. })) => world.count("refused_without_room"),
+        Err(Error::Server(ApiError::Fenced { .. })) => world.count("fenced"),
         Err(Error::Server(refused @ ApiError::PermissionDenied { .. })) => {
-            world.complain("access", format!("client {client} may make call {call}, and was told: {refused}"));
+            world.fail("access", format!("client {client} may make call {call}, and was told: {refused}"));
         }
-        Err(error) if is_gone(world, client, place, error) => {
+        Err(error) if note_if_partition_gone(world, client, place, error) => {
             let mut world = world.lock();
             world.count("refused_by_a_deleted_topic");
             let began_before = Some(world.history[call].called_ns) < world.history.topics[&place.topic_id].deleting_ns;

@@ -1,9 +1,9 @@
 //! The client that reads the whole log at the end, and once more after a bit has flipped.
 
 use super::*;
+use crate::history::{ReadRecord, show};
 #[cfg(not(madsim))]
-use crate::history::{Copied, Replica};
-use crate::history::{Seen, show};
+use crate::history::{Replica, ReplicaRecord};
 use seedlog_client::{Fetch, Start};
 use seedlog_runtime::rng::keyed;
 
@@ -13,17 +13,23 @@ pub async fn wait_at_the_end(mut caller: Caller, world: World, end: u64) -> bool
     let answer = caller.client().fetch(fetch).await;
     world.event(format!("reader: the wait at the end of the log returned {answer:?}"));
     if answer.is_ok() {
-        world.fired("woken_by_a_record");
+        world.count("woken_by_a_record");
     }
     answer.is_ok()
 }
 
 /// Reads and notes these offsets, up to the end of the partition or the first failure.
-pub async fn read_some(client: Client, world: World, number: u32, place: Place, mut offsets: std::ops::Range<u64>) {
+pub async fn read_range(
+    client: Client,
+    world: World,
+    number: u32,
+    place: TopicPartition,
+    mut offsets: std::ops::Range<u64>,
+) {
     while !offsets.is_empty() {
         let start = Start::Offset(offsets.start);
         match client.fetch(Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO }).await {
-            Ok(records) => offsets.start += fetcher::note(&world, number, place, records).len() as u64,
+            Ok(records) => offsets.start += fetcher::record_read(&world, number, place, records).len() as u64,
             // A trim may have removed the records.
             Err(error) => match error.out_of_range() {
                 Some(range) if offsets.start < range.start => offsets.start = range.start,
@@ -33,12 +39,14 @@ pub async fn read_some(client: Client, world: World, number: u32, place: Place, 
     }
 }
 
+/// Reads all partitions, and stores their final contents in the history.
 pub async fn read_all(plan: Plan, world: World) {
-    let topics = Caller::new(&plan, READER).insist(|client| async move { client.list_topics().await }).await.topics;
+    let topics =
+        Caller::new(&plan, READER).retry_until_ok(|client| async move { client.list_topics().await }).await.topics;
     let list = topics.iter().map(|topic| (topic.name.clone(), topic.id, topic.partitions.len()));
     world.lock().history.lists.push((format!("client {READER}"), list.collect()));
-    // The check "topics" complains about a partition that is not in the list.
-    let listed = world.living().into_iter().filter_map(|place| {
+    // The check "topics" fails the run if a partition is not in the list.
+    let listed = world.existing_partitions().into_iter().filter_map(|place| {
         let listed =
             topics.iter().find(|topic| topic.id == place.topic_id)?.partitions.get(place.partition as usize)?;
         Some(read_partition(&plan, world.clone(), place, (listed.first_offset, listed.next_offset)))
@@ -46,29 +54,29 @@ pub async fn read_all(plan: Plan, world: World) {
     join_all(listed.collect::<Vec<_>>()).await;
 }
 
-async fn read_partition(plan: &Plan, world: World, place: Place, (first, next): (u64, u64)) {
+async fn read_partition(plan: &Plan, world: World, place: TopicPartition, (first, next): (u64, u64)) {
     let mut caller = Caller::new(plan, READER).at(place);
     let mut rng = keyed(0, &["reader".into()]);
     let (first, last) = read(&mut caller, &world, &mut rng, place, (first, next)).await;
-    let last = last.into_iter().map(|(record, at_ns)| Seen::new(READER, &record, at_ns));
+    let last = last.into_iter().map(|(record, at_ns)| ReadRecord::new(READER, &record, at_ns));
     let mut world = world.lock();
     world.event(format!("reader: read all of {place}, offsets {first}..{next}"));
-    world.history[place].complete = true;
+    world.history[place].is_final_read_complete = true;
     world.history[place].last_range = (first, next);
-    world.history[place].last = last.collect();
+    world.history[place].final_records = last.collect();
 }
 
 /// Reads the copy of the log that real node `number` has. A node serves reads from its own copy.
 #[cfg(not(madsim))]
 pub async fn read_copy(plan: &Plan, world: &World, number: u32) {
-    for place in world.living() {
+    for place in world.existing_partitions() {
         let range = world.lock().history[place].last_range;
         let mut rng = keyed(0, &["copy".into(), u64::from(number).into()]);
         let (first_offset, records) =
-            read(&mut Caller::of(plan, number).at(place), world, &mut rng, place, range).await;
+            read(&mut Caller::pinned_to(plan, number).at(place), world, &mut rng, place, range).await;
         let copied = records.into_iter().map(|(record, _)| {
             let Record { offset, term, append_time_ms, value, .. } = record;
-            Copied { offset, term, append_time_ms, value: value.to_vec() }
+            ReplicaRecord { offset, term, append_time_ms, value: value.to_vec() }
         });
         let replica = Replica { owner: format!("node {number}"), first_offset, records: copied.collect() };
         world.lock().history[place].replicas.push(replica);
@@ -80,7 +88,7 @@ async fn read(
     caller: &mut Caller,
     world: &World,
     rng: &mut ChaCha12Rng,
-    place: Place,
+    place: TopicPartition,
     (mut first, next): (u64, u64),
 ) -> (u64, Vec<(Record, u64)>) {
     let mut read = Vec::new();
@@ -105,11 +113,11 @@ async fn read(
                 }
                 // If the network loses messages, a call may find no connection.
                 _ => {
-                    let what = fetcher::failed_read(READER, place, offset, &error);
+                    let what = fetcher::describe_failed_read(READER, place, offset, &error);
                     world.lock().failed_reads.insert(place, what.clone());
                     fetcher::check_failed_read(world, called_ns, what, &error);
-                    caller.failed();
-                    madsim::time::sleep(backoff(rng)).await;
+                    caller.fail_over();
+                    madsim::time::sleep(draw_backoff(rng)).await;
                 }
             },
         }
@@ -118,14 +126,16 @@ async fn read(
     (first, read)
 }
 
+/// Reads all partitions again from `node`, after a bit has flipped on its disk.
 pub async fn read_damaged(plan: Plan, world: World, node: u32) {
-    let read = |place| read_again(Caller::of(&plan, node).at(place), world.clone(), place, node, plan.nodes > 1);
-    join_all(world.living().into_iter().map(read)).await;
+    let read = |place| read_again(Caller::pinned_to(&plan, node).at(place), world.clone(), place, node, plan.nodes > 1);
+    join_all(world.existing_partitions().into_iter().map(read)).await;
 }
 
-/// `others`: whether the node has peers with the damaged entries.
-async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, others: bool) {
-    let expected = world.lock().history[place].last.clone();
+/// Compares the partition with its contents before the damage. A node without peers may refuse the read, but one with
+/// peers must repair the damage.
+async fn read_again(mut caller: Caller, world: World, place: TopicPartition, node: u32, has_peers: bool) {
+    let expected = world.lock().history[place].final_records.clone();
     let mut at = 0;
     let mut refusals = 0;
     while at < expected.len() && refusals < 5 {
@@ -142,14 +152,14 @@ async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, o
                             "after a bit flipped, offset {} of {place} has {found} instead of {value}",
                             seen.offset
                         );
-                        return world.complain("one truth", what);
+                        return world.fail("one truth", what);
                     }
                     at += 1;
                 }
             }
             Err(error) if error.out_of_range().is_some() => {
                 let what = format!("after a bit flipped, offset {} of {place} is gone: {error}", expected[at].offset);
-                return world.complain("acked survives", what);
+                return world.fail("acked survives", what);
             }
             Err(error @ Error::Server(_)) => {
                 world.event(format!("reader: {error}"));
@@ -157,18 +167,18 @@ async fn read_again(mut caller: Caller, world: World, place: Place, node: u32, o
             }
             // A failure of the network says nothing about the bit.
             Err(_) => {
-                caller.failed();
+                caller.fail_over();
                 madsim::time::sleep(Duration::from_millis(100)).await;
             }
         }
     }
     if at == expected.len() {
-        world.fired("rot_harmless");
-    } else if others {
+        world.count("rot_harmless");
+    } else if has_peers {
         let what =
             format!("offset {} of {place} on node {node} has a flipped bit and is not repaired", expected[at].offset);
-        world.complain("liveness", what);
+        world.fail("liveness", what);
     } else {
-        world.fired("rot_unread");
+        world.count("rot_unread");
     }
 }

@@ -30,7 +30,8 @@ pub fn draw_batch(records: &[Record], rng: &mut ChaCha12Rng) -> Batch {
     seedlog_api::encode(records, now_ms, pick(&Compression::ALL, rng)).expect("no tombstone has a value")
 }
 
-/// The version of an old Kafka client: one before the flexible encoding that has all fields that the workloads need.
+/// Draws an API version for an old Kafka client. It precedes the flexible encoding, but has all fields that the
+/// workloads need.
 pub fn draw_old_version(api: Api, rng: &mut ChaCha12Rng) -> i16 {
     let newest = api.versions().rfind(|number| !api.version(*number).is_flexible).unwrap_or(0);
     let oldest = match api {

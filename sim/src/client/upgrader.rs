@@ -24,18 +24,18 @@ pub async fn raise(plan: Plan, world: World) {
         madsim::time::sleep(Duration::from_millis(plan.trouble_ms)).await;
     }
 
-    while !world.stopping() {
-        madsim::time::sleep(pause(400, &mut rng)).await;
+    while !world.is_stopping() {
+        madsim::time::sleep(draw_pause(400, &mut rng)).await;
         if !try_to_raise(&mut caller, &world).await {
-            caller.failed();
+            caller.fail_over();
         }
     }
 }
 
 /// Raises the level after the upgrade of all nodes.
-pub async fn raise_at_last(mut caller: Caller, world: World) {
+pub async fn raise_after_upgrade(mut caller: Caller, world: World) {
     while !try_to_raise(&mut caller, &world).await {
-        caller.failed();
+        caller.fail_over();
         remove_lost_members(&mut caller, &world).await;
         madsim::time::sleep(Duration::from_millis(200)).await;
     }
@@ -59,16 +59,16 @@ async fn try_to_raise(caller: &mut Caller, world: &World) -> bool {
     world.event(format!("client {ADMIN} is told of the feature level: {raised:?}"));
     match raised {
         Ok(level) if level == FeatureLevel::SUPPORTED.0 => {
-            let older = world.lock().previous.clone();
+            let older = world.lock().older_nodes.clone();
             if !older.is_empty() {
                 let what = format!("the feature level was raised although these nodes do not support it: {older:?}");
-                world.complain("feature level", what);
+                world.fail("feature level", what);
             }
-            world.fired("level_raised");
+            world.count("level_raised");
             true
         }
         Err(Error::Server(ApiError::ChangeRefused { .. })) => {
-            world.fired("level_not_raised");
+            world.count("level_not_raised");
             false
         }
         _ => false,

@@ -1,4 +1,5 @@
-//! A producer that has as many unanswered batches as it may have, because all responses are lost.
+//! A producer that fills its window of batches in flight while all responses are lost. When it sends them again, the
+//! log must recognize each one as a duplicate.
 
 use super::*;
 use crate::spawn::SpawnBoxed as _;
@@ -17,21 +18,21 @@ pub fn fill_window(
     cut: oneshot::Receiver<()>,
 ) {
     let Some(node) = Handle::current().get_node(machine) else { return };
-    let Some(place) = world.busy() else { return };
+    let Some(place) = world.busy_partition() else { return };
     let world = world.clone();
     let plan = plan.clone();
     drop(node.spawn_boxed(async move {
-        let producer = cluster::find_at(WINDOW, &plan, place).producer(ProducerOptions {
+        let producer = cluster::connect_to_partition(WINDOW, &plan, place).producer(ProducerOptions {
             // Each record is a full batch, so the producer sends it without waiting for earlier responses.
             batch_records_max: 1,
-            delivery_timeout: 2 * PATIENCE,
+            delivery_timeout: 2 * RESPONSE_TIMEOUT,
             ..ProducerOptions::default()
         });
         let life = world.lock().history[place].produces.len() as u64;
         let Some((call, first)) = send(&world, &producer, place, life, 0).await else { return };
         let (sent, deliveries) = mpsc::unbounded_channel();
-        let is_in_the_log = first.await.map(cluster::produced);
-        answered(&world, WINDOW, call, &is_in_the_log);
+        let is_in_the_log = first.await.map(cluster::to_produced);
+        record_produce_response(&world, WINDOW, call, &is_in_the_log);
         // The supervisor may have stopped waiting.
         if is_in_the_log.is_err() || connected.send(()).is_err() || cut.await.is_err() {
             return;
@@ -39,12 +40,13 @@ pub fn fill_window(
 
         for sequence in 1..=WINDOW_MAX as u64 {
             let Some(delivery) = send(&world, &producer, place, life, sequence).await else { break };
-            // The receiver is below.
+            // This cannot fail, because this task holds the receiver.
             let _ = sent.send(delivery);
         }
         drop(sent);
-        if cluster::settle(world.clone(), WINDOW, deliveries, Some(2 * PATIENCE)).await == WINDOW_MAX {
-            world.fired("whole_window_repeated");
+        if cluster::await_deliveries(world.clone(), WINDOW, deliveries, Some(2 * RESPONSE_TIMEOUT)).await == WINDOW_MAX
+        {
+            world.count("whole_window_repeated");
         }
     }));
 }
@@ -53,11 +55,11 @@ pub fn fill_window(
 async fn send(
     world: &World,
     producer: &Producer,
-    place: Place,
+    place: TopicPartition,
     life: u64,
     sequence: u64,
 ) -> Option<(CallId, Delivery)> {
     let noted = Produce { client: WINDOW, sequence: Some(sequence), life, ..Produce::default() };
-    let (call, record) = producer::single(world, place, 0, noted);
+    let (call, record) = producer::prepare_single_record(world, place, 0, noted);
     Some((call, producer.send(record).await.ok()?))
 }

@@ -2,13 +2,13 @@
 //! machine at the same commit.
 
 use super::{commit, to_toml, write};
-use crate::each::Broken;
+use crate::each::CrashedRun;
 use crate::plan::{Failure, Plan};
 use crate::run::Report;
 use std::path::{Path, PathBuf};
 
 /// How the run failed, if it failed.
-pub fn failure(result: &Result<Report, Broken>) -> Option<Failure> {
+pub fn failure(result: &Result<Report, CrashedRun>) -> Option<Failure> {
     match result {
         Ok(report) => report.violations.first().map(|first| Failure {
             commit: commit(),
@@ -31,7 +31,7 @@ pub fn failure(result: &Result<Report, Broken>) -> Option<Failure> {
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn keep(directory: &Path, plan: &Plan, failure: Failure) -> Result<PathBuf, String> {
+pub fn save(directory: &Path, plan: &Plan, failure: Failure) -> Result<PathBuf, String> {
     let file = directory.join(format!("seed-{}-of-{}.toml", plan.seed, plan.nodes));
     write(&file, &to_toml(&Plan { failure: Some(failure), ..plan.clone() }))?;
     Ok(file)
@@ -76,7 +76,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for seed in 0..20 {
             let plan = plan(seed, None, false);
-            let file = keep(&directory.path().join("a/b"), &plan, failure("raft", "77")).unwrap();
+            let file = save(&directory.path().join("a/b"), &plan, failure("raft", "77")).unwrap();
             let read = read_plan(&file).unwrap();
             assert_eq!(read.failure, Some(failure("raft", "77")));
             assert_eq!(Plan { failure: None, ..read }, plan);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum How {
+pub enum BuildProfile {
     Usual,
     /// As `cargo sim-fast`: for a thousand seeds or more.
     Fast,
@@ -22,15 +22,15 @@ pub enum CompilerOutput {
 ///
 /// # Errors
 /// If cargo cannot be started or the build fails; the error has cargo's output.
-pub fn build(tree: &Path, how: How, said: CompilerOutput) -> Result<PathBuf, String> {
+pub fn build(tree: &Path, profile: BuildProfile, compiler_output: CompilerOutput) -> Result<PathBuf, String> {
     let output = cargo("build", tree)
         .args(["--message-format", "json-render-diagnostics"])
-        .args(match how {
-            How::Usual => &["--profile", "simdev"][..],
-            How::Fast => &["--profile", "simfast"],
-            How::Unoptimised => &["--profile", "simdev", "--config", "sim/unoptimised.toml"],
+        .args(match profile {
+            BuildProfile::Usual => &["--profile", "simdev"][..],
+            BuildProfile::Fast => &["--profile", "simfast"],
+            BuildProfile::Unoptimised => &["--profile", "simdev", "--config", "sim/unoptimised.toml"],
         })
-        .stderr(match said {
+        .stderr(match compiler_output {
             CompilerOutput::AsItComes => Stdio::inherit(),
             CompilerOutput::IfItFails => Stdio::piped(),
         })

@@ -1,7 +1,7 @@
 //! Checks that a sweep saw each declared fault and rare state: a clean sweep that tried nothing proves nothing.
 
-use super::Size;
-use crate::plan::coverage::{OF_A_MIRROR, RAREST, is_counted, required};
+use super::PlanOptions;
+use crate::plan::coverage::{MIRROR_STATES, RAREST_STATES, is_counted, required};
 use crate::workload;
 use std::collections::BTreeMap;
 
@@ -11,20 +11,20 @@ const SEEDS_MIN: u64 = 1_000;
 const LONG_SEEDS_MIN: u64 = 5_000;
 
 /// The declared states that should have happened in this many seeds and did not.
-pub fn missing(fired: &BTreeMap<String, u64>, size: Size, seeds: u64) -> Vec<&'static str> {
+pub fn missing(fired: &BTreeMap<String, u64>, options: PlanOptions, seeds: u64) -> Vec<&'static str> {
     // These options exclude some states.
-    if seeds < SEEDS_MIN || size.nodes.is_some() || size.workload.is_some() {
+    if seeds < SEEDS_MIN || options.nodes.is_some() || options.workload.is_some() {
         return Vec::new();
     }
 
     let mut expected: Vec<&str> = if !workload::custom().is_empty() {
         workload::custom().iter().flat_map(|it| [it.work, it.rare_states]).flatten().copied().collect()
-    } else if size.mirror {
-        OF_A_MIRROR.to_vec()
+    } else if options.mirror {
+        MIRROR_STATES.to_vec()
     } else if seeds < LONG_SEEDS_MIN {
         required().collect()
     } else {
-        required().chain(RAREST.iter().copied()).collect()
+        required().chain(RAREST_STATES.iter().copied()).collect()
     };
     expected.retain(|state| fired.get(*state).is_none_or(|times| *times == 0));
     expected.sort_unstable();
@@ -39,8 +39,8 @@ pub fn undeclared(fired: &BTreeMap<String, u64>) -> Vec<&str> {
 }
 
 /// Why the sweep fails, if it does.
-pub fn failure(fired: &BTreeMap<String, u64>, size: Size, seeds: u64) -> Option<String> {
-    let missing = missing(fired, size, seeds);
+pub fn failure(fired: &BTreeMap<String, u64>, options: PlanOptions, seeds: u64) -> Option<String> {
+    let missing = missing(fired, options, seeds);
     let undeclared = undeclared(fired);
     if !missing.is_empty() {
         return Some(format!("declared, but never happened in {seeds} seeds: {}", missing.join(", ")));
@@ -53,31 +53,32 @@ mod tests {
     use super::*;
 
     fn all() -> BTreeMap<String, u64> {
-        required().chain(RAREST.iter().copied()).map(|state| (state.to_owned(), 1)).collect()
+        required().chain(RAREST_STATES.iter().copied()).map(|state| (state.to_owned(), 1)).collect()
     }
 
     #[test]
     fn canary_each_state_that_never_happened_fails_the_sweep_and_is_named() {
-        assert_eq!(failure(&all(), Size::default(), LONG_SEEDS_MIN), None);
+        assert_eq!(failure(&all(), PlanOptions::default(), LONG_SEEDS_MIN), None);
         for state in all().into_keys() {
             let mut fired = all();
             fired.remove(&state);
-            let failure = failure(&fired, Size::default(), LONG_SEEDS_MIN).expect("something is missing");
+            let failure = failure(&fired, PlanOptions::default(), LONG_SEEDS_MIN).expect("something is missing");
             assert!(failure.ends_with(&format!(": {state}")), "{failure}");
         }
     }
 
     #[test]
     fn a_short_or_restricted_sweep_need_not_see_everything() {
-        let fails = |size, seeds| failure(&BTreeMap::new(), size, seeds).is_some();
-        assert!(fails(Size::default(), SEEDS_MIN));
-        assert!(!fails(Size::default(), SEEDS_MIN - 1));
-        assert!(!fails(Size { nodes: Some(1), ..Size::default() }, SEEDS_MIN));
+        let fails = |options, seeds| failure(&BTreeMap::new(), options, seeds).is_some();
+        assert!(fails(PlanOptions::default(), SEEDS_MIN));
+        assert!(!fails(PlanOptions::default(), SEEDS_MIN - 1));
+        assert!(!fails(PlanOptions { nodes: Some(1), ..PlanOptions::default() }, SEEDS_MIN));
     }
 
     #[test]
     fn canary_a_counted_state_that_is_not_declared_fails_every_sweep() {
-        let failure = failure(&[("moonrise".to_owned(), 1)].into(), Size::default(), 1).expect("it is not declared");
+        let failure =
+            failure(&[("moonrise".to_owned(), 1)].into(), PlanOptions::default(), 1).expect("it is not declared");
         assert!(failure.ends_with(": moonrise"), "{failure}");
     }
 }

@@ -2,20 +2,20 @@
 //! run.
 
 use super::{commit, say};
-use crate::each::Broken;
-use crate::plan::{Mirroring, Plan};
+use crate::each::CrashedRun;
+use crate::plan::{MirrorPlan, Plan};
 use crate::run::Report;
 use crate::story::Section;
 
-/// `again` is the command that repeats the run.
-pub fn print(report: &Report, plan: &Plan, again: &str) {
+/// Prints the report of a failed run. Prints nothing if all checks passed.
+pub fn print(report: &Report, plan: &Plan, repeat_command: &str) {
     let Some(first) = report.violations.first() else { return };
     say!("seed {} failed: {}: {}", report.seed, first.check, first.what);
     for more in &report.violations[1..] {
         say!("  also {}: {}", more.check, more.what);
     }
     say!("\n  commit  {}", commit());
-    say!("  repeat  {again}");
+    say!("  repeat  {repeat_command}");
     if let Some(at) = first.at_s {
         say!("  at      {at:.6} simulated seconds");
     }
@@ -30,12 +30,12 @@ pub fn print(report: &Report, plan: &Plan, again: &str) {
     say!();
 }
 
-/// A run whose process gave no report.
-pub fn print_broken(broken: &Broken, plan: &Plan, again: &str) {
+/// Prints the failure of a run whose process gave no report.
+pub fn print_broken(broken: &CrashedRun, plan: &Plan, repeat_command: &str) {
     const LAST_LINES: usize = 12;
     say!("seed {} failed: {}", plan.seed, broken.cause());
     say!("\n  commit  {}", commit());
-    say!("  repeat  {again}");
+    say!("  repeat  {repeat_command}");
     print_faults(plan);
     say!("\n  last lines on stderr:");
     let lines: Vec<&str> = broken.stderr.lines().collect();
@@ -65,7 +65,7 @@ fn print_faults(plan: &Plan) {
         say!("\n  afterwards, in another cluster: {rollback:?}");
     }
 
-    let Some(Mirroring { destination, crashes, .. }) = &plan.mirror else { return };
+    let Some(MirrorPlan { destination, crashes, .. }) = &plan.mirror else { return };
     say!("\n  faults of the destination, a cluster of {}:", destination.nodes);
     for planned in &destination.faults {
         say!("    {planned}");

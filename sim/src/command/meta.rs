@@ -1,6 +1,6 @@
 //! `cargo sim meta`: checks that a seed gives the same run in another process and in another build.
 
-use super::{Size, build, say, seeds};
+use super::{PlanOptions, build, say, seeds};
 use crate::each::{run_each, this_program};
 use clap::Args;
 use std::collections::BTreeMap;
@@ -19,10 +19,10 @@ pub struct MetaArgs {
     #[arg(long)]
     one_build: bool,
     #[command(flatten)]
-    size: Size,
+    options: PlanOptions,
 }
 
-pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bool, String> {
+pub fn meta(MetaArgs { seeds, canary, one_build, options }: &MetaArgs) -> Result<bool, String> {
     // Copies this program, because the other build replaces it.
     let kept = tempfile::tempdir().map_err(|error| error.to_string())?;
     let here = kept.path().join("seedlog-sim");
@@ -31,7 +31,7 @@ pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bo
     let mut runs = "twice in this build";
     // Only the build command of seedlog's own program is known.
     if !one_build && crate::workload::custom().is_empty() {
-        let other = build::build(Path::new("."), build::How::Unoptimised, build::CompilerOutput::AsItComes)?;
+        let other = build::build(Path::new("."), build::BuildProfile::Unoptimised, build::CompilerOutput::AsItComes)?;
         if std::fs::read(&here).ok() == std::fs::read(&other).ok() {
             return Err("this build is not optimised, so there is no second build to compare with".to_owned());
         }
@@ -41,7 +41,7 @@ pub fn meta(MetaArgs { seeds, canary, one_build, size }: &MetaArgs) -> Result<bo
 
     let mut hashes: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let canary = canary.then(|| "--canary".to_owned());
-    let extra: Vec<String> = size.arguments().into_iter().chain(canary).collect();
+    let extra: Vec<String> = options.arguments().into_iter().chain(canary).collect();
     for program in &programs {
         run_each(program, &extra, seeds.clone(), 2, |result| {
             let (seed, hash) = match result {

@@ -1,6 +1,7 @@
-//! The command line `cargo sim`.
+//! The command line `cargo sim`. A subcommand returns `Ok(true)` for success, `Ok(false)` if a check failed, and an
+//! error if it could not do its work. These become the exit codes 0, 1 and 2.
 
-use crate::plan::coverage::{OF_A_MIRROR, RAREST, required};
+use crate::plan::coverage::{MIRROR_STATES, RAREST_STATES, required};
 use crate::plan::{Fault, Plan, plan_with};
 use crate::{checks, workload};
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -70,14 +71,14 @@ enum Task {
         #[arg(long)]
         seed: u64,
         #[command(flatten)]
-        size: Size,
+        options: PlanOptions,
     },
     /// List all workloads, faults, rare states, scenarios and checks
     List,
 }
 
 #[derive(Args, Clone, Copy, Default)]
-pub struct Size {
+pub struct PlanOptions {
     /// Number of nodes in the cluster [default: the seed decides]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
     nodes: Option<u32>,
@@ -89,12 +90,12 @@ pub struct Size {
     workload: Option<&'static str>,
 }
 
-impl Size {
+impl PlanOptions {
     fn plan(self, seed: u64) -> Plan {
         plan_with(seed, self.nodes, self.mirror, self.workload)
     }
 
-    /// The same, as arguments for a child process.
+    /// These options as arguments for a child process.
     fn arguments(self) -> Vec<String> {
         let nodes = self.nodes.map(|nodes| ["--nodes".to_owned(), nodes.to_string()]);
         let mirror = self.mirror.then(|| "--mirror".to_owned());
@@ -103,14 +104,14 @@ impl Size {
     }
 
     /// The command that runs a seed again.
-    fn again(self, seed: u64) -> String {
+    fn repeat_command(self, seed: u64) -> String {
         let arguments: Vec<String> = self.arguments().iter().map(|argument| format!(" {argument}")).collect();
         format!("{} run --seed {seed}{}", program_name(), arguments.concat())
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Output {
+enum OutputFormat {
     Text,
     Json,
 }
@@ -134,7 +135,7 @@ pub fn seeds(text: &str) -> Result<Range<u64>, String> {
 
 pub fn main() -> ExitCode {
     let result = match Cli::parse().task {
-        Task::Run(args) => one::one(&args),
+        Task::Run(args) => one::run_one(&args),
         Task::Sweep(args) => sweep::sweep(&args),
         Task::Shrink(args) => shrink::shrink(&args),
         Task::Bugs(_) | Task::Mutants(_) if !workload::custom().is_empty() => {
@@ -143,8 +144,8 @@ pub fn main() -> ExitCode {
         Task::Bugs(args) => bugs::bugs(&args),
         Task::Mutants(args) => mutants::mutants(&args),
         Task::Meta(args) => meta::meta(&args),
-        Task::Plan { seed, size } => {
-            say!("{}", to_toml(&size.plan(seed)).trim_end());
+        Task::Plan { seed, options } => {
+            say!("{}", to_toml(&options.plan(seed)).trim_end());
             Ok(true)
         }
         Task::List => {
@@ -184,7 +185,7 @@ fn list() {
     say!("rare states that a sweep must see:");
     let is_listed =
         |what: &str| POINTS.iter().map(|point| point.name).chain(Fault::kinds(NODES_MAX)).any(|it| it == what);
-    for what in required().chain(RAREST.iter().copied()).filter(|what| !is_listed(what)) {
+    for what in required().chain(RAREST_STATES.iter().copied()).filter(|what| !is_listed(what)) {
         say!("  {what}");
     }
     say!("buggify points (rare but legal behaviour of the product, switched on by some seeds):");
@@ -192,7 +193,7 @@ fn list() {
         say!("  {:<20} {}", point.name, point.what);
     }
     say!("rare states with --mirror:");
-    for what in OF_A_MIRROR {
+    for what in MIRROR_STATES {
         say!("  {what}");
     }
     say!("scenarios:");
@@ -236,7 +237,7 @@ fn to_toml(plan: &Plan) -> String {
 }
 
 /// The counted states, three in a line.
-fn table(fired: &BTreeMap<String, u64>) -> String {
+fn format_counters(fired: &BTreeMap<String, u64>) -> String {
     let cells: Vec<String> = fired.iter().map(|(what, times)| format!("{what:<22} {times:>6}")).collect();
     cells.chunks(3).map(|row| format!("  {}", row.join("   "))).collect::<Vec<_>>().join("\n")
 }

@@ -1,6 +1,6 @@
 //! `cargo sim run`: one run and its report.
 
-use super::{Output, Size, artefact, failure, read_plan, say, table, write};
+use super::{OutputFormat, PlanOptions, artefact, failure, format_counters, read_plan, say, write};
 use crate::plan::Plan;
 use crate::run::{Options, Report, run};
 use crate::{probes, watchdog};
@@ -19,10 +19,10 @@ pub struct RunArgs {
     #[arg(long, conflicts_with_all = ["seed", "nodes", "mirror", "workload"])]
     plan: Option<PathBuf>,
     #[command(flatten)]
-    size: Size,
+    options: PlanOptions,
     /// Format of the report
-    #[arg(long, value_enum, default_value_t = Output::Text)]
-    output: Output,
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
+    output: OutputFormat,
     /// Print each event to stderr as it happens
     #[arg(long)]
     events: bool,
@@ -39,7 +39,7 @@ pub struct RunArgs {
     log: Option<String>,
 }
 
-pub fn one(args: &RunArgs) -> Result<bool, String> {
+pub fn run_one(args: &RunArgs) -> Result<bool, String> {
     let filter = args.log.as_ref().map(EnvFilter::try_new).transpose().map_err(|error| format!("--log: {error}"))?;
     let subscriber = tracing_subscriber::registry().with(probes::log_lines());
     match filter {
@@ -49,9 +49,9 @@ pub fn one(args: &RunArgs) -> Result<bool, String> {
         None => subscriber.with(probes::logged_targets()).init(),
     }
 
-    let (plan, again) = match (&args.plan, args.seed) {
+    let (plan, repeat_command) = match (&args.plan, args.seed) {
         (Some(file), _) => (read_plan(file)?, format!("{} run --plan {}", super::program_name(), file.display())),
-        (None, Some(seed)) => (args.size.plan(seed), args.size.again(seed)),
+        (None, Some(seed)) => (args.options.plan(seed), args.options.repeat_command(seed)),
         (None, None) => return Err("specify --seed or --plan".to_owned()),
     };
     watchdog::watch();
@@ -66,15 +66,15 @@ pub fn one(args: &RunArgs) -> Result<bool, String> {
 
     let failed = !report.violations.is_empty();
     match args.output {
-        Output::Json => say!("{}", serde_json::to_string(&report).map_err(|error| error.to_string())?),
-        Output::Text => print(report, &plan, &again, wall_s),
+        OutputFormat::Json => say!("{}", serde_json::to_string(&report).map_err(|error| error.to_string())?),
+        OutputFormat::Text => print(report, &plan, &repeat_command, wall_s),
     }
     Ok(!failed)
 }
 
-fn print(report: Report, plan: &Plan, again: &str, wall_s: f64) {
+fn print(report: Report, plan: &Plan, repeat_command: &str, wall_s: f64) {
     let simulated_s = report.simulated_ns as f64 / 1e9;
-    failure::print(&report, plan, again);
+    failure::print(&report, plan, repeat_command);
     say!(
         "seed {}, {} nodes: {} acked, {} unanswered, {} read; {} events, trace hash {}",
         report.seed,
@@ -86,7 +86,7 @@ fn print(report: Report, plan: &Plan, again: &str, wall_s: f64) {
         report.trace_hash
     );
     say!("{simulated_s:.1} simulated seconds in {wall_s:.2} s: {:.0} a second", simulated_s / wall_s);
-    say!("{}", table(&report.fired));
+    say!("{}", format_counters(&report.fired));
     if let Some(kept) = &plan.failure {
         say!("{}", artefact::compare(kept, artefact::failure(&Ok(report)).as_ref()));
     }

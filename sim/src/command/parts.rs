@@ -1,8 +1,8 @@
 //! A sweep that several machines share. Each machine runs one part of the seeds and writes its sums to a common
 //! directory. The file `summary.txt` there has the sums of all parts that have ended.
 
-use super::sums::Sums;
-use super::{Size, write};
+use super::sums::SweepTotals;
+use super::{PlanOptions, write};
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
@@ -10,31 +10,31 @@ use std::str::FromStr;
 
 /// Part `index` of `count` parts; the first one is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Part {
+pub struct SweepPart {
     index: u64,
     count: u64,
 }
 
-impl FromStr for Part {
+impl FromStr for SweepPart {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Part, String> {
+    fn from_str(text: &str) -> Result<SweepPart, String> {
         let numbers = text.split_once('/').and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
         match numbers {
-            Some((index, count)) if index < count => Ok(Part { index, count }),
+            Some((index, count)) if index < count => Ok(SweepPart { index, count }),
             _ => Err(format!("{text:?} is not a part such as 0/20 (the first of 20) or 19/20 (the last one)")),
         }
     }
 }
 
-impl Part {
-    pub const ALL: Part = Part { index: 0, count: 1 };
+impl SweepPart {
+    pub const ALL: SweepPart = SweepPart { index: 0, count: 1 };
 
     /// The seeds of this part.
     ///
     /// # Errors
     /// If there are fewer seeds than parts.
-    pub fn of(self, seeds: &Range<u64>) -> Result<Range<u64>, String> {
+    pub fn select_seeds(self, seeds: &Range<u64>) -> Result<Range<u64>, String> {
         let length = seeds.end - seeds.start;
         if length < self.count {
             return Err(format!("{} parts need at least as many seeds, and {seeds:?} are {length}", self.count));
@@ -46,13 +46,13 @@ impl Part {
     /// Adds the sums of this part to the directory, and returns the summary of all parts that are there.
     ///
     /// # Errors
-    /// If a file cannot be read or written, or if it belongs to a sweep with another number of parts.
-    pub fn report(self, directory: &Path, sums: &Sums, size: Size) -> Result<String, String> {
-        let json = serde_json::to_string(sums).map_err(|error| error.to_string())?;
+    /// If a file cannot be read, parsed or written.
+    pub fn report(self, directory: &Path, totals: &SweepTotals, options: PlanOptions) -> Result<String, String> {
+        let json = serde_json::to_string(totals).map_err(|error| error.to_string())?;
         self.replace(directory, &format!("part-{}-of-{}.json", self.index, self.count), &json)?;
         loop {
             let (parts, total) = self.read_all(directory)?;
-            let summary = self.summary(parts, &total, size);
+            let summary = self.summary(parts, &total, options);
             self.replace(directory, "summary.txt", &summary)?;
             // Another part may have ended in between, and may have written its summary before this one.
             if self.read_all(directory)?.0 == parts {
@@ -61,9 +61,9 @@ impl Part {
         }
     }
 
-    fn read_all(self, directory: &Path) -> Result<(u64, Sums), String> {
+    fn read_all(self, directory: &Path) -> Result<(u64, SweepTotals), String> {
         let mut parts = 0;
-        let mut total = Sums::default();
+        let mut total = SweepTotals::default();
         for index in 0..self.count {
             let file = directory.join(format!("part-{index}-of-{}.json", self.count));
             let error = |error: String| format!("{}: {error}", file.display());
@@ -77,18 +77,18 @@ impl Part {
         Ok((parts, total))
     }
 
-    fn summary(self, parts: u64, total: &Sums, size: Size) -> String {
+    fn summary(self, parts: u64, total: &SweepTotals, options: PlanOptions) -> String {
         format!(
             "{}\n{parts} of {} parts: {} seeds, {} failed; {:.0} seeds per core-hour\n",
-            total.details(size),
+            total.details(options),
             self.count,
             total.done,
-            total.failures(),
+            total.failure_count(),
             total.done as f64 / total.core_s * 3600.0,
         )
     }
 
-    /// Other machines see the old file or the new one.
+    /// Replaces a file atomically, so that other machines never read a partial one.
     fn replace(self, directory: &Path, name: &str, text: &str) -> Result<(), String> {
         let unfinished = directory.join(format!(".{name}.{}", self.index));
         let file = directory.join(name);
@@ -101,26 +101,26 @@ impl Part {
 mod tests {
     use super::*;
 
-    const SIZE: Size = Size { nodes: None, mirror: false, workload: None };
+    const OPTIONS: PlanOptions = PlanOptions { nodes: None, mirror: false, workload: None };
 
     #[test]
     fn each_seed_is_in_one_part() {
         for (seeds, count) in [(0..1000, 7), (5..12, 7), (u64::MAX - 100..u64::MAX, 3)] {
-            let parts = (0..count).map(|index| Part { index, count }.of(&seeds).unwrap());
+            let parts = (0..count).map(|index| SweepPart { index, count }.select_seeds(&seeds).unwrap());
             let end = parts.fold(seeds.start, |end, part| {
                 assert!(part.start == end && !part.is_empty());
                 part.end
             });
             assert_eq!(end, seeds.end);
         }
-        assert!(Part { index: 0, count: 8 }.of(&(5..12)).unwrap_err().contains("8 parts"));
+        assert!(SweepPart { index: 0, count: 8 }.select_seeds(&(5..12)).unwrap_err().contains("8 parts"));
     }
 
     #[test]
     fn a_part_is_a_number_below_the_count() {
-        assert_eq!("19/20".parse(), Ok(Part { index: 19, count: 20 }));
+        assert_eq!("19/20".parse(), Ok(SweepPart { index: 19, count: 20 }));
         for wrong in ["20/20", "0/0", "1", "a/b", "-1/3", ""] {
-            assert!(wrong.parse::<Part>().is_err(), "{wrong}");
+            assert!(wrong.parse::<SweepPart>().is_err(), "{wrong}");
         }
     }
 
@@ -129,8 +129,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let report = |index, failed: &[u64]| {
             let failed = failed.iter().map(|seed| ("raft".to_owned(), vec![*seed])).collect();
-            let sums = Sums { done: 10, core_s: 60.0, failed, ..Sums::default() };
-            Part { index, count: 3 }.report(&directory.path().join("new"), &sums, SIZE).unwrap()
+            let totals = SweepTotals { done: 10, core_s: 60.0, failed, ..SweepTotals::default() };
+            SweepPart { index, count: 3 }.report(&directory.path().join("new"), &totals, OPTIONS).unwrap()
         };
         assert!(report(2, &[]).ends_with("1 of 3 parts: 10 seeds, 0 failed; 600 seeds per core-hour\n"));
         report(0, &[7]);

@@ -1,10 +1,10 @@
 //! `cargo sim shrink`: makes a failing plan smaller with many runs, each in its own process.
 
-use super::{Size, artefact, failure, jobs, read_plan, say, to_toml, write};
-use crate::each::{Broken, failed_check, run_plan, run_plans, this_program};
+use super::{PlanOptions, artefact, failure, jobs, read_plan, say, to_toml, write};
+use crate::each::{CrashedRun, failed_check, run_plan, run_plans, this_program};
 use crate::plan::Plan;
 use crate::run::Report;
-use crate::shrink::{Trial, shrink as shrink_plan};
+use crate::shrink::{PlanRunner, shrink as shrink_plan};
 use clap::Args;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -18,7 +18,7 @@ pub struct ShrinkArgs {
     #[arg(long, conflicts_with_all = ["seed", "nodes", "mirror", "workload"])]
     plan: Option<PathBuf>,
     #[command(flatten)]
-    size: Size,
+    options: PlanOptions,
     /// Where to write the smallest plan [default: shrunk-SEED.toml]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -33,7 +33,7 @@ pub struct ShrinkArgs {
 pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
     let before = match (&args.plan, args.seed) {
         (Some(file), _) => read_plan(file)?,
-        (None, Some(seed)) => args.size.plan(seed),
+        (None, Some(seed)) => args.options.plan(seed),
         (None, None) => return Err("specify --seed or --plan".to_owned()),
     };
     let program = this_program().map_err(|error| error.to_string())?;
@@ -41,13 +41,13 @@ pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
     let Some(shrunk) = shrink_with(&program, &before, jobs(args.jobs), args.budget, true)? else {
         return Err(format!("a run of seed {} fails no check: there is nothing to shrink", before.seed));
     };
-    let again = format!("{} run --plan {}", super::program_name(), out.display());
-    let Shrunk { plan, last, first, check, runs, wall_s, spent } = shrunk;
+    let repeat_command = format!("{} run --plan {}", super::program_name(), out.display());
+    let ShrinkOutcome { plan, last, first, check, runs, wall_s, is_budget_spent } = shrunk;
     let failure = artefact::failure(&last);
     write(&out, &to_toml(&Plan { failure, ..plan.clone() }))?;
     match &last {
-        Ok(report) => failure::print(report, &plan, &again),
-        Err(broken) => failure::print_broken(broken, &plan, &again),
+        Ok(report) => failure::print(report, &plan, &repeat_command),
+        Err(broken) => failure::print_broken(broken, &plan, &repeat_command),
     }
     say!("{check} still fails after {runs} runs in {wall_s:.0} s:");
     for (what, before, after) in sizes(&before, &first)
@@ -57,7 +57,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
     {
         say!("  {what:<18} {before:>8} -> {after}");
     }
-    if spent {
+    if is_budget_spent {
         say!("stopped at the limit of {} runs: a smaller plan may exist", args.budget);
     }
     say!("written to {}", out.display());
@@ -65,19 +65,19 @@ pub fn shrink(args: &ShrinkArgs) -> Result<bool, String> {
 }
 
 /// The result of a shrink.
-pub struct Shrunk {
+pub struct ShrinkOutcome {
     pub plan: Plan,
     pub check: String,
     /// The runs of the original plan and of the smallest plan.
-    pub first: Result<Report, Broken>,
-    pub last: Result<Report, Broken>,
+    pub first: Result<Report, CrashedRun>,
+    pub last: Result<Report, CrashedRun>,
     pub runs: u64,
     pub wall_s: f64,
     /// Whether the shrink stopped because it reached its limit of runs.
-    pub spent: bool,
+    pub is_budget_spent: bool,
 }
 
-/// Returns `None` if the plan fails no check.
+/// Shrinks a plan with about `budget` runs of `program` at most. Returns `None` if the plan fails no check.
 ///
 /// # Errors
 /// If a process cannot be started or a file cannot be written.
@@ -87,18 +87,18 @@ pub fn shrink_with(
     jobs: usize,
     budget: u64,
     progress: bool,
-) -> Result<Option<Shrunk>, String> {
+) -> Result<Option<ShrinkOutcome>, String> {
     let started = Instant::now();
     let before = &Plan { failure: None, ..before.clone() };
     let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
-    let mut processes = Processes {
+    let mut processes = ProcessRunner {
         program,
         directory: directory.path(),
         check: String::new(),
         jobs,
-        left: budget,
+        runs_left: budget,
         runs: 1,
-        bar: bar(budget, progress),
+        bar: progress_bar(budget, progress),
     };
     let first = processes.run(before)?;
     let Some(check) = failed_check(&first) else { return Ok(None) };
@@ -107,38 +107,38 @@ pub fn shrink_with(
     let last = processes.run(&plan)?;
     processes.bar.finish_and_clear();
     let runs = processes.runs;
-    let spent = processes.left == 0;
-    Ok(Some(Shrunk { plan, check, first, last, runs, wall_s: started.elapsed().as_secs_f64(), spent }))
+    let is_budget_spent = processes.runs_left == 0;
+    Ok(Some(ShrinkOutcome { plan, check, first, last, runs, wall_s: started.elapsed().as_secs_f64(), is_budget_spent }))
 }
 
 /// Runs plans in processes, and compares the check that fails with the original one.
-struct Processes<'a> {
+struct ProcessRunner<'a> {
     program: &'a Path,
     directory: &'a Path,
     check: String,
     jobs: usize,
-    left: u64,
+    runs_left: u64,
     runs: u64,
     bar: indicatif::ProgressBar,
 }
 
-impl Processes<'_> {
+impl ProcessRunner<'_> {
     fn write(&self, nth: usize, plan: &Plan) -> Result<PathBuf, String> {
         let file = self.directory.join(format!("{nth}.toml"));
         write(&file, &to_toml(plan))?;
         Ok(file)
     }
 
-    fn run(&self, plan: &Plan) -> Result<Result<Report, Broken>, String> {
+    fn run(&self, plan: &Plan) -> Result<Result<Report, CrashedRun>, String> {
         run_plan(self.program, &self.write(0, plan)?).map_err(|error| error.to_string())
     }
 }
 
-impl Trial for Processes<'_> {
+impl PlanRunner for ProcessRunner<'_> {
     type Error = String;
 
     fn first_failing(&mut self, plans: &[Plan]) -> Result<Option<usize>, String> {
-        let tried = plans.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
+        let tried = plans.len().min(usize::try_from(self.runs_left).unwrap_or(usize::MAX));
         let each = plans[..tried].iter().enumerate();
         let files = each.map(|(nth, plan)| self.write(nth, plan)).collect::<Result<Vec<_>, _>>()?;
         let mut runs = 0;
@@ -152,7 +152,7 @@ impl Trial for Processes<'_> {
         })
         .map_err(|error| error.to_string())?;
         self.runs += runs as u64;
-        self.left -= runs as u64;
+        self.runs_left -= runs as u64;
         if let Some(smaller) = failing.map(|nth| &plans[nth]) {
             self.bar.set_message(format!(
                 "{} faults, {} nodes, {} ms",
@@ -166,7 +166,7 @@ impl Trial for Processes<'_> {
     }
 }
 
-fn bar(budget: u64, progress: bool) -> indicatif::ProgressBar {
+fn progress_bar(budget: u64, progress: bool) -> indicatif::ProgressBar {
     if !progress {
         return indicatif::ProgressBar::hidden();
     }
@@ -175,7 +175,7 @@ fn bar(budget: u64, progress: bool) -> indicatif::ProgressBar {
     indicatif::ProgressBar::new(budget).with_style(style.expect("a template"))
 }
 
-fn sizes(plan: &Plan, result: &Result<Report, Broken>) -> Vec<(&'static str, String)> {
+fn sizes(plan: &Plan, result: &Result<Report, CrashedRun>) -> Vec<(&'static str, String)> {
     let seconds = |ms: u64| format!("{:.3}", ms as f64 / 1e3);
     let of_the_run = |what: fn(&Report) -> String| result.as_ref().map_or("-".to_owned(), what);
     vec![

@@ -1,15 +1,15 @@
 //! The sums over the runs of a sweep, or of several sweeps.
 
 use super::work::WorkTotals;
-use super::{Size, coverage, table};
-use crate::each::{Broken, failed_check};
+use super::{PlanOptions, coverage, format_counters};
+use crate::each::{CrashedRun, failed_check};
 use crate::run::Report;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 #[derive(Default, Serialize, Deserialize)]
-pub struct Sums {
+pub struct SweepTotals {
     pub done: u64,
     pub simulated_ns: u64,
     pub acked: u64,
@@ -23,8 +23,8 @@ pub struct Sums {
     pub core_s: f64,
 }
 
-impl Sums {
-    pub fn add(&mut self, seed: u64, result: &Result<Report, Broken>) {
+impl SweepTotals {
+    pub fn add(&mut self, seed: u64, result: &Result<Report, CrashedRun>) {
         self.done += 1;
         if let Some(check) = failed_check(result) {
             self.failed.entry(check).or_default().push(seed);
@@ -36,7 +36,7 @@ impl Sums {
         self.workloads.add_run(&report.workloads, &report.fired);
     }
 
-    pub fn add_sweep(&mut self, other: Sums) {
+    pub fn add_sweep(&mut self, other: SweepTotals) {
         self.done += other.done;
         self.simulated_ns += other.simulated_ns;
         self.acked += other.acked;
@@ -49,16 +49,16 @@ impl Sums {
         self.core_s += other.core_s;
     }
 
-    pub fn failures(&self) -> usize {
+    pub fn failure_count(&self) -> usize {
         self.failed.values().flatten().collect::<BTreeSet<_>>().len()
     }
 
     /// The states that occurred, the failed seeds, and the declared states that should have occurred and did not.
-    pub fn details(&self, size: Size) -> String {
+    pub fn details(&self, options: PlanOptions) -> String {
         let failed =
             self.failed.iter().map(|(check, seeds)| format!("{check}: {} seeds failed: {seeds:?}", seeds.len()));
-        let uncovered = coverage::failure(&self.fired, size, self.done);
-        [table(&self.fired), self.workloads.to_string()]
+        let uncovered = coverage::failure(&self.fired, options, self.done);
+        [format_counters(&self.fired), self.workloads.to_string()]
             .into_iter()
             .chain(failed)
             .chain(uncovered)
@@ -67,8 +67,8 @@ impl Sums {
     }
 }
 
-pub fn add_all(sums: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
+pub fn add_all(totals: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
     for (what, times) in more {
-        *sums.entry(what.clone()).or_default() += times;
+        *totals.entry(what.clone()).or_default() += times;
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// By the name of the workload.
+/// The totals of each workload, keyed by its name.
 #[derive(Default, Serialize, Deserialize)]
 pub struct WorkTotals(BTreeMap<String, WorkloadTotal>);
 
@@ -15,7 +15,7 @@ struct WorkloadTotal {
     seeds: u64,
     /// The counters of `Workload::WORK`, in these seeds.
     work: BTreeMap<String, u64>,
-    /// All workloads of these seeds.
+    /// The workloads that ran together with this one, including itself.
     met: BTreeSet<String>,
 }
 
@@ -40,7 +40,7 @@ impl WorkTotals {
         }
     }
 
-    /// Among the workloads that have run, in alphabetical order.
+    /// The pairs of workloads that have both run, but never in the same seed, in alphabetical order.
     pub fn pairs_that_never_met(&self) -> Vec<[&str; 2]> {
         let mut pairs = Vec::new();
         for (name, total) in &self.0 {

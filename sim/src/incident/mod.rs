@@ -29,10 +29,10 @@ use std::time::Duration;
 const DURATION_MAX: Duration = Duration::from_secs(600);
 const GROUP: &str = "readers";
 
-type Checked<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+type ScriptResult<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The running cluster of an incident.
-struct Stage {
+struct IncidentContext {
     plan: Arc<Plan>,
     world: World,
     nodes: Vec<Node>,
@@ -51,25 +51,25 @@ fn simulate(incident: Incident, options: Options) -> (Report, Option<Timeline>) 
 
     let simulated_ns = runtime.block_on(async {
         let nodes = Node::all(&plan, &world);
-        let stage = Stage { plan: plan.clone(), world: world.clone(), nodes: nodes.clone(), rng };
-        let script = client_machine(0).spawn_boxed(clock::timeout(DURATION_MAX, play(incident.kind, stage)));
+        let context = IncidentContext { plan: plan.clone(), world: world.clone(), nodes: nodes.clone(), rng };
+        let script = client_machine(0).spawn_boxed(clock::timeout(DURATION_MAX, play(incident.kind, context)));
         match script.await.expect("a script does not panic") {
-            Ok(Ok(())) => world.fired("incident_survived"),
-            Ok(Err(error)) => world.complain("incident", error.to_string()),
-            Err(late) => world.complain("incident", format!("the script has {late}")),
+            Ok(Ok(())) => world.count("incident_survived"),
+            Ok(Err(error)) => world.fail("incident", error.to_string()),
+            Err(late) => world.fail("incident", format!("the script has {late}")),
         }
         nodes.iter().for_each(Node::kill);
         now_ns()
     });
 
-    let violations = world.lock().history.complaints.clone();
+    let violations = world.lock().history.violations.clone();
     conclude(&plan, simulated_ns, &world, violations)
 }
 
 fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
     let mut plan = Plan { seed: incident.seed.into(), nodes: 3, ..Plan::default() };
     plan.config.reserve_bytes = 256 << 10;
-    // Like a real message, this one holds only a small part of a segment.
+    // As in production, one message holds only a small part of a segment.
     plan.network.message_bytes_max = 64 << 10;
     match incident.kind {
         IncidentKind::PausedNode => {}
@@ -91,36 +91,36 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
     plan
 }
 
-async fn play(kind: IncidentKind, stage: Stage) -> Checked {
-    stage.nodes.iter().for_each(Node::start);
-    wait_until_ready(&stage.nodes).await?;
+async fn play(kind: IncidentKind, context: IncidentContext) -> ScriptResult {
+    context.nodes.iter().for_each(Node::start);
+    wait_until_ready(&context.nodes).await?;
     let script = match kind {
-        IncidentKind::PausedNode => paused_node::play(stage).boxed(),
-        IncidentKind::FullDisk => full_disk::play(stage).boxed(),
-        IncidentKind::SlowFollower => slow_nodes::slow_follower(stage).boxed(),
-        IncidentKind::SlowReplacement => slow_nodes::slow_replacement(stage).boxed(),
-        IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(stage).boxed(),
-        IncidentKind::BusyTable => busy_table::play(stage).boxed(),
-        IncidentKind::MirrorGap => mirror_gap::play(stage).boxed(),
+        IncidentKind::PausedNode => paused_node::play(context).boxed(),
+        IncidentKind::FullDisk => full_disk::play(context).boxed(),
+        IncidentKind::SlowFollower => slow_nodes::slow_follower(context).boxed(),
+        IncidentKind::SlowReplacement => slow_nodes::slow_replacement(context).boxed(),
+        IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(context).boxed(),
+        IncidentKind::BusyTable => busy_table::play(context).boxed(),
+        IncidentKind::MirrorGap => mirror_gap::play(context).boxed(),
     };
     script.await
 }
 
-impl Stage {
+impl IncidentContext {
     /// Creates a topic with Kafka's `settings`, and returns its client.
-    async fn create(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) -> Checked<Cluster> {
+    async fn create_topic(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) -> ScriptResult<Cluster> {
         let topic = connect(&self.plan).topic(name);
         topic.create_topic(TopicChange { partitions: Some(partitions), ..change_of(settings) }).await?;
         self.world.event(format!("topic {name} is created with {partitions} partitions and {settings:?}"));
         Ok(topic)
     }
 
-    fn leader(&self) -> Checked<Broker> {
+    fn leader(&self) -> ScriptResult<Broker> {
         let (_, agent) = self.world.leader().ok_or("the cluster has no leader")?;
         Ok(agent.broker().clone())
     }
 
-    fn follower(&self) -> Checked<Node> {
+    fn follower(&self) -> ScriptResult<Node> {
         let follower = self.nodes.iter().rfind(|node| self.world.is_follower(node.number));
         Ok(follower.ok_or("the cluster has no leader")?.clone())
     }
@@ -141,14 +141,14 @@ fn record(key: u32, value_bytes: usize) -> Record {
     Record { key: Some(key.to_string().into()), value: vec![7; value_bytes].into(), ..Record::default() }
 }
 
-async fn commit(topic: &Cluster, offset: u64) -> Checked {
+async fn commit(topic: &Cluster, offset: u64) -> ScriptResult {
     Ok(topic.commit(GROUP, vec![PartitionOffset { offset, ..PartitionOffset::default() }]).await?)
 }
 
-async fn committed(topic: &Cluster) -> Checked<Option<u64>> {
+async fn committed(topic: &Cluster) -> ScriptResult<Option<u64>> {
     Ok(topic.committed(GROUP).await?.partitions.first().and_then(|partition| partition.offset))
 }
 
-fn expect<T: PartialEq + std::fmt::Debug>(what: &str, found: T, expected: T) -> Checked {
+fn expect_eq<T: PartialEq + std::fmt::Debug>(what: &str, found: T, expected: T) -> ScriptResult {
     if found == expected { Ok(()) } else { Err(format!("{what}: {found:?}, expected {expected:?}").into()) }
 }

@@ -1,6 +1,6 @@
 //! A slow node must harm only itself, and one that is twice as fast as the clients must catch up.
 
-use super::{Checked, Stage, expect, record};
+use super::{IncidentContext, ScriptResult, expect_eq, record};
 use crate::side_cluster::{Node, wait_until};
 use madsim::time::{Instant, sleep};
 use prost::Message as _;
@@ -15,30 +15,31 @@ use std::time::Duration;
 const RECORDS_PER_S: u32 = 10;
 const KEYS: u32 = 300;
 /// In this time, the clients write several times the bound of the log.
-const OBSERVATION: Duration = Duration::from_secs(30);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(30);
 /// A node has caught up when it is at most this far behind the leader.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
-pub async fn slow_follower(mut stage: Stage) -> Checked {
+pub async fn slow_follower(mut context: IncidentContext) -> ScriptResult {
     let record_bytes = 12 << 10;
-    let topic = stage.create("events", 1, &[("retention.bytes", "65536")]).await?;
-    let slow = stage.follower()?;
-    let speed = stage.rng.random_range(0.15..0.4);
-    limit_bandwidth(&stage, &slow, speed, record_bytes);
+    let topic = context.create_topic("events", 1, &[("retention.bytes", "65536")]).await?;
+    let slow = context.follower()?;
+    let speed = context.rng.random_range(0.15..0.4);
+    limit_bandwidth(&context, &slow, speed, record_bytes);
     let _writer = Task::spawn(write_steadily(topic, record_bytes));
-    sleep(OBSERVATION).await;
-    check_disk_usage(&stage, &slow)?;
+    sleep(OBSERVATION_PERIOD).await;
+    check_disk_usage(&context, &slow)?;
 
     // Now each purge needs a relocation, and the follower acknowledges so often that it counts as reachable.
-    stage.create("old", 1, &[]).await?.produce_batch(vec![record(0, 10)]).await?;
+    context.create_topic("old", 1, &[]).await?.produce_batch(vec![record(0, 10)]).await?;
     sim::set_buggify("few_entries", 1.0);
-    sleep(OBSERVATION).await;
-    check_disk_usage(&stage, &slow)
+    sleep(OBSERVATION_PERIOD).await;
+    check_disk_usage(&context, &slow)
 }
 
-fn check_disk_usage(stage: &Stage, slow: &Node) -> Checked {
-    let bound_bytes = stage.leader()?.node().monitor().live_bytes() / 2 * 5 + 19 * stage.plan.config.segment_bytes_max;
-    for healthy in stage.nodes.iter().filter(|node| node.number != slow.number) {
+fn check_disk_usage(context: &IncidentContext, slow: &Node) -> ScriptResult {
+    let bound_bytes =
+        context.leader()?.node().monitor().live_bytes() / 2 * 5 + 19 * context.plan.config.segment_bytes_max;
+    for healthy in context.nodes.iter().filter(|node| node.number != slow.number) {
         // The other files of such small segments take a good part of the disk.
         let used_bytes = healthy.disk.used_bytes();
         if used_bytes > bound_bytes / 2 * 3 {
@@ -52,53 +53,54 @@ fn check_disk_usage(stage: &Stage, slow: &Node) -> Checked {
     Ok(())
 }
 
-pub async fn slow_replacement(mut stage: Stage) -> Checked {
+pub async fn slow_replacement(mut context: IncidentContext) -> ScriptResult {
     let record_bytes = 2 << 10;
     // With this setting, nothing else bounds the passes.
-    let topic = stage.create("table", 1, &[("cleanup.policy", "compact"), ("max.compaction.lag.ms", "200")]).await?;
+    let topic =
+        context.create_topic("table", 1, &[("cleanup.policy", "compact"), ("max.compaction.lag.ms", "200")]).await?;
     for key in 0..KEYS {
         topic.produce_batch(vec![record(key, record_bytes)]).await?;
     }
     let _writer = Task::spawn(write_steadily(topic, record_bytes));
 
-    let mut node = stage.follower()?;
+    let mut node = context.follower()?;
     node.kill();
     sleep(Duration::from_secs(5)).await;
     node.disk = SimDisk::new(0);
-    let speed = stage.rng.random_range(2.2..4.0);
-    limit_bandwidth(&stage, &node, speed, record_bytes);
+    let speed = context.rng.random_range(2.2..4.0);
+    limit_bandwidth(&context, &node, speed, record_bytes);
     node.start();
 
-    let was_named = catch_up(&stage, &node, Duration::from_secs(200)).await?;
-    expect("the status named the member for which compaction waited", was_named, true)?;
+    let was_named = catch_up(&context, &node, Duration::from_secs(200)).await?;
+    expect_eq("the status named the member for which compaction waited", was_named, true)?;
 
-    let leader = stage.leader()?;
+    let leader = context.leader()?;
     let passes = leader.status().compaction().passes;
-    expect("compaction has resumed", wait_until(|| leader.status().compaction().passes > passes).await, true)
+    expect_eq("compaction has resumed", wait_until(|| leader.status().compaction().passes > passes).await, true)
 }
 
-pub async fn slow_snapshots(mut stage: Stage) -> Checked {
+pub async fn slow_snapshots(mut context: IncidentContext) -> ScriptResult {
     sim::set_buggify("small_pieces", 1.0);
-    let partitions = stage.rng.random_range(150..250);
-    stage.create("wide", partitions, &[]).await?;
-    let topic = stage.create("events", 1, &[("retention.bytes", "4096")]).await?;
+    let partitions = context.rng.random_range(150..250);
+    context.create_topic("wide", partitions, &[]).await?;
+    let topic = context.create_topic("events", 1, &[("retention.bytes", "4096")]).await?;
     let _writer = Task::spawn(write_steadily(topic, 2 << 10));
 
-    let node = stage.follower()?;
+    let node = context.follower()?;
     node.kill();
     sleep(Duration::from_secs(5)).await;
     node.start();
-    catch_up(&stage, &node, Duration::from_secs(30)).await.map(drop)
+    catch_up(&context, &node, Duration::from_secs(30)).await.map(drop)
 }
 
 /// Waits until the node is ready and has caught up. Returns whether the leader has reported meanwhile that it waits for
 /// a member.
-async fn catch_up(stage: &Stage, node: &Node, wait_max: Duration) -> Checked<bool> {
+async fn catch_up(context: &IncidentContext, node: &Node, wait_max: Duration) -> ScriptResult<bool> {
     let number = node.number;
     let began = Instant::now();
     let mut was_named = false;
     while began.elapsed() < wait_max {
-        let leader = stage.leader()?;
+        let leader = context.leader()?;
         let wanted_index = leader.node().monitor().status().applied_index;
         sleep(LAG_MAX).await;
         was_named |=
@@ -107,7 +109,7 @@ async fn catch_up(stage: &Stage, node: &Node, wait_max: Duration) -> Checked<boo
         // Readiness is not enough: it tolerates a number of missing entries, however old or large they are.
         let members = leader.node().monitor().status().members;
         if node.is_ready() && members.iter().all(|member| member.matched_index >= wanted_index) {
-            stage.world.event(format!("node {number} has caught up"));
+            context.world.event(format!("node {number} has caught up"));
             return Ok(was_named);
         }
     }
@@ -115,9 +117,9 @@ async fn catch_up(stage: &Stage, node: &Node, wait_max: Duration) -> Checked<boo
 }
 
 /// Lets the node receive entries `speed` times as fast as [`write_steadily`] writes them.
-fn limit_bandwidth(stage: &Stage, node: &Node, speed: f64, record_bytes: usize) {
+fn limit_bandwidth(context: &IncidentContext, node: &Node, speed: f64, record_bytes: usize) {
     let bytes_per_s = speed * f64::from(RECORDS_PER_S) * record_bytes as f64;
-    stage.world.event(format!("fault on node {}: it receives only {bytes_per_s:.0} bytes per second", node.number));
+    context.world.event(format!("fault on node {}: it receives only {bytes_per_s:.0} bytes per second", node.number));
     sim::set_transfer_time(node.ip, move |message| {
         let bytes = message.downcast_ref::<AppendRequest>().map_or(0, AppendRequest::encoded_len);
         Duration::from_secs_f64(bytes as f64 / bytes_per_s)

@@ -2,9 +2,9 @@
 //! any time.
 
 use super::*;
-use crate::checks::mirror::{Log, check};
+use crate::checks::mirror::{PartitionContents, check};
 use crate::histories::CHANGELOG;
-use crate::plan::{MirrorCrash, Mirroring};
+use crate::plan::{MirrorCrash, MirrorPlan};
 use crate::spawn::SpawnBoxed as _;
 use crate::workload::compaction::Compaction;
 use crate::workload::consumer_groups::{ConsumerGroups, members};
@@ -17,24 +17,24 @@ use seedlog_runtime::clock;
 use std::sync::Arc;
 
 /// Both plans, the mirror's options, and the worlds of the source and of the destination.
-struct Here {
+struct MirrorContext {
     source: Plan,
     destination: Plan,
     options: MirrorOptions,
     world: World,
-    there: World,
+    destination_world: World,
 }
 
 pub struct MirrorMachine {
     node: NodeHandle,
     /// A second mirror of the same source, which is never killed.
     competitor: Option<NodeId>,
-    here: Arc<Here>,
+    context: Arc<MirrorContext>,
 }
 
 impl MirrorMachine {
     /// Creates the machine and starts it.
-    pub fn build(plan: &Plan, mirroring: &Mirroring, world: &World, there: &World) -> MirrorMachine {
+    pub fn build(plan: &Plan, mirroring: &MirrorPlan, world: &World, destination_world: &World) -> MirrorMachine {
         let options = MirrorOptions {
             skip_trimmed: if plan.trims() { vec!["*".to_owned()] } else { Vec::new() },
             buffer_bytes_max: mirroring.buffer_bytes_max,
@@ -43,17 +43,23 @@ impl MirrorMachine {
         };
         let source = plan.clone();
         let destination = (*mirroring.destination).clone();
-        let here = Arc::new(Here { source, destination, options, world: world.clone(), there: there.clone() });
+        let context = Arc::new(MirrorContext {
+            source,
+            destination,
+            options,
+            world: world.clone(),
+            destination_world: destination_world.clone(),
+        });
         let ip = "10.50.0.1".parse().expect("an address");
-        let living = here.clone();
-        let node = Handle::current().create_node().name("mirror").ip(ip).init(move || living.clone().live()).build();
+        let living = context.clone();
+        let node = Handle::current().create_node().name("mirror").ip(ip).init(move || living.clone().run()).build();
         let competitor = mirroring.has_competitor.then(|| {
             let machine = Handle::current().create_node().name("competing mirror").ip([10, 50, 0, 3].into()).build();
-            drop(machine.spawn_boxed(here.clone().live()));
-            world.fired("mirrors_competed");
+            drop(machine.spawn_boxed(context.clone().run()));
+            world.count("mirrors_competed");
             machine.id()
         });
-        MirrorMachine { node, competitor, here }
+        MirrorMachine { node, competitor, context }
     }
 
     pub fn id(&self) -> NodeId {
@@ -61,41 +67,41 @@ impl MirrorMachine {
     }
 
     /// Kills and restarts the mirror at the planned times.
-    pub async fn trouble(&self, crashes: &[MirrorCrash]) {
+    pub async fn run_crashes(&self, crashes: &[MirrorCrash]) {
         let id = self.id();
         for MirrorCrash { at_ms, down_ms } in crashes {
             let wait_ns = (at_ms * 1_000_000).saturating_sub(now_ns());
             madsim::time::sleep(Duration::from_nanos(wait_ns)).await;
-            self.here.world.event("the mirror is killed");
-            self.here.world.fired("mirror_crash");
+            self.context.world.event("the mirror is killed");
+            self.context.world.count("mirror_crash");
             Handle::current().kill(id);
             madsim::time::sleep(Duration::from_millis(*down_ms)).await;
-            self.here.world.event("the mirror starts again");
+            self.context.world.event("the mirror starts again");
             Handle::current().restart(id);
         }
     }
 
-    /// Waits until the mirror has copied the whole source, to which no client appends any more. Complains and returns
-    /// false if there is no progress within `stall_max`.
-    pub async fn catches_up(&self, stall_max: Duration) -> bool {
-        let here = self.here.clone();
+    /// Waits until the mirror has copied the whole source, to which no client appends any more. Fails the run and
+    /// returns false if there is no progress within `stall_max`.
+    pub async fn wait_until_caught_up(&self, stall_max: Duration) -> bool {
+        let context = self.context.clone();
         let seen = async move {
-            let mirror = here.mirror();
+            let mirror = context.mirror();
             let mut position = 0;
             let mut moved_ns = now_ns();
-            while !here.world.complained() {
+            while !context.world.has_failed() {
                 if let Ok(status) = mirror.status().await {
                     if status.lag() == 0 && status.failed_topics.is_empty() {
                         return true;
                     }
-                    if copied(&status) != position {
-                        position = copied(&status);
+                    if end_offset_sum(&status) != position {
+                        position = end_offset_sum(&status);
                         moved_ns = now_ns();
                     }
                 }
                 if now_ns() - moved_ns > stall_max.as_nanos() as u64 {
                     let what = format!("after heal, the mirror stays at {position} copied records for {stall_max:?}");
-                    here.world.complain("liveness", what);
+                    context.world.fail("liveness", what);
                 }
                 madsim::time::sleep(Duration::from_millis(100)).await;
             }
@@ -108,38 +114,41 @@ impl MirrorMachine {
     /// Checks that the destination refuses a mirror with a stale claim. Other checks report a destination that does not
     /// respond within `wait_max`.
     pub async fn send_stale_requests(&self, wait_max: Duration) {
-        let here = self.here.clone();
+        let context = self.context.clone();
         let node = Handle::current().get_node(self.id()).expect("it is up");
         let sending = async move {
-            let _ = clock::timeout(wait_max, stale_claim::run(&here.destination, &here.world)).await;
+            let _ = clock::timeout(wait_max, stale_claim::run(&context.destination, &context.world)).await;
         };
         node.spawn_boxed(sending).await.expect("it is not killed any more");
     }
 
     /// Compares each partition with its copy, and tells the destination's world about the copies.
     pub async fn compare(&self) {
-        let here = self.here.clone();
+        let context = self.context.clone();
         let node = Handle::current().get_node(self.id()).expect("it is up");
         let comparing = async move {
-            join_all(here.world.living().into_iter().map(|place| here.compare(place))).await;
-            compaction::copies::compare_mirrored(&here.world, &here.there).await;
-            transactions::copies::compare_mirrored(&here.world, &here.there);
-            if here.source.workloads.get::<ConsumerGroups>().is_some_and(|groups| groups.members > 0) {
-                here.offsets_are_copied().await;
+            join_all(context.world.existing_partitions().into_iter().map(|place| context.compare(place))).await;
+            compaction::copies::compare_mirrored(&context.world, &context.destination_world).await;
+            transactions::copies::compare_mirrored(&context.world, &context.destination_world);
+            if context.source.workloads.get::<ConsumerGroups>().is_some_and(|groups| groups.members > 0) {
+                context.wait_for_group_offsets().await;
             }
         };
         node.spawn_boxed(comparing).await.expect("it is not killed any more");
     }
 
-    /// Starts a mirror whose source was `restored` from a backup without the last records. It must stop `wait_max` this
-    /// time.
-    pub async fn behind(&self, restored: &Plan, wait_max: Duration) {
-        let here = self.here.clone();
+    /// Replaces the mirror with one whose source was `restored` from a backup without the last records. That mirror
+    /// must stop with an error within `wait_max`.
+    pub async fn check_restored_source(&self, restored: &Plan, wait_max: Duration) {
+        let context = self.context.clone();
         let restored = restored.clone();
         self.end();
         let node = Handle::current().create_node().name("second mirror").ip([10, 50, 0, 2].into()).build();
-        if clock::timeout(wait_max, node.spawn_boxed(async move { here.behind(&restored).await })).await.is_err() {
-            self.here.world.complain("mirror", "a mirror neither copies a restored source nor stops");
+        if clock::timeout(wait_max, node.spawn_boxed(async move { context.check_restored_source(&restored).await }))
+            .await
+            .is_err()
+        {
+            self.context.world.fail("mirror", "a mirror neither copies a restored source nor stops");
         }
         Handle::current().kill(node.id());
     }
@@ -151,9 +160,9 @@ impl MirrorMachine {
     }
 }
 
-impl Here {
+impl MirrorContext {
     fn clusters(&self) -> (Cluster, Cluster) {
-        (cluster::find(MIRROR, &self.source), cluster::find(MIRROR, &self.destination))
+        (cluster::connect(MIRROR, &self.source), cluster::connect(MIRROR, &self.destination))
     }
 
     fn mirror(&self) -> Mirror {
@@ -161,7 +170,7 @@ impl Here {
         Mirror::new(source, destination, self.options.clone())
     }
 
-    async fn live(self: Arc<Here>) {
+    async fn run(self: Arc<MirrorContext>) {
         let pause_at_ms =
             self.source.workloads.get::<Compaction>().and_then(|compaction| compaction.mirror_pause_at_ms);
         if let Some(left_ns) = pause_at_ms.and_then(|at_ms| (at_ms * 1_000_000).checked_sub(now_ns())) {
@@ -179,17 +188,21 @@ impl Here {
         let topics = vec![CHANGELOG.to_owned()];
         let options = MirrorOptions { topics, ends_at_end: true, buffer_bytes_max: 256, ..self.options.clone() };
         let (source, destination) = self.clusters();
-        let once = compaction::copies::mirror_once(Mirror::new(source, destination, options), &self.world, &self.there);
-        _ = clock::timeout(4 * PATIENCE, once).await;
+        let once = compaction::copies::mirror_once(
+            Mirror::new(source, destination, options),
+            &self.world,
+            &self.destination_world,
+        );
+        _ = clock::timeout(4 * RESPONSE_TIMEOUT, once).await;
     }
 
     /// Runs the mirror, and does what its errors ask the operator to do. Never returns.
     async fn copy(&self) {
         let world = &self.world;
-        let tell = |news: MirrorEvent| {
-            world.event(format!("mirror: {news:?}"));
-            match news {
-                MirrorEvent::Began(status) if copied(&status) > 0 => world.fired("mirror_went_on"),
+        let on_event = |event: MirrorEvent| {
+            world.event(format!("mirror: {event:?}"));
+            match event {
+                MirrorEvent::Began(status) if end_offset_sum(&status) > 0 => world.count("mirror_went_on"),
                 MirrorEvent::Began(_) | MirrorEvent::HeldBack(_) | MirrorEvent::SourceDeleted { .. } => {}
                 MirrorEvent::TopicFailed {
                     error: MirrorError::TopicReplaced { .. } | MirrorError::MissedDeletions { .. },
@@ -200,16 +213,16 @@ impl Here {
                     if error.is_transient() => {}
                 MirrorEvent::TopicFailed { .. }
                 | MirrorEvent::OffsetsRefused { .. }
-                | MirrorEvent::OffsetsFailed { .. } => world.complain("mirror", format!("the mirror says {news:?}")),
-                MirrorEvent::Skipped { .. } => world.fired("mirror_skipped_trimmed"),
-                MirrorEvent::Trouble { error: MirrorError::OutOfStep { .. } } => world.fired("mirror_out_of_step"),
-                MirrorEvent::Trouble { .. } => world.fired("mirror_in_trouble"),
+                | MirrorEvent::OffsetsFailed { .. } => world.fail("mirror", format!("the mirror says {event:?}")),
+                MirrorEvent::Skipped { .. } => world.count("mirror_skipped_trimmed"),
+                MirrorEvent::Trouble { error: MirrorError::OutOfStep { .. } } => world.count("mirror_out_of_step"),
+                MirrorEvent::Trouble { .. } => world.count("mirror_in_trouble"),
             }
         };
         let mirror = self.mirror();
         seedlog_runtime::select! {
-            ended = mirror.run(tell) => world.complain("mirror", format!("the mirror gave up: {ended:?}")),
-            error = self.repair_failed_topics(&mirror) => world.complain("mirror", format!("a topic failed: {error}")),
+            ended = mirror.run(on_event) => world.fail("mirror", format!("the mirror gave up: {ended:?}")),
+            error = self.repair_failed_topics(&mirror) => world.fail("mirror", format!("a topic failed: {error}")),
         }
         std::future::pending::<()>().await;
     }
@@ -239,15 +252,15 @@ impl Here {
         }
     }
 
-    /// The operator deletes the copy of a deleted topic, so that the mirror can copy the namesake.
+    /// The operator deletes the copy of a deleted topic, so that the mirror can copy the new topic of the same name.
     async fn delete_copy(&self, topic: &str, mirror_of: &str) {
-        self.world.fired("mirror_met_a_namesake");
-        if self.world.living().iter().any(|place| mirror_of.ends_with(&format!("/{}", place.topic_id))) {
-            self.world.complain("mirror", format!("the mirror takes {mirror_of}, the source of {topic}, for deleted"));
+        self.world.count("mirror_met_a_namesake");
+        if self.world.existing_partitions().iter().any(|place| mirror_of.ends_with(&format!("/{}", place.topic_id))) {
+            self.world.fail("mirror", format!("the mirror takes {mirror_of}, the source of {topic}, for deleted"));
             return;
         }
 
-        let destination = cluster::find(MIRROR, &self.destination).topic(topic);
+        let destination = cluster::connect(MIRROR, &self.destination).topic(topic);
         let Ok(copy) = destination.info().await else { return };
         // A competing mirror may just have replaced the copy.
         if copy.mirror_of != mirror_of {
@@ -259,57 +272,58 @@ impl Here {
 
     /// The operator deletes a copy that may have missed a tombstone, so that the mirror copies the topic again.
     async fn delete_compacted_copy(&self) {
-        self.world.fired("mirror_missed_deletions");
-        let Some(copy) = compaction::places(&self.there).pop() else { return };
-        let deleted = cluster::find_topic(MIRROR, &self.destination, copy).delete_topic().await.map(drop);
+        self.world.count("mirror_missed_deletions");
+        let Some(copy) = compaction::places(&self.destination_world).pop() else { return };
+        let deleted = cluster::connect_to_topic(MIRROR, &self.destination, copy).delete_topic().await.map(drop);
         self.world.event(format!("mirror: the operator deletes the copy of {CHANGELOG}: {deleted:?}"));
     }
 
-    async fn compare(&self, place: Place) {
-        let Here { world, there, .. } = self;
+    async fn compare(&self, place: TopicPartition) {
+        let MirrorContext { world, destination_world, .. } = self;
         let described = |client: Client| async move { client.topic(place.topic).info().await };
-        let topic = Caller::new(&self.destination, MIRROR).insist(described).await;
-        let copy_place = Place { topic_id: topic.id, ..place };
-        let source = read_all(&cluster::find_at(MIRROR, &self.source, place), world).await;
-        let copy = read_all(&cluster::find_at(MIRROR, &self.destination, copy_place), world).await;
+        let topic = Caller::new(&self.destination, MIRROR).retry_until_ok(described).await;
+        let copy_place = TopicPartition { topic_id: topic.id, ..place };
+        let source = read_all(&cluster::connect_to_partition(MIRROR, &self.source, place), world).await;
+        let copy = read_all(&cluster::connect_to_partition(MIRROR, &self.destination, copy_place), world).await;
         if let Err(what) = check(&source, &copy) {
-            world.complain("mirror", format!("in {place}, {what}"));
+            world.fail("mirror", format!("in {place}, {what}"));
         }
-        world.lock().count_in_the_end("mirrored", copy.records.len() as u64);
+        world.lock().add_count("mirrored", copy.records.len() as u64);
 
         // The checks of the destination compare its nodes and its backup with this copy.
         let first_offset = copy.next_offset - copy.records.len() as u64;
-        there.lock().history.created(place.topic, topic.id, topic.partitions.len() as u32);
-        there.lock().history[copy_place].trims_done = first_offset;
+        destination_world.lock().history.add_topic(place.topic, topic.id, topic.partitions.len() as u32);
+        destination_world.lock().history[copy_place].trims_done = first_offset;
         for records in copy.records.chunks(16) {
             let values = records.iter().map(|record| record.value.to_vec()).collect();
             let outcome = Outcome::Acked { first_offset: records[0].offset, at_ns: now_ns() };
-            there.calls(copy_place, Produce { client: MIRROR, values, outcome, ..Produce::default() });
+            destination_world
+                .record_produce(copy_place, Produce { client: MIRROR, values, outcome, ..Produce::default() });
         }
 
         // The checks of the source also know the records that it has trimmed.
         let copied = copy.records.into_iter().map(|record| Record { term: 0, append_time_ms: 0, ..record });
-        fetcher::note(world, MIRROR, place, copied.collect());
+        fetcher::record_read(world, MIRROR, place, copied.collect());
     }
 
     /// Returns when the destination has the committed offsets of the source.
-    async fn offsets_are_copied(&self) {
+    async fn wait_for_group_offsets(&self) {
         let (source, destination) = self.clusters();
         let offsets = async |cluster: &Cluster| {
             let found = cluster.topic(self.source.topic_of_groups()).committed(members::WORKERS).await.ok()?;
             Some(found.partitions.into_iter().map(|it| it.offset).collect::<Vec<_>>())
         };
-        while offsets(&source).await.zip(offsets(&destination).await).is_none_or(|(here, there)| here != there) {
+        while offsets(&source).await.zip(offsets(&destination).await).is_none_or(|(original, copy)| original != copy) {
             madsim::time::sleep(Duration::from_millis(100)).await;
         }
-        self.world.fired("mirrored_offsets");
+        self.world.count("mirrored_offsets");
     }
 
-    async fn behind(&self, restored: &Plan) {
+    async fn check_restored_source(&self, restored: &Plan) {
         let world = &self.world;
-        let place = world.busy().expect("all topics exist in the end");
-        let source = cluster::find_at(MIRROR, restored, place);
-        let copy = cluster::find(MIRROR, &self.destination).topic(place.topic).partition(place.partition);
+        let place = world.busy_partition().expect("all topics exist in the end");
+        let source = cluster::connect_to_partition(MIRROR, restored, place);
+        let copy = cluster::connect(MIRROR, &self.destination).topic(place.topic).partition(place.partition);
         let before = read_all(&copy, world).await;
         // The call with the last record may have been lost.
         if read_all(&source, world).await.next_offset == before.next_offset {
@@ -317,7 +331,7 @@ impl Here {
         }
 
         // The restored partitions end before their copies, at the same offsets, or after them.
-        let places = world.lock().history.places_of(place.topic_id);
+        let places = world.lock().history.partitions_of(place.topic_id);
         for place in places {
             for _ in 0..restored.seed % 4 {
                 let record = Record { value: "after the restore".into(), ..Record::default() };
@@ -326,7 +340,7 @@ impl Here {
         }
 
         let options = MirrorOptions { topics: vec![place.topic.to_owned()], ends_at_end: true, ..self.options.clone() };
-        let mirror = Mirror::new(cluster::find(MIRROR, restored), self.clusters().1, options);
+        let mirror = Mirror::new(cluster::connect(MIRROR, restored), self.clusters().1, options);
         let ended = loop {
             match mirror.run(|_| {}).await {
                 Err(MirrorError::Call { .. }) => madsim::time::sleep(Duration::from_millis(100)).await,
@@ -335,22 +349,19 @@ impl Here {
         };
         let has_stopped = matches!(ended, Err(MirrorError::SourceIsShorter { .. } | MirrorError::Diverged { .. }));
         if has_stopped && read_all(&copy, world).await == before {
-            world.fired("mirror_refused_a_restored_source");
+            world.count("mirror_refused_a_restored_source");
         } else {
-            world.complain(
-                "mirror",
-                format!("a mirror continued after its source was restored, and ended with {ended:?}"),
-            );
+            world.fail("mirror", format!("a mirror continued after its source was restored, and ended with {ended:?}"));
         }
     }
 }
 
 /// The sum of the offsets at which the copies end.
-fn copied(status: &MirrorStatus) -> u64 {
+fn end_offset_sum(status: &MirrorStatus) -> u64 {
     status.partitions.iter().map(|partition| partition.destination.end).sum()
 }
 
-async fn read_all(cluster: &Cluster, world: &World) -> Log {
+async fn read_all(cluster: &Cluster, world: &World) -> PartitionContents {
     let mut records: Vec<Record> = Vec::new();
     let mut at = 0;
     loop {
@@ -362,7 +373,7 @@ async fn read_all(cluster: &Cluster, world: &World) -> Log {
             }
             Err(error) => match error.out_of_range() {
                 Some(valid) if at < valid.start => at = valid.start,
-                Some(valid) => return Log { records, next_offset: valid.end },
+                Some(valid) => return PartitionContents { records, next_offset: valid.end },
                 None => {
                     world.event(format!("mirror's reader: {error}"));
                     madsim::time::sleep(Duration::from_millis(100)).await;

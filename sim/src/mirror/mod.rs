@@ -5,7 +5,7 @@ mod machine;
 mod stale_claim;
 
 use crate::client::*;
-use crate::plan::Mirroring;
+use crate::plan::MirrorPlan;
 use crate::run::Site;
 use crate::workload::compaction;
 use futures_util::future::join3;
@@ -15,28 +15,32 @@ use seedlog_runtime::clock;
 /// The client number of the mirror.
 const MIRROR: u32 = 700;
 
-/// `world` belongs to the source, `there` to the destination.
-pub async fn live(plan: &Plan, mirroring: &Mirroring, world: World, there: World) -> u64 {
-    let machine = MirrorMachine::build(plan, mirroring, &world, &there);
+/// Runs both clusters and the mirror, and returns the simulated time at the end in nanoseconds. `world` belongs to the
+/// source.
+pub async fn run(plan: &Plan, mirroring: &MirrorPlan, world: World, destination_world: World) -> u64 {
+    let machine = MirrorMachine::build(plan, mirroring, &world, &destination_world);
     let mut source = Site::start(plan, &world, &[machine.id()]);
-    let mut destination = Site::start(&mirroring.destination, &there, &[machine.id()]);
-    let killing = machine.trouble(&mirroring.crashes);
-    let (whole, whole_there, ()) =
+    let mut destination = Site::start(&mirroring.destination, &destination_world, &[machine.id()]);
+    let killing = machine.run_crashes(&mirroring.crashes);
+    let (source_healed, destination_healed, ()) =
         join3(source.run_faults_and_heal(), destination.run_faults_and_heal(), killing).await;
-    if whole && whole_there {
+    if source_healed && destination_healed {
         source.finish().await;
-        if !world.complained() && machine.catches_up(CONVERGE).await {
-            machine.send_stale_requests(CONVERGE).await;
-            if clock::timeout(CONVERGE, machine.compare()).await.is_err() {
-                world.complain("liveness", "after heal both logs could not be read to their ends in time");
+        if !world.has_failed() && machine.wait_until_caught_up(RECOVERY_TIMEOUT).await {
+            machine.send_stale_requests(RECOVERY_TIMEOUT).await;
+            if clock::timeout(RECOVERY_TIMEOUT, machine.compare()).await.is_err() {
+                world.fail("liveness", "after heal both logs could not be read to their ends in time");
             }
             destination.finish().await;
-            if !there.complained() {
-                destination.clients.examine(compaction::finish((*mirroring.destination).clone(), there.clone())).await;
+            if !destination_world.has_failed() {
+                destination
+                    .clients
+                    .examine(compaction::finish((*mirroring.destination).clone(), destination_world.clone()))
+                    .await;
             }
             let restored = world.lock().restored_cluster.take();
             if let Some(restored) = restored {
-                machine.behind(&restored.plan, CONVERGE).await;
+                machine.check_restored_source(&restored.plan, RECOVERY_TIMEOUT).await;
             }
         }
     }

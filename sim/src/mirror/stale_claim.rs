@@ -16,7 +16,7 @@ use seedlog_runtime::rpc::channel;
 use tonic::{Code, Status};
 
 #[derive(Debug, Clone, Copy)]
-enum Call {
+enum StaleCall {
     Append,
     ContinueAt,
     CommitOffsets,
@@ -24,12 +24,17 @@ enum Call {
     ClaimWithOldEnds,
 }
 
-const CALLS: [Call; 5] =
-    [Call::Append, Call::ContinueAt, Call::CommitOffsets, Call::ClaimWithOldNumber, Call::ClaimWithOldEnds];
+const CALLS: [StaleCall; 5] = [
+    StaleCall::Append,
+    StaleCall::ContinueAt,
+    StaleCall::CommitOffsets,
+    StaleCall::ClaimWithOldNumber,
+    StaleCall::ClaimWithOldEnds,
+];
 
 /// Makes each call once, for the first copy that has had records.
 pub async fn run(destination: &Plan, world: &World) {
-    let Ok(listed) = cluster::find(MIRROR, destination).list_topics().await else { return };
+    let Ok(listed) = cluster::connect(MIRROR, destination).list_topics().await else { return };
     let Some(copy) = listed.topics.iter().find(|topic| topic.mirror_claim > 0 && end_offset_sum(topic) > 0) else {
         return;
     };
@@ -38,16 +43,16 @@ pub async fn run(destination: &Plan, world: &World) {
     for call in CALLS {
         match send(call, copy, &at).await {
             Ok(()) => {
-                world.complain("mirror", format!("the copy of {} accepts {call:?} from a stale mirror", copy.name));
+                world.fail("mirror", format!("the copy of {} accepts {call:?} from a stale mirror", copy.name));
                 return;
             }
-            Err(status) if status.code() == Code::Aborted => world.fired("stale_mirror_refused"),
+            Err(status) if status.code() == Code::Aborted => world.count("stale_mirror_refused"),
             Err(status) => world.event(format!("mirror: a stale {call:?} fails: {}", status.message())),
         }
     }
 }
 
-async fn send(call: Call, copy: &Topic, at: &str) -> Result<(), Status> {
+async fn send(call: StaleCall, copy: &Topic, at: &str) -> Result<(), Status> {
     let channel = channel(at).expect("an address");
     let mut log = LogClient::new(channel.clone());
     let mut admin = AdminClient::new(channel.clone());
@@ -58,7 +63,7 @@ async fn send(call: Call, copy: &Topic, at: &str) -> Result<(), Status> {
     let end = copy.partitions[0].next_offset;
     let old_claim = copy.mirror_claim - 1;
     match call {
-        Call::Append => {
+        StaleCall::Append => {
             let request = ProduceRequest {
                 topic,
                 topic_id,
@@ -70,7 +75,7 @@ async fn send(call: Call, copy: &Topic, at: &str) -> Result<(), Status> {
             };
             log.produce(request).await.map(drop)
         }
-        Call::ContinueAt => {
+        StaleCall::ContinueAt => {
             let request = ContinueAtRequest {
                 topic,
                 topic_id,
@@ -81,14 +86,16 @@ async fn send(call: Call, copy: &Topic, at: &str) -> Result<(), Status> {
             };
             admin.continue_at(request).await.map(drop)
         }
-        Call::CommitOffsets => {
+        StaleCall::CommitOffsets => {
             let partitions = vec![PartitionOffset::default()];
             let topics = vec![TopicOffsets { topic, topic_id, partitions, mirror_claim: Some(old_claim) }];
             let request = CommitOffsetsRequest { group: "stale".to_owned(), topics, ..CommitOffsetsRequest::default() };
             groups.commit_offsets(request).await.map(drop)
         }
-        Call::ClaimWithOldNumber => admin.set_topic(takeover(copy, old_claim, end_offset_sum(copy))).await.map(drop),
-        Call::ClaimWithOldEnds => {
+        StaleCall::ClaimWithOldNumber => {
+            admin.set_topic(takeover(copy, old_claim, end_offset_sum(copy))).await.map(drop)
+        }
+        StaleCall::ClaimWithOldEnds => {
             let request = takeover(copy, copy.mirror_claim, end_offset_sum(copy) - 1);
             admin.set_topic(request).await.map(drop)
         }

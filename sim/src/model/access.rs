@@ -1,5 +1,5 @@
-//! The users and ACL bindings after each committed entry, and what they allow. Of the nodes' code, these rules use only
-//! the derivation of a key from a password.
+//! The model of access control: the users and ACL bindings after each committed entry, and what they allow. The only
+//! logic that it shares with the nodes is the derivation of a key from a password.
 
 use super::Model;
 use seedlog_auth::Password;
@@ -7,17 +7,17 @@ use seedlog_state::access::{self, AccessChange, Binding, Credential, Mechanism, 
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Access {
+pub struct AccessState {
     /// The entry that has led to this state.
     pub index: u64,
     /// Oldest first.
-    pub keys: Vec<Key>,
+    pub keys: Vec<UserKey>,
     pub bindings: BTreeSet<Binding>,
 }
 
-/// A login is valid while the key that it has matched exists.
+/// A stored credential of a user. A login remains valid as long as the key that it matched exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Key {
+pub struct UserKey {
     pub user: String,
     pub credential: Credential,
 }
@@ -32,16 +32,16 @@ pub struct Login {
 
 /// The permission that a request needs.
 #[derive(Debug, Clone, Copy)]
-pub struct Need {
+pub struct RequiredPermission {
     pub operation: Operation,
     pub resource_type: ResourceType,
     pub name: &'static str,
 }
 
-impl Access {
+impl AccessState {
     /// The key that the login matches. PLAIN and Basic use the newest key of the user.
-    pub fn key_of(&self, login: &Login) -> Option<&Key> {
-        let is_usable = |key: &&Key| login.mechanism.is_none_or(|mechanism| mechanism == key.credential.mechanism);
+    pub fn key_of(&self, login: &Login) -> Option<&UserKey> {
+        let is_usable = |key: &&UserKey| login.mechanism.is_none_or(|mechanism| mechanism == key.credential.mechanism);
         let key = self.keys.iter().filter(is_usable).rfind(|key| key.user == login.user)?;
         let password = Password::new(login.user.to_owned(), login.password.clone().into_bytes()).ok()?;
         password.matches(&key.credential).then_some(key)
@@ -51,7 +51,7 @@ impl Access {
         self.keys.iter().map(|key| key.user.clone()).collect()
     }
 
-    pub fn allows(&self, user: &str, need: Need) -> bool {
+    pub fn allows(&self, user: &str, need: RequiredPermission) -> bool {
         self.bindings.iter().any(|binding| grants(binding, user, need))
     }
 
@@ -59,7 +59,7 @@ impl Access {
         match change {
             AccessChange::SetCredential { user, credential } => {
                 self.remove_key(&user, credential.mechanism);
-                self.keys.push(Key { user, credential });
+                self.keys.push(UserKey { user, credential });
             }
             AccessChange::DeleteCredential { user, mechanism } => self.remove_key(&user, mechanism),
             AccessChange::AddBinding(binding) => _ = self.bindings.insert(binding),
@@ -72,8 +72,8 @@ impl Access {
     }
 }
 
-/// The rules of Kafka's authorizer.
-pub fn grants(binding: &Binding, user: &str, need: Need) -> bool {
+/// Whether the binding gives the user this permission, by the rules of Kafka's authorizer.
+pub fn grants(binding: &Binding, user: &str, need: RequiredPermission) -> bool {
     use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
     let is_for_user = match &binding.principal {
         Principal::Everyone => true,
@@ -95,7 +95,7 @@ pub fn grants(binding: &Binding, user: &str, need: Need) -> bool {
 
 impl Model {
     pub(super) fn change_access(&mut self, changes: Vec<AccessChange>, index: u64) {
-        let mut next = Access { index, ..self.access.now().clone() };
+        let mut next = AccessState { index, ..self.access.now().clone() };
         for change in changes {
             self.events.push(describe(&change));
             next.change(change);
@@ -106,7 +106,7 @@ impl Model {
     pub(super) fn compare_access(&self, actual: &access::Access) -> Result<(), String> {
         let expected = self.access.now();
         let has_key =
-            |key: &Key| actual.user(&key.user).is_some_and(|keys| keys.iter().any(|it| *it == key.credential));
+            |key: &UserKey| actual.user(&key.user).is_some_and(|keys| keys.iter().any(|it| *it == key.credential));
         let key_count: usize = actual.users().map(|(_, keys)| keys.iter().count()).sum();
         let has_same_keys = key_count == expected.keys.len() && expected.keys.iter().all(has_key);
         if has_same_keys && actual.bindings().eq(&expected.bindings) {
@@ -116,12 +116,12 @@ impl Model {
     }
 
     /// The states that the node has had from `at_ns` until now, oldest first. A restart may take a node back.
-    pub fn access_on(&self, node: u32, at_ns: u64) -> Vec<&Access> {
+    pub fn access_states_since(&self, node: u32, at_ns: u64) -> Vec<&AccessState> {
         let ends = || self.applied.get(&node).into_iter().flat_map(|applied| applied.since(at_ns));
         let oldest = ends().min().map_or(0, |end| end.saturating_sub(1));
         let newest = ends().max().map_or(0, |end| end.saturating_sub(1));
 
-        let mut states: Vec<&Access> = self.access.since(0).filter(|state| state.index <= newest).collect();
+        let mut states: Vec<&AccessState> = self.access.since(0).filter(|state| state.index <= newest).collect();
         let replaced = states.partition_point(|state| state.index <= oldest) - 1;
         states.split_off(replaced)
     }

@@ -2,7 +2,7 @@
 //! removes, so the model decodes each relocation, and demands a reason for every record that it leaves out. Ages are in
 //! counted time, which the check `retention` compares with the true time.
 
-use super::{Committed, Mismatch, Model, Partition, Topic};
+use super::{Mismatch, Model, ModelRecord, Partition, Topic};
 use prost::Message as _;
 use seedlog_api::v1::StoredBatch;
 use seedlog_client::Record;
@@ -14,7 +14,7 @@ use seedlog_state::settings::Retention;
 use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// More than an entry with one record takes in a segment beside this record.
+/// An upper bound on the bytes that an entry with one record takes in a segment, excluding the record itself.
 const RECORD_OVERHEAD_BYTES: u64 = 224;
 
 /// The entry that has removed a record, and its counted time.
@@ -26,7 +26,7 @@ pub struct Removal {
 
 /// How a compacted partition is stored, and how far it is compacted.
 #[derive(Default)]
-pub struct Layout {
+pub struct FrameLayout {
     /// By their last offset.
     frames: BTreeMap<u64, StoredFrame>,
     /// The partition's end when it was last near its size limit, or above it.
@@ -46,7 +46,7 @@ struct StoredFrame {
 }
 
 /// A frame of a relocation.
-struct NewFrame {
+struct RelocatedFrame {
     header: FrameHeader,
     records: Vec<Record>,
 }
@@ -61,7 +61,7 @@ impl Model {
         self.is_compacted(id) || self.partitions.get(&id).is_some_and(|it| it.has_transactions && !it.is_deleted)
     }
 
-    /// At least the bytes that the live records of all partitions take in a segment.
+    /// An upper bound on the bytes that the live records of all partitions take in segments.
     pub fn live_bytes(&self) -> u64 {
         let bytes_of = |(id, partition): (&PartitionId, &Partition)| {
             if self.has_layout(*id) {
@@ -73,7 +73,7 @@ impl Model {
         self.partitions.iter().map(bytes_of).sum()
     }
 
-    /// The partition already has the records of `entry`.
+    /// Adds the frame of `entry` to the layout. The records must already have been added to the partition.
     pub(super) fn append_frame(&mut self, id: PartitionId, entry: &Entry) {
         let partition = self.partitions.entry(id).or_default();
         let last_offset = partition.end() - 1;
@@ -82,11 +82,12 @@ impl Model {
         if partition.layout.unfinished_ns.is_some() {
             partition.layout.offset_inside_a_pass = Some(last_offset);
         }
-        self.note_size(id);
+        self.update_oversized_end(id);
     }
 
-    /// The leader only estimates the bytes before the trim point, so three quarters of the limit may look like more.
-    fn note_size(&mut self, id: PartitionId) {
+    /// Records the partition's end if the leader may consider the partition too large. The leader only estimates the
+    /// bytes before the trim point, so this is assumed from three quarters of the size limit on.
+    fn update_oversized_end(&mut self, id: PartitionId) {
         let bytes_max = self.topic_of(id).map_or(0, |topic| topic.retention().bytes_max);
         let partition = self.partitions.entry(id).or_default();
         if bytes_max > 0 && partition.frame_bytes() > bytes_max / 4 * 3 {
@@ -94,10 +95,11 @@ impl Model {
         }
     }
 
-    /// A pass can overtake a trim. So a size limit may trim all records that the partition had while it was too large.
+    /// Checks and applies a retention trim of a compacted partition. A pass can shrink the partition after the leader
+    /// has decided on the trim, so a size limit may trim any record that the partition had while it was too large.
     pub(super) fn trim_compacted(&mut self, id: PartitionId, offset: u64, limits: Retention) -> Result<(), Mismatch> {
         let partition = &self.partitions[&id];
-        let is_old = |it: &Committed| limits.age_ms_max > 0 && it.counted_ms + limits.age_ms_max <= self.counted_ms;
+        let is_old = |it: &ModelRecord| limits.age_ms_max > 0 && it.counted_ms + limits.age_ms_max <= self.counted_ms;
         let within_size = partition.layout.oversized_end..offset;
         if let Some(lost) = partition.live().find(|it| within_size.contains(&it.record.offset) && !is_old(it)) {
             let age_ms = self.counted_ms - lost.counted_ms;
@@ -107,7 +109,7 @@ impl Model {
         }
 
         self.trim(id, offset, Some(limits));
-        self.rare.push("compacted_topic_trimmed");
+        self.rare_states.push("compacted_topic_trimmed");
         Ok(())
     }
 
@@ -124,7 +126,7 @@ impl Model {
         };
         partition.replace_frames(relocation, &frames)?;
         if frames.iter().any(|frame| frame.records.is_empty()) {
-            self.rare.push("empty_frame");
+            self.rare_states.push("empty_frame");
         }
 
         let kept: BTreeSet<u64> = frames.iter().flat_map(|frame| &frame.records).map(|it| it.offset).collect();
@@ -132,12 +134,16 @@ impl Model {
         let left_out: Vec<u64> = partition.live().map(|it| it.record.offset).filter(is_left_out).collect();
         for offset in left_out {
             if partition.records[&offset].is_aborted() {
-                self.rare.push(if topic.is_compacted() { "aborted_record_compacted" } else { "pass_without_keys" });
+                self.rare_states.push(if topic.is_compacted() {
+                    "aborted_record_compacted"
+                } else {
+                    "pass_without_keys"
+                });
             } else if !topic.is_compacted() || offset >= partition.stable_end() {
                 return Err(partition.mismatch("acked survives", offset, "is removed, but is not aborted"));
             } else if !partition.is_overwritten(offset, &topic, self.counted_ms) {
                 partition.check_expired(offset, &topic, self.counted_ms, state.compaction.tombstones_end)?;
-                self.rare.push("tombstone_expired");
+                self.rare_states.push("tombstone_expired");
             }
             partition.records.entry(offset).and_modify(|it| it.removal = Some(removal));
         }
@@ -147,8 +153,8 @@ impl Model {
         partition.layout.unfinished_ns = compacted.pass_end.is_none().then_some(self.now_ns);
         partition.layout.clean_end = state.compaction.clean_end;
         partition.check_state(state)?;
-        self.rare.extend(compacted.pass_end.map(|_| "compacted"));
-        self.note_size(id);
+        self.rare_states.extend(compacted.pass_end.map(|_| "compacted"));
+        self.update_oversized_end(id);
         Ok(())
     }
 }
@@ -162,20 +168,20 @@ impl Partition {
         Mismatch { check, what: format!("offset {offset} of {} {what}", self.name) }
     }
 
-    fn replace_frames(&mut self, relocation: &Relocation, frames: &[NewFrame]) -> Result<(), Mismatch> {
+    fn replace_frames(&mut self, relocation: &Relocation, frames: &[RelocatedFrame]) -> Result<(), Mismatch> {
         for frame in frames {
             self.check_frame(frame)?;
         }
 
         self.layout.frames.retain(|last_offset, _| !(relocation.from..relocation.to).contains(last_offset));
-        for NewFrame { header, .. } in frames {
+        for RelocatedFrame { header, .. } in frames {
             let frame = StoredFrame { appended_index: header.id.index, bytes: header.frame_length() as u64 };
             self.layout.frames.insert(header.placement.next_offset() - 1, frame);
         }
         Ok(())
     }
 
-    fn check_frame(&self, NewFrame { header, records }: &NewFrame) -> Result<(), Mismatch> {
+    fn check_frame(&self, RelocatedFrame { header, records }: &RelocatedFrame) -> Result<(), Mismatch> {
         for record in records {
             let offset = record.offset;
             self.check_record(record)
@@ -200,7 +206,7 @@ impl Partition {
         let key = &self.records[&offset].record.key;
         let later = self.records.range(offset + 1..self.stable_end()).map(|(_, it)| it);
         let successor = later.filter(|it| it.is_committed()).find(|it| it.record.key == *key);
-        successor.is_some_and(|it| it.counted_ms + topic.number("min.compaction.lag.ms") <= counted_ms)
+        successor.is_some_and(|it| it.counted_ms + topic.numeric_config("min.compaction.lag.ms") <= counted_ms)
     }
 
     /// Checks the removal of a record that no other one replaces.
@@ -210,19 +216,19 @@ impl Partition {
             return Err(self.mismatch("acked survives", offset, "is removed, but is neither overwritten nor expired"));
         }
 
-        let mut alone_ms = removed.counted_ms;
+        let mut values_gone_ms = removed.counted_ms;
         for (older_offset, older) in
             self.records.range(..offset).filter(|(_, it)| it.is_committed() && it.record.key == removed.record.key)
         {
             match older.removal {
-                Some(removal) => alone_ms = alone_ms.max(removal.counted_ms),
+                Some(removal) => values_gone_ms = values_gone_ms.max(removal.counted_ms),
                 None if *older_offset < self.start() => {}
                 None => return Err(self.mismatch("table", *older_offset, &format!("outlives its tombstone {offset}"))),
             }
         }
 
-        let kept_ms = counted_ms - alone_ms;
-        let retention_ms = topic.number("delete.retention.ms");
+        let kept_ms = counted_ms - values_gone_ms;
+        let retention_ms = topic.numeric_config("delete.retention.ms");
         if kept_ms < retention_ms {
             let what = format!("is a tombstone that outlives its values by {kept_ms} ms instead of {retention_ms} ms");
             return Err(self.mismatch("table", offset, &what));
@@ -237,7 +243,7 @@ impl Partition {
     fn check_state(&self, state: &PartitionState) -> Result<(), Mismatch> {
         let clean_end = state.compaction.clean_end;
         let mut offsets = BTreeMap::new();
-        for Committed { record, .. } in self.live().take_while(|it| it.record.offset < clean_end) {
+        for ModelRecord { record, .. } in self.live().take_while(|it| it.record.offset < clean_end) {
             if let Some(older) = offsets.insert(&record.key, record.offset) {
                 let what = format!("is overwritten at {}, and survives a pass up to {clean_end}", record.offset);
                 return Err(self.mismatch("small", older, &what));
@@ -255,7 +261,7 @@ impl Partition {
 }
 
 /// `None` unless the frames are sound, and cover the offsets of the relocation without a gap.
-fn decode(relocation: &Relocation, entry: &Entry) -> Option<Vec<NewFrame>> {
+fn decode(relocation: &Relocation, entry: &Entry) -> Option<Vec<RelocatedFrame>> {
     let mut body = entry.payload.slice(entry.payload.len().checked_sub(relocation.bytes as usize)?..);
     let mut frames = Vec::new();
     let mut end = relocation.from;
@@ -273,7 +279,7 @@ fn decode(relocation: &Relocation, entry: &Entry) -> Option<Vec<NewFrame>> {
             ..StoredBatch::default()
         };
         let records = if batch.count() == 0 { Vec::new() } else { stored.decode_records().ok()? };
-        frames.push(NewFrame { header, records });
+        frames.push(RelocatedFrame { header, records });
     }
     (end == relocation.to).then_some(frames)
 }
@@ -281,7 +287,7 @@ fn decode(relocation: &Relocation, entry: &Entry) -> Option<Vec<NewFrame>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Fate;
+    use crate::model::CommitStatus;
     use crate::model::table::tests::partition;
     use crate::model::transactions::tests::{ABORTED, with_fate};
 
@@ -300,7 +306,10 @@ mod tests {
     #[test]
     fn canaries_a_value_whose_successor_is_open_or_aborted() {
         let is_overwritten = |fate| with_fate("aa", 1, fate).is_overwritten(0, &Topic::default(), 0);
-        assert_eq!([Fate::Committed { index: 5 }, Fate::Open, ABORTED].map(is_overwritten), [true, false, false]);
+        assert_eq!(
+            [CommitStatus::Committed { index: 5 }, CommitStatus::Open, ABORTED].map(is_overwritten),
+            [true, false, false]
+        );
     }
 
     #[test]

@@ -7,14 +7,15 @@ const MS: u64 = 1_000_000;
 /// The leader applies the limits once a second.
 const APPLIED_WITHIN_NS: u64 = 2_000 * MS;
 
-/// The time in which the leader notices an age. It counts once a second, the first count after a record does not
-/// apply to it, and the time between two counts is lost.
+/// The longest time until the leader notices that an age of `age_ms` is reached. The leader commits a time count once a
+/// second, the first count after a record does not apply to it, and some time is lost between counts.
 fn noticed_within_ns(age_ms: u64) -> u64 {
     age_ms.saturating_mul(MS / 4 * 5).saturating_add(APPLIED_WITHIN_NS + 1_500 * MS)
 }
 
 impl Model {
-    /// No fault has disturbed the cluster since `healthy_ns`. No segment was longer than `segment_bytes`.
+    /// Checks that no deletion is overdue. The cluster has been free of faults since `healthy_ns`, and no segment was
+    /// longer than `segment_bytes`.
     ///
     /// # Errors
     /// Names a record or a group that is overdue.
@@ -41,7 +42,7 @@ impl Model {
     }
 }
 
-/// The leader could have applied the limits at any time since `since_ns`.
+/// Checks that the partition is within `limits`, which the leader has been able to apply since `since_ns`.
 fn check_limits(
     partition: &Partition,
     limits: Retention,

@@ -1,7 +1,7 @@
 //! The consumer groups of the model, and the entries that change them.
 
-use super::{Cause, Mismatch, Model, Versions};
-use crate::histories::Place;
+use super::{EndCause, Mismatch, Model, Versions};
+use crate::histories::TopicPartition;
 use seedlog_state::groups::{Committer, GroupChange, Groups, TransactionOffsets};
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
@@ -17,13 +17,13 @@ pub struct Group {
     /// By the name of the partition, such as `orders#3/1`.
     pub offsets: BTreeMap<String, i64>,
     /// The offsets of open transactions, the oldest first.
-    pub pending: Vec<Pending>,
+    pub pending: Vec<PendingOffset>,
     /// When the last change was proposed.
     pub active_ns: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pending {
+pub struct PendingOffset {
     partition: String,
     producer_id: u64,
     offset: i64,
@@ -32,7 +32,7 @@ pub struct Pending {
 
 impl Group {
     /// The response to `require_stable`: `None` while an open transaction has sent an offset, and -1 without an offset.
-    pub fn stable_offset(&self, place: Place) -> Option<i64> {
+    pub fn stable_offset(&self, place: TopicPartition) -> Option<i64> {
         let partition = place.to_string();
         let is_stable = self.pending.iter().all(|pending| pending.partition != partition);
         is_stable.then(|| self.offsets.get(&partition).copied().unwrap_or(-1))
@@ -42,7 +42,7 @@ impl Group {
         self.members.is_empty() && self.pending.is_empty()
     }
 
-    /// Whether a commit may count.
+    /// Whether the group may accept an offset commit from this committer.
     fn accepts(&self, committer: &Committer) -> bool {
         match committer {
             Committer::Member { generation, id, .. } | Committer::AdvancingMember { generation, id, .. } => {
@@ -79,7 +79,7 @@ impl Model {
         since_join.find(|group| !has_member(group)).map(|group| group.active_ns)
     }
 
-    /// Also the names of deleted groups.
+    /// The names of all groups, including deleted ones.
     pub fn group_names(&self) -> Vec<String> {
         self.groups.keys().cloned().collect()
     }
@@ -97,7 +97,7 @@ impl Model {
         let mut exists = true;
         let event = match change {
             GroupChange::BeginGeneration(next) => {
-                self.rare.push("rebalanced");
+                self.rare_states.push("rebalanced");
                 group.generation = next.number;
                 group.is_assigned = false;
                 group.first_members = next.members.into_iter().map(|member| member.id).collect();
@@ -154,8 +154,9 @@ impl Model {
         Ok(())
     }
 
-    /// A member of the current generation may send offsets before it has its assignment.
-    pub(super) fn add_pending(&mut self, producer_id: u64, sent: TransactionOffsets) -> Result<(), Mismatch> {
+    /// Adds the offsets that a transaction has sent. A member of the current generation may send them before it has its
+    /// assignment.
+    pub(super) fn add_pending_offsets(&mut self, producer_id: u64, sent: TransactionOffsets) -> Result<(), Mismatch> {
         let TransactionOffsets { group: name, by, offsets } = sent;
         let now_ns = self.now_ns;
         let mut group = self.group(&name).now().clone().unwrap_or_default();
@@ -171,7 +172,7 @@ impl Model {
             self.events.push(format!("sends {} as the position of group {name} in {partition}", committed.offset));
             group.pending.retain(|it| it.partition != partition || it.producer_id != producer_id);
             let metadata = committed.metadata.to_string();
-            group.pending.push(Pending { partition, producer_id, offset: committed.offset, metadata });
+            group.pending.push(PendingOffset { partition, producer_id, offset: committed.offset, metadata });
         }
         self.group(&name).set(now_ns, Some(Group { active_ns: now_ns, ..group }));
         Ok(())
@@ -179,7 +180,7 @@ impl Model {
 
     /// Commits or drops the offsets of a transaction, and returns their metadata. A committed offset replaces the older
     /// pending ones.
-    pub(super) fn end_pending(&mut self, name: &str, producer_id: u64, cause: Cause) -> Vec<String> {
+    pub(super) fn end_pending_offsets(&mut self, name: &str, producer_id: u64, cause: EndCause) -> Vec<String> {
         let now_ns = self.now_ns;
         let Some(mut group) = self.group(name).now().clone() else { return Vec::new() };
         let mut ended = Vec::new();
@@ -188,7 +189,7 @@ impl Model {
                 group.pending.push(pending);
                 continue;
             }
-            if cause == Cause::Commit {
+            if cause == EndCause::Commit {
                 group.pending.retain(|older| older.partition != pending.partition);
                 group.offsets.insert(pending.partition, pending.offset);
             }
@@ -200,7 +201,8 @@ impl Model {
         ended
     }
 
-    /// Deletes the groups that `remaining` lacks. Half of the retention allows for clocks that run fast.
+    /// Deletes the groups that `remaining` lacks, and checks that they were unused and idle. Only half of the retention
+    /// time is required, because clocks may run fast.
     pub(super) fn expire_groups(&mut self, remaining: &Groups) -> Result<(), Mismatch> {
         for (name, versions) in self.groups.iter_mut().filter(|(name, _)| remaining.get(name).is_none()) {
             let Some(group) = versions.now() else { continue };

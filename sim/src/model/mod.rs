@@ -18,17 +18,17 @@ mod topics;
 mod transactions;
 mod versions;
 
-pub use compaction::{Layout, Removal};
+pub use compaction::{FrameLayout, Removal};
 pub use groups::Group;
-pub use partition::{Committed, Partition};
+pub use partition::{ModelRecord, Partition};
 pub use table::Table;
 #[cfg(test)]
 pub(crate) use table::tests::partition as sample_partition;
 pub use topics::{RecordCounts, Topic};
-pub use transactions::{Cause, Ended, Fate, PART_HEADER};
+pub use transactions::{CommitStatus, EndCause, EndedTransaction, PART_HEADER};
 pub use versions::Versions;
 
-use crate::histories::Place;
+use crate::histories::TopicPartition;
 use seedlog_log::WrittenEntry;
 use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::refusal::{BadGroup, Refusal};
@@ -39,18 +39,18 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub struct Model {
     last: Option<EntryId>,
-    uncommitted: BTreeMap<EntryId, Proposed>,
+    uncommitted: BTreeMap<EntryId, ProposedEntry>,
     /// By name. `None` while there is no such topic or group.
     topics: BTreeMap<String, Versions<Option<Topic>>>,
     groups: BTreeMap<String, Versions<Option<Group>>>,
-    /// These two also have the deleted topics.
+    /// This map and `partitions` include deleted topics.
     partition_ids: BTreeMap<TopicId, Vec<PartitionId>>,
     partitions: BTreeMap<PartitionId, Partition>,
     /// By transactional id.
-    transactions: BTreeMap<String, transactions::Transactional>,
+    transactions: BTreeMap<String, transactions::TransactionalIdState>,
     /// By transactional id: the index of the entry that began its open transaction.
     pub open_transactions: Versions<BTreeMap<String, u64>>,
-    pub access: Versions<access::Access>,
+    pub access: Versions<access::AccessState>,
     /// By node: the index after its last applied entry.
     applied: BTreeMap<u32, Versions<u64>>,
     group_retention_ms: u64,
@@ -59,12 +59,12 @@ pub struct Model {
     /// The sum of the committed time counts.
     counted_ms: u64,
     events: Vec<String>,
-    rare: Vec<&'static str>,
-    ended: Vec<Ended>,
+    rare_states: Vec<&'static str>,
+    ended_transactions: Vec<EndedTransaction>,
 }
 
 /// An entry, and when a node first wrote it.
-pub struct Proposed {
+pub struct ProposedEntry {
     pub written: WrittenEntry,
     pub at_ns: u64,
 }
@@ -80,23 +80,31 @@ impl Model {
     /// A cluster that has only the topic `default`.
     pub fn new(group_retention_ms: u64) -> Model {
         let mut model = Model { group_retention_ms, ..Model::default() };
-        model.change_topic(Place::DEFAULT.topic, &Default::default());
+        model.change_topic(TopicPartition::DEFAULT.topic, &Default::default());
         model.events.clear();
         model
     }
 
-    /// A node writes an entry.
-    pub fn written(&mut self, written: &WrittenEntry, at_ns: u64) {
+    /// Records an entry that a node has written, so that the model can apply it once it is committed.
+    pub fn note_written(&mut self, written: &WrittenEntry, at_ns: u64) {
         if Some(written.entry.id) > self.last {
-            self.uncommitted.entry(written.entry.id).or_insert_with(|| Proposed { written: written.clone(), at_ns });
+            self.uncommitted
+                .entry(written.entry.id)
+                .or_insert_with(|| ProposedEntry { written: written.clone(), at_ns });
         }
     }
 
-    /// A node has applied the log up to `last`. Returns the entries that are committed only now, for [`Model::apply`].
+    /// Records that a node has applied the log up to `last`. Returns the newly committed entries, which the caller
+    /// passes to [`Model::apply`].
     ///
     /// # Errors
     /// If they do not continue the committed log.
-    pub fn applied(&mut self, node: u32, last: Option<EntryId>, now_ns: u64) -> Result<Vec<Proposed>, Mismatch> {
+    pub fn note_applied(
+        &mut self,
+        node: u32,
+        last: Option<EntryId>,
+        now_ns: u64,
+    ) -> Result<Vec<ProposedEntry>, Mismatch> {
         self.now_ns = now_ns;
         self.applied.entry(node).or_default().set(now_ns, last.map_or(0, |last| last.index + 1));
 
@@ -120,11 +128,11 @@ impl Model {
     ///
     /// # Errors
     /// If the entry breaks a rule, or has another effect on the nodes.
-    pub fn apply(&mut self, proposed: &Proposed) -> Result<(), Mismatch> {
+    pub fn apply(&mut self, proposed: &ProposedEntry) -> Result<(), Mismatch> {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
         self.counted_ms = state.ages.counted_ms();
         if *outcome == Outcome::Refused(Refusal::StaleRelocation) {
-            self.rare.push("stale_relocation_refused");
+            self.rare_states.push("stale_relocation_refused");
         }
         if let Outcome::Refused(Refusal::Group(BadGroup::Backward { given, committed })) = outcome {
             self.events.push(format!("is refused: it would move a committed offset back from {committed} to {given}"));
@@ -134,7 +142,7 @@ impl Model {
             (EntryKind::Records, Outcome::Appended { .. }) => self.append(&proposed.written),
             (EntryKind::Command, outcome) => {
                 if !matches!(outcome, Outcome::Refused(_)) {
-                    self.run(Command::decode(&entry.payload).expect("the node has decoded it"), proposed)?;
+                    self.apply_command(Command::decode(&entry.payload).expect("the node has decoded it"), proposed)?;
                 }
                 self.compare_transactions(state)?;
                 let compared = self.compare_topics(&state.topics).and_then(|()| self.compare_groups(&state.groups));
@@ -145,7 +153,7 @@ impl Model {
         }
     }
 
-    fn run(&mut self, command: Command, proposed: &Proposed) -> Result<(), Mismatch> {
+    fn apply_command(&mut self, command: Command, proposed: &ProposedEntry) -> Result<(), Mismatch> {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
         match command {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
@@ -188,8 +196,8 @@ impl Model {
     }
 
     /// The rare states that the entries since the last call have reached.
-    pub fn take_rare(&mut self) -> Vec<&'static str> {
-        std::mem::take(&mut self.rare)
+    pub fn take_rare_states(&mut self) -> Vec<&'static str> {
+        std::mem::take(&mut self.rare_states)
     }
 
     /// Since when the node has had the entry in its applied state.

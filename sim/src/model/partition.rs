@@ -1,7 +1,7 @@
 //! A partition of the model, and the right responses to reads of it.
 
-use super::{Fate, Layout, Removal, Versions};
-use crate::history::{Said, show};
+use super::{CommitStatus, FrameLayout, Removal, Versions};
+use crate::history::{PartitionFact, show};
 use seedlog_client::Record;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,17 +16,18 @@ pub struct Partition {
     pub offsets: Versions<Range<u64>>,
     /// Whether retention has set the current start, and not a client.
     pub is_trimmed_by_retention: bool,
-    /// By offset, also the trimmed and the removed ones.
-    pub records: BTreeMap<u64, Committed>,
+    /// All records by offset, including trimmed and removed ones.
+    pub records: BTreeMap<u64, ModelRecord>,
     pub has_transactions: bool,
     /// The first offset of the oldest open transaction.
     pub first_open: Versions<Option<u64>>,
     /// Only for a partition that passes rewrite: a compacted one, or one with transactions.
-    pub layout: Layout,
+    pub layout: FrameLayout,
 }
 
+/// A record of a committed Raft entry. If it belongs to a transaction, it may still be open or aborted.
 #[derive(Clone)]
-pub struct Committed {
+pub struct ModelRecord {
     pub record: Record,
     pub at_ns: u64,
     /// The index of the entry that appended the record, and of the one that has it now.
@@ -40,7 +41,7 @@ pub struct Committed {
     pub removal: Option<Removal>,
     /// Set for a record of a transaction.
     pub producer_id: Option<u64>,
-    pub fate: Fate,
+    pub fate: CommitStatus,
 }
 
 impl Partition {
@@ -53,7 +54,7 @@ impl Partition {
     }
 
     /// The records that are not trimmed, deleted or removed by compaction.
-    pub fn live(&self) -> impl Iterator<Item = &Committed> {
+    pub fn live(&self) -> impl Iterator<Item = &ModelRecord> {
         let untrimmed = self.records.range(self.start()..).map(|(_, committed)| committed);
         untrimmed.take_while(|_| !self.is_deleted).filter(|it| it.removal.is_none())
     }
@@ -63,7 +64,7 @@ impl Partition {
     /// # Errors
     /// The first difference.
     pub fn check_record(&self, read: &Record) -> Result<(), String> {
-        let Some(Committed { record, .. }) = self.records.get(&read.offset) else {
+        let Some(ModelRecord { record, .. }) = self.records.get(&read.offset) else {
             return Err(format!("got {}, but the committed records end at {}", show(&read.value), self.end()));
         };
         if read.value != record.value {
@@ -91,15 +92,19 @@ impl Partition {
     ///
     /// # Errors
     /// The response, and those that would have been right.
-    pub fn check_response(&self, called_ns: u64, said: &Said) -> Result<(), String> {
+    pub fn check_response(&self, called_ns: u64, said: &PartitionFact) -> Result<(), String> {
         match *said {
-            Said::Range { first, next } => self.offsets.explains(called_ns, first..next, Range::clone),
-            Said::Next { next } => self.offsets.explains(called_ns, next, |offsets| offsets.end),
-            Said::Trimmed { first } => self.offsets.explains(called_ns, first, |offsets| offsets.start),
-            Said::Since { time_ms, found, .. } => {
+            PartitionFact::Range { first, next } => {
+                self.offsets.check_linearizable(called_ns, first..next, Range::clone)
+            }
+            PartitionFact::Next { next } => self.offsets.check_linearizable(called_ns, next, |offsets| offsets.end),
+            PartitionFact::Trimmed { first } => {
+                self.offsets.check_linearizable(called_ns, first, |offsets| offsets.start)
+            }
+            PartitionFact::Since { time_ms, found, .. } => {
                 self.check_search(called_ns, found, |it| it.timestamp_ms() >= time_ms)
             }
-            Said::Hit { .. } | Said::FencedBy { .. } => Ok(()),
+            PartitionFact::Hit { .. } | PartitionFact::FencedBy { .. } => Ok(()),
         }
     }
 
@@ -117,7 +122,11 @@ impl Partition {
         let before = self.offsets.since(called_ns).next().cloned().unwrap_or_default();
         let passed = self.live().take_while(|it| it.record.offset < found.unwrap_or(before.end));
         if let Some(missed) = passed.map(|it| &it.record).find(|record| matches(record)) {
-            return Err(format!("the search found {found:?} and missed offset {}, {}", missed.offset, times(missed)));
+            return Err(format!(
+                "the search found {found:?} and missed offset {}, {}",
+                missed.offset,
+                describe_times(missed)
+            ));
         }
 
         let Some(offset) = found else { return Ok(()) };
@@ -126,12 +135,14 @@ impl Partition {
             Some(_) if offset < before.start => {
                 Err(format!("the search found offset {offset}, which was trimmed before"))
             }
-            Some(record) if !matches(record) => Err(format!("the search found offset {offset}, {}", times(record))),
+            Some(record) if !matches(record) => {
+                Err(format!("the search found offset {offset}, {}", describe_times(record)))
+            }
             Some(_) => Ok(()),
         }
     }
 }
 
-fn times(record: &Record) -> String {
+fn describe_times(record: &Record) -> String {
     format!("which has timestamp {} and append time {}", record.timestamp_ms.unwrap_or(-1), record.append_time_ms)
 }

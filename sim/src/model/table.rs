@@ -1,12 +1,12 @@
 //! What consumers, mirrors and backups must get from a compacted partition.
 
-use super::{Committed, Mismatch, Partition, Removal};
+use super::{Mismatch, ModelRecord, Partition, Removal};
 use prost::bytes::Bytes;
 use seedlog_client::Record;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The offset of each key's value, after some records in their order.
+/// The key-value table that a consumer builds from records. It maps each key to the offset of its latest value.
 #[derive(Debug, Default)]
 pub struct Table(BTreeMap<Option<Bytes>, u64>);
 
@@ -63,7 +63,7 @@ impl Partition {
     /// # Errors
     /// Names the last record of a key that has another value in the table.
     pub fn check_table(&self, table: &Table, end: u64, deadline_ms: u64) -> Result<(), String> {
-        for Committed { record, removal, .. } in self.last_of_each_key(u64::MAX).filter(|it| it.record.offset < end) {
+        for ModelRecord { record, removal, .. } in self.last_of_each_key(u64::MAX).filter(|it| it.record.offset < end) {
             let found = table.0.get(&record.key).copied();
             let expected = (!record.tombstone).then_some(record.offset);
             let was_too_slow = removal.is_some_and(|removal| removal.counted_ms >= deadline_ms);
@@ -81,7 +81,7 @@ impl Partition {
     /// If the copy has a record that the source never had, or gives another table.
     pub fn check_copy(&self, copy: &Partition) -> Result<(), String> {
         let mut table = Table::default();
-        for Committed { record, .. } in copy.records.values() {
+        for ModelRecord { record, .. } in copy.records.values() {
             self.check_record(&Record { term: 0, append_time_ms: 0, ..record.clone() })?;
         }
         for committed in copy.live() {
@@ -95,9 +95,9 @@ impl Partition {
     /// # Errors
     /// Names a value from before `end` of which the copy has got neither the record nor a successor.
     pub fn check_snapshot(&self, copy: &Partition, end: u64) -> Result<(), String> {
-        for Committed { record, .. } in self.last_of_each_key(end) {
+        for ModelRecord { record, .. } in self.last_of_each_key(end) {
             let mut versions = self.records.range(record.offset..).filter(|(_, it)| it.record.key == record.key);
-            let is_removed_tombstone = |it: &Committed| it.record.tombstone && it.removal.is_some();
+            let is_removed_tombstone = |it: &ModelRecord| it.record.tombstone && it.removal.is_some();
             if !versions.any(|(offset, it)| copy.records.contains_key(offset) || is_removed_tombstone(it)) {
                 return Err(format!("the copy lacks offset {} of {} and its successors", record.offset, self.name));
             }
@@ -105,8 +105,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Among the committed records before `end` that are not trimmed.
-    fn last_of_each_key(&self, end: u64) -> impl Iterator<Item = &Committed> {
+    /// The last record of each key, among the committed records before `end` that are not trimmed.
+    fn last_of_each_key(&self, end: u64) -> impl Iterator<Item = &ModelRecord> {
         let mut last = BTreeMap::new();
         for (_, committed) in self.records.range(self.start().min(end)..end).filter(|(_, it)| it.is_committed()) {
             last.insert(&committed.record.key, committed);
@@ -124,7 +124,7 @@ pub(super) mod tests {
         let mut partition = Partition::default();
         for (offset, letter) in (0..).zip(keys.bytes()) {
             let key = Some(vec![letter.to_ascii_lowercase()].into());
-            let committed = Committed {
+            let committed = ModelRecord {
                 record: Record { offset, key, tombstone: letter.is_ascii_uppercase(), ..Record::default() },
                 at_ns: 0,
                 appended_index: offset,
@@ -133,7 +133,7 @@ pub(super) mod tests {
                 counted_ms: 0,
                 removal: removed.contains(&offset).then_some(Removal { index: 9, counted_ms: 10 }),
                 producer_id: None,
-                fate: crate::model::Fate::Committed { index: offset },
+                fate: crate::model::CommitStatus::Committed { index: offset },
             };
             partition.records.insert(offset, committed);
         }

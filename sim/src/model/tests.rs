@@ -1,5 +1,7 @@
+//! Tests that the model rejects wrong responses, early purges and missed deadlines.
+
 use super::*;
-use crate::history::Said;
+use crate::history::PartitionFact;
 use seedlog_client::Record;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{Append, Entry};
@@ -30,8 +32,9 @@ impl Log {
         let entry = Entry { id: EntryId { term: 1, index }, kind, time_ms: 1_000 * index, payload };
         let outcome = self.fold.apply(&entry).unwrap();
 
-        self.model.written(&WrittenEntry { previous, entry, outcome, state: self.fold.state.clone() }, index * SECOND);
-        for proposed in self.model.applied(1, self.fold.last, index * SECOND).unwrap() {
+        self.model
+            .note_written(&WrittenEntry { previous, entry, outcome, state: self.fold.state.clone() }, index * SECOND);
+        for proposed in self.model.note_applied(1, self.fold.last, index * SECOND).unwrap() {
             self.model.apply(&proposed).unwrap();
         }
     }
@@ -45,7 +48,7 @@ impl Log {
 #[test]
 fn canary_another_record() {
     let model = Log::new().model;
-    let partition = model.partition(Place::DEFAULT).unwrap();
+    let partition = model.partition(TopicPartition::DEFAULT).unwrap();
     let read_at = |offset| partition.check_record(&Record { offset, ..partition.records[&1].record.clone() }).is_ok();
     assert_eq!([0, 1, 3].map(read_at), [false, true, false]);
 }
@@ -53,8 +56,9 @@ fn canary_another_record() {
 #[test]
 fn canaries_a_search_that_finds_a_trimmed_record_or_misses_one() {
     let model = Log::new().with(Command::Trim(vec![(0, 1)]));
-    let partition = model.partition(Place::DEFAULT).unwrap();
-    let finds = |called_ns, found| partition.check_response(called_ns, &Said::Since { time_ms: 0, found, next: 3 });
+    let partition = model.partition(TopicPartition::DEFAULT).unwrap();
+    let finds =
+        |called_ns, found| partition.check_response(called_ns, &PartitionFact::Since { time_ms: 0, found, next: 3 });
 
     assert_eq!(
         [Some(0), Some(1), Some(2), None].map(|found| finds(4 * SECOND, found).is_ok()),
@@ -81,5 +85,5 @@ fn canaries_limits_that_a_healthy_cluster_does_not_apply() {
 
 #[test]
 fn canary_an_applied_entry_that_no_node_has_written() {
-    assert!(Log::new().model.applied(1, Some(EntryId { term: 2, index: 3 }), 0).is_err());
+    assert!(Log::new().model.note_applied(1, Some(EntryId { term: 2, index: 3 }), 0).is_err());
 }

@@ -1,7 +1,7 @@
 //! The topics of the model, and the entries that change them.
 
-use super::{Committed, Fate, Mismatch, Model, Partition, Versions};
-use crate::histories::Place;
+use super::{CommitStatus, Mismatch, Model, ModelRecord, Partition, Versions};
+use crate::histories::TopicPartition;
 use seedlog_api::v1::StoredBatch;
 use seedlog_log::WrittenEntry;
 use seedlog_state::Outcome;
@@ -12,7 +12,7 @@ use seedlog_state::settings::{ConfigChange, MirrorConditions, Retention, TopicCh
 use seedlog_state::topics::{PartitionId, TopicId, Topics};
 use std::collections::BTreeMap;
 
-/// More than a batch takes in a segment beside the payload of its entry.
+/// An upper bound on the bytes that a batch takes in a segment, excluding the payload of its entry.
 const FRAME_OVERHEAD_BYTES: u64 = 128;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -34,7 +34,7 @@ pub struct RecordCounts {
 
 impl Topic {
     pub fn retention(&self) -> Retention {
-        Retention { bytes_max: self.number("retention.bytes"), age_ms_max: self.number("retention.ms") }
+        Retention { bytes_max: self.numeric_config("retention.bytes"), age_ms_max: self.numeric_config("retention.ms") }
     }
 
     pub fn is_compacted(&self) -> bool {
@@ -45,8 +45,8 @@ impl Topic {
         self.configs.get("message.timestamp.type").is_some_and(|kind| kind == "LogAppendTime")
     }
 
-    /// 0 if the setting is absent or negative.
-    pub fn number(&self, name: &str) -> u64 {
+    /// The value of a numeric setting, or 0 if it is absent or negative.
+    pub fn numeric_config(&self, name: &str) -> u64 {
         self.configs.get(name).and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 }
@@ -59,12 +59,12 @@ impl Model {
 
     /// # Errors
     /// If the partition has never existed.
-    pub fn partition(&self, place: Place) -> Result<&Partition, String> {
+    pub fn partition(&self, place: TopicPartition) -> Result<&Partition, String> {
         let id = self.partition_ids.get(&place.topic_id).and_then(|ids| ids.get(place.partition as usize));
         id.map(|id| &self.partitions[id]).ok_or_else(|| "no entry has created this partition".to_owned())
     }
 
-    /// For all partitions together. The kept records include those that compaction has removed.
+    /// Counts the records of all partitions. The kept records include those that compaction has removed.
     pub fn record_counts(&self) -> RecordCounts {
         let existing = self.partitions.values().filter(|partition| !partition.is_deleted);
         RecordCounts {
@@ -79,7 +79,7 @@ impl Model {
     /// Names the first live record that is stored there.
     pub fn check_purge(&self, end_index: u64) -> Result<(), String> {
         for partition in self.partitions.values() {
-            if let Some(Committed { record, stored_index, .. }) =
+            if let Some(ModelRecord { record, stored_index, .. }) =
                 partition.live().find(|it| it.stored_index < end_index)
             {
                 let name = &partition.name;
@@ -96,15 +96,16 @@ impl Model {
         self.partitions[&topic].topic.clone()
     }
 
-    /// Creates the topic if it does not exist. Partitions are numbered in the order of their creation.
+    /// Changes a topic, or creates it if it does not exist. Partition ids are assigned in the order of creation.
     pub(super) fn change_topic(&mut self, name: &str, change: &TopicChange) {
         let old = self.topic(name).now().clone();
         let verb = if old.is_some() { "changes" } else { "creates" };
         let mut topic = old.clone().unwrap_or(Topic { id: self.partitions.len() as TopicId, ..Topic::default() });
         while topic.partitions < change.partitions.unwrap_or(1) {
             let id = self.partitions.len() as PartitionId;
-            let shown = format!("{name}#{}/{}", topic.id, topic.partitions);
-            self.partitions.insert(id, Partition { name: shown, topic: name.to_owned(), ..Partition::default() });
+            let display_name = format!("{name}#{}/{}", topic.id, topic.partitions);
+            self.partitions
+                .insert(id, Partition { name: display_name, topic: name.to_owned(), ..Partition::default() });
             self.partition_ids.entry(topic.id).or_default().push(id);
             topic.partitions += 1;
         }
@@ -205,7 +206,7 @@ impl Model {
         };
         let records = if append.batch.count() == 0 { Ok(Vec::new()) } else { batch.decode_records() };
         for record in records.map_err(|bad| mismatch(bad.to_string()))? {
-            let committed = Committed {
+            let committed = ModelRecord {
                 at_ns: self.now_ns,
                 appended_index: entry.id.index,
                 stored_index: entry.id.index,
@@ -213,7 +214,7 @@ impl Model {
                 counted_ms: self.counted_ms,
                 removal: None,
                 producer_id: None,
-                fate: Fate::Committed { index: entry.id.index },
+                fate: CommitStatus::Committed { index: entry.id.index },
                 record,
             };
             partition.records.insert(committed.record.offset, committed);
@@ -221,7 +222,7 @@ impl Model {
         partition.offsets.set(self.now_ns, partition.start()..end);
         self.events.push(event);
         if count > append.batch.count() {
-            self.rare.push("mirrored_a_gap");
+            self.rare_states.push("mirrored_a_gap");
         }
         if let Some(producer) = append.batch.producer().filter(|_| append.batch.is_transactional()) {
             self.add_to_transaction(append.partition, first_offset, producer)?;
@@ -232,7 +233,8 @@ impl Model {
         Ok(())
     }
 
-    /// Without `limits`, a client has asked for the trim.
+    /// Trims the partition up to `offset`, but not beyond its stable end. `limits` is `None` if a client requested the
+    /// trim.
     pub(super) fn trim(&mut self, id: PartitionId, offset: u64, limits: Option<Retention>) {
         let partition = self.partitions.entry(id).or_default();
         let trimmed = partition.start()..offset.min(partition.stable_end());
@@ -245,7 +247,8 @@ impl Model {
         self.events.push(format!("trims offsets {trimmed:?} of {} {cause}", partition.name));
     }
 
-    /// The trim is void if the limits have changed. A size limit must leave at least half of its bytes.
+    /// Checks and applies a retention trim, which has no effect if the topic's limits have changed since it was
+    /// proposed. A trim by size alone must leave at least half of the allowed bytes.
     pub(super) fn apply_retention(&mut self, id: PartitionId, offset: u64, limits: Retention) -> Result<(), Mismatch> {
         let partition = &self.partitions[&id];
         let current = self.topics[&partition.topic].now().as_ref().map(Topic::retention);

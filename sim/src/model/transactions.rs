@@ -1,6 +1,7 @@
-//! The transactions of the model. Each record knows its own fate, so the model needs no ranges.
+//! The transactions of the model. Each record has its own [`CommitStatus`], so unlike the nodes, the model needs no
+//! aborted ranges.
 
-use super::{Committed, Mismatch, Model, Partition};
+use super::{Mismatch, Model, ModelRecord, Partition};
 use seedlog_state::producers::ProducerSequence;
 use seedlog_state::topics::PartitionId;
 use seedlog_state::transactions::{
@@ -14,9 +15,9 @@ pub const PART_HEADER: &str = "part";
 
 /// Whether a reader of committed records may get a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum CommitStatus {
     Open,
-    /// By the entry with this index. For a record outside a transaction, this is its append.
+    /// Committed by the entry with this index. Outside a transaction, this is the entry that appended the record.
     Committed {
         index: u64,
     },
@@ -27,28 +28,28 @@ pub enum Fate {
 
 /// Why a transaction ends. All causes but the first abort it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub enum EndCause {
     Commit,
     Abort,
     NewEpoch,
-    /// Its timeout, or an operator.
+    /// The transaction timed out, or an operator aborted it.
     Expiry,
 }
 
 #[derive(Debug)]
-pub struct Ended {
-    pub cause: Cause,
+pub struct EndedTransaction {
+    pub cause: EndCause,
     /// The names of its records, and the metadata of its offsets.
     pub parts: Vec<String>,
 }
 
-pub(super) struct Transactional {
+pub(super) struct TransactionalIdState {
     producer: ProducerEpoch,
-    open: Option<Open>,
+    open: Option<OpenTransaction>,
 }
 
 #[derive(Default)]
-struct Open {
+struct OpenTransaction {
     index: u64,
     /// The first offset in each partition.
     first_offsets: BTreeMap<PartitionId, u64>,
@@ -57,8 +58,8 @@ struct Open {
 
 impl Model {
     /// The transactions that the entries since the last call have ended.
-    pub fn take_ended(&mut self) -> Vec<Ended> {
-        std::mem::take(&mut self.ended)
+    pub fn take_ended_transactions(&mut self) -> Vec<EndedTransaction> {
+        std::mem::take(&mut self.ended_transactions)
     }
 
     fn producer_of(&self, name: &str) -> Option<ProducerEpoch> {
@@ -77,25 +78,31 @@ impl Model {
         match change {
             // The caller only learns the epoch that an earlier request or a timeout has begun.
             TransactionChange::Init { named: Some(_), .. } if self.producer_of(name) == Some(progress.producer) => {}
-            TransactionChange::Init { .. } => self.begin_epoch(name, progress.producer, Cause::NewEpoch, index),
+            TransactionChange::Init { .. } => self.begin_epoch(name, progress.producer, EndCause::NewEpoch, index),
             TransactionChange::Expire { index: began } => {
                 if self.open_transactions.now().get(name) != Some(&began) {
                     return Err(not_atomic(format!("{name} expires, but its transaction of entry {began} has ended")));
                 }
-                self.begin_epoch(name, progress.producer, Cause::Expiry, index);
+                self.begin_epoch(name, progress.producer, EndCause::Expiry, index);
             }
             TransactionChange::Begin { producer } => {
-                self.current(name, producer)?.open.get_or_insert(Open { index, ..Open::default() });
+                self.unfenced_state(name, producer)?
+                    .open
+                    .get_or_insert(OpenTransaction { index, ..OpenTransaction::default() });
             }
             TransactionChange::Offsets { producer, offsets, .. } => {
-                let open = self.current(name, producer)?.open.as_mut();
+                let open = self.unfenced_state(name, producer)?.open.as_mut();
                 let open = open.ok_or_else(|| not_atomic(format!("{name} sends offsets outside a transaction")))?;
                 open.groups.insert(offsets.group.clone());
-                self.add_pending(producer.id, offsets)?;
+                self.add_pending_offsets(producer.id, offsets)?;
             }
             TransactionChange::End { producer, ending, .. } => {
-                self.current(name, producer)?;
-                self.end(name, if ending == TransactionEnding::Commit { Cause::Commit } else { Cause::Abort }, index);
+                self.unfenced_state(name, producer)?;
+                self.end_transaction(
+                    name,
+                    if ending == TransactionEnding::Commit { EndCause::Commit } else { EndCause::Abort },
+                    index,
+                );
             }
         }
 
@@ -104,23 +111,24 @@ impl Model {
         Ok(())
     }
 
-    fn current(&mut self, name: &str, producer: ProducerEpoch) -> Result<&mut Transactional, Mismatch> {
+    fn unfenced_state(&mut self, name: &str, producer: ProducerEpoch) -> Result<&mut TransactionalIdState, Mismatch> {
         let current = self.transactions.get_mut(name).filter(|it| it.producer == producer);
         current.ok_or_else(|| not_atomic(format!("{name} accepts a request of the fenced {producer:?}")))
     }
 
-    fn begin_epoch(&mut self, name: &str, producer: ProducerEpoch, cause: Cause, index: u64) {
-        self.end(name, cause, index);
+    fn begin_epoch(&mut self, name: &str, producer: ProducerEpoch, cause: EndCause, index: u64) {
+        self.end_transaction(name, cause, index);
         self.events.push(format!("gives {name} the producer id {} and epoch {}", producer.id, producer.epoch));
-        self.transactions.insert(name.to_owned(), Transactional { producer, open: None });
+        self.transactions.insert(name.to_owned(), TransactionalIdState { producer, open: None });
     }
 
     /// Ends the open transaction of `name`, if there is one.
-    fn end(&mut self, name: &str, cause: Cause, index: u64) {
+    fn end_transaction(&mut self, name: &str, cause: EndCause, index: u64) {
         let Some(transactional) = self.transactions.get_mut(name) else { return };
         let Some(open) = transactional.open.take() else { return };
         let producer_id = transactional.producer.id;
-        let fate = if cause == Cause::Commit { Fate::Committed { index } } else { Fate::Aborted { index } };
+        let fate =
+            if cause == EndCause::Commit { CommitStatus::Committed { index } } else { CommitStatus::Aborted { index } };
 
         let mut parts = Vec::new();
         for (id, first_offset) in open.first_offsets {
@@ -133,20 +141,20 @@ impl Model {
                     parts.extend(part.map(|part| String::from_utf8_lossy(&part.value).into_owned()));
                 }
             }
-            partition.note_first_open(self.now_ns);
+            partition.update_first_open(self.now_ns);
             self.events.push(format!("ends {name} in offsets {offsets:?} of {}: {cause:?}", partition.name));
         }
         for group in &open.groups {
-            parts.extend(self.end_pending(group, producer_id, cause));
+            parts.extend(self.end_pending_offsets(group, producer_id, cause));
         }
 
-        self.rare.push(match cause {
-            Cause::Commit => "transaction_committed",
-            Cause::Abort => "transaction_aborted",
-            Cause::NewEpoch => "transaction_fenced",
-            Cause::Expiry => "transaction_expired",
+        self.rare_states.push(match cause {
+            EndCause::Commit => "transaction_committed",
+            EndCause::Abort => "transaction_aborted",
+            EndCause::NewEpoch => "transaction_fenced",
+            EndCause::Expiry => "transaction_expired",
         });
-        self.ended.push(Ended { cause, parts });
+        self.ended_transactions.push(EndedTransaction { cause, parts });
     }
 
     /// Notes an appended batch of a transaction. The partition already has its records.
@@ -166,10 +174,10 @@ impl Model {
         open.first_offsets.entry(id).or_insert(first_offset);
         for (_, it) in partition.records.range_mut(first_offset..) {
             it.producer_id = Some(sent.id);
-            it.fate = Fate::Open;
+            it.fate = CommitStatus::Open;
         }
         partition.has_transactions = true;
-        partition.note_first_open(self.now_ns);
+        partition.update_first_open(self.now_ns);
         Ok(())
     }
 
@@ -178,7 +186,7 @@ impl Model {
         let before = self.transactions.len();
         self.transactions.retain(|name, it| it.open.is_some() || remaining.get(name).is_some());
         if self.transactions.len() < before {
-            self.rare.push("transactional_id_forgotten");
+            self.rare_states.push("transactional_id_forgotten");
         }
     }
 
@@ -198,13 +206,13 @@ impl Model {
     }
 }
 
-impl Committed {
+impl ModelRecord {
     pub fn is_committed(&self) -> bool {
-        matches!(self.fate, Fate::Committed { .. })
+        matches!(self.fate, CommitStatus::Committed { .. })
     }
 
     pub fn is_aborted(&self) -> bool {
-        matches!(self.fate, Fate::Aborted { .. })
+        matches!(self.fate, CommitStatus::Aborted { .. })
     }
 }
 
@@ -214,8 +222,8 @@ impl Partition {
         self.first_open.now().unwrap_or(self.end())
     }
 
-    pub(super) fn note_first_open(&mut self, now_ns: u64) {
-        let first_open = self.live().find(|it| it.fate == Fate::Open).map(|it| it.record.offset);
+    pub(super) fn update_first_open(&mut self, now_ns: u64) {
+        let first_open = self.live().find(|it| it.fate == CommitStatus::Open).map(|it| it.record.offset);
         self.first_open.set(now_ns, first_open);
     }
 
@@ -226,7 +234,7 @@ impl Partition {
             return Err(self.mismatch("atomic", stable_end, &what));
         }
 
-        for committed @ Committed { record, producer_id, fate, .. } in self.live() {
+        for committed @ ModelRecord { record, producer_id, fate, .. } in self.live() {
             let is_hidden = ranges.zip(*producer_id).is_some_and(|(ranges, id)| ranges.is_aborted(id, record.offset));
             if is_hidden != committed.is_aborted() {
                 let what = format!("is {fate:?}, and the nodes {} it", if is_hidden { "hide" } else { "do not hide" });
@@ -255,7 +263,7 @@ impl Partition {
     /// # Errors
     /// Names a record that the copy must not have, or lacks.
     pub fn check_committed_copy(&self, copy: &Partition) -> Result<(), String> {
-        for (offset, Committed { record, .. }) in &copy.records {
+        for (offset, ModelRecord { record, .. }) in &copy.records {
             if !self.records.get(offset).is_some_and(|it| it.is_committed() && it.record.value == record.value) {
                 return Err(format!("offset {offset} of {} has no such committed record as its copy", self.name));
             }
@@ -278,19 +286,19 @@ pub(super) mod tests {
     use super::*;
     use crate::model::table::tests::partition;
 
-    pub const ABORTED: Fate = Fate::Aborted { index: 5 };
+    pub const ABORTED: CommitStatus = CommitStatus::Aborted { index: 5 };
 
     /// As [`partition`], with one record of a transaction.
-    pub fn with_fate(keys: &str, offset: u64, fate: Fate) -> Partition {
+    pub fn with_fate(keys: &str, offset: u64, fate: CommitStatus) -> Partition {
         let mut partition = partition(keys, &[]);
         partition.records.entry(offset).and_modify(|it| (it.producer_id, it.fate) = (Some(7), fate));
-        partition.note_first_open(0);
+        partition.update_first_open(0);
         partition
     }
 
     #[test]
     fn canaries_a_reader_that_passes_an_open_transaction_or_is_stuck_before_the_stable_end() {
-        let partition = with_fate("abc", 2, Fate::Open);
+        let partition = with_fate("abc", 2, CommitStatus::Open);
         let failed = |offset, next_offset| partition.check_progress(offset, next_offset, 2).err().map(|it| it.check);
         assert_eq!([failed(0, 2), failed(2, 2)], [None, None]);
         assert_eq!([failed(0, 3), failed(1, 1)], [Some("atomic"), Some("live")]);
@@ -303,7 +311,7 @@ pub(super) mod tests {
             let records: Vec<_> = offsets.iter().map(|offset| partition.records[offset].record.clone()).collect();
             partition.check_read(0..2, &records, |_| true).is_ok()
         };
-        let committed = Fate::Committed { index: 5 };
+        let committed = CommitStatus::Committed { index: 5 };
         assert!(passes(ABORTED, &[0]) && passes(committed, &[0, 1]));
         assert!(!passes(ABORTED, &[0, 1]) && !passes(committed, &[0]));
     }
@@ -316,8 +324,8 @@ pub(super) mod tests {
 
     #[test]
     fn canaries_another_stable_end_and_an_aborted_record_without_a_range() {
-        assert!(with_fate("ab", 1, Fate::Open).compare_ranges(1, None).is_ok());
-        assert!(with_fate("ab", 1, Fate::Open).compare_ranges(2, None).is_err());
+        assert!(with_fate("ab", 1, CommitStatus::Open).compare_ranges(1, None).is_ok());
+        assert!(with_fate("ab", 1, CommitStatus::Open).compare_ranges(2, None).is_err());
         assert!(with_fate("ab", 1, ABORTED).compare_ranges(2, None).is_err());
     }
 }

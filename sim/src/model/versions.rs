@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-/// Begins with the default value. Times are simulated nanoseconds since the start of the run.
+/// The history of a value, which begins with its default. Times are simulated nanoseconds since the start of the run.
 #[derive(Debug, Clone)]
 pub struct Versions<T>(Vec<Version<T>>);
 
@@ -44,7 +44,7 @@ impl<T: PartialEq> Versions<T> {
     ///
     /// # Errors
     /// The response, and those that would have been right.
-    pub fn explains<R: PartialEq + Debug>(
+    pub fn check_linearizable<R: PartialEq + Debug>(
         &self,
         called_ns: u64,
         response: R,
@@ -69,7 +69,7 @@ mod tests {
         versions.set(10, 1);
         versions.set(20, 2);
 
-        let explained = [0, 1, 2, 3].map(|response| versions.explains(15, response, |value| *value).is_ok());
+        let explained = [0, 1, 2, 3].map(|response| versions.check_linearizable(15, response, |value| *value).is_ok());
         assert_eq!(explained, [false, true, true, false]);
         assert_eq!(versions.holds_since(|value| *value > 0), Some(10));
         assert_eq!(versions.holds_since(|value| *value < 2), None);

@@ -1,31 +1,31 @@
 //! Draws the cluster of a plan: its size, its configuration, its network and its traffic.
 
 use super::draw::RESERVE_BYTES;
-use super::expand::{Density, stream};
-use super::{Buggified, Config, Fault, Network, Plan, Planned, Traffic, buggify, schedule, topics};
+use super::expand::{PlanDensity, rng_stream};
+use super::{BuggifySetting, Config, Fault, Network, Plan, PlannedFault, Traffic, buggify, schedule, topics};
 use rand::RngExt as _;
 
 /// The size of the largest batches: eight records of 4 KiB each, with their headers. Some seeds have them,
 /// and a limit for messages into which such a batch just fits.
 const LARGE_BATCH_BYTES: usize = 33 << 10;
 
-/// More than a message needs beside the records of a batch.
+/// An upper bound for the bytes that a message needs in addition to the records of a batch.
 pub const MESSAGE_OVERHEAD_BYTES: usize = 2 << 10;
 
-/// Pairs of (nodes, share): of 100 seeds, this many have a cluster of this size.
-const NODES: [(u32, u32); 3] = [(1, 35), (3, 55), (5, 10)];
+/// Each cluster size, with the percentage of seeds that draw it.
+const CLUSTER_SIZE_WEIGHTS: [(u32, u32); 3] = [(1, 35), (3, 55), (5, 10)];
 
 /// A plan with faults, and without workloads. `nodes` sets the size of the cluster; `None`: the seed decides.
-pub(super) fn draw(seed: u64, nodes: Option<u32>, density: Density) -> Plan {
+pub(super) fn draw(seed: u64, nodes: Option<u32>, density: PlanDensity) -> Plan {
     let nodes = nodes.unwrap_or_else(|| draw_nodes(seed));
-    let mut shape = stream(seed, &["shape"]);
+    let mut shape = rng_stream(seed, &["shape"]);
     let has_large_batches = nodes > 1 && shape.random_bool(0.15);
     let mut plan = Plan {
         seed,
         nodes,
         trouble_ms: match density {
-            Density::Lean => shape.random_range(3_000..8_000),
-            Density::Crowded => shape.random_range(11_000..20_000),
+            PlanDensity::Lean => shape.random_range(3_000..8_000),
+            PlanDensity::Crowded => shape.random_range(11_000..20_000),
         },
         last_power_seed: shape.random_bool(0.6).then(|| shape.random()),
         // Only a node without peers must cope with a flipped bit by itself.
@@ -45,7 +45,7 @@ pub(super) fn draw(seed: u64, nodes: Option<u32>, density: Density) -> Plan {
 }
 
 fn draw_traffic(seed: u64, has_large_batches: bool) -> Traffic {
-    let mut rng = stream(seed, &["traffic"]);
+    let mut rng = rng_stream(seed, &["traffic"]);
     let varied_records = rng.random_bool(0.8);
     if has_large_batches {
         // A request carries one or two such batches, so a node that was down catches up slowly.
@@ -67,9 +67,9 @@ fn draw_traffic(seed: u64, has_large_batches: bool) -> Traffic {
 }
 
 fn draw_nodes(seed: u64) -> u32 {
-    let total: u32 = NODES.iter().map(|(_, weight)| weight).sum();
-    let mut left = stream(seed, &["nodes"]).random_range(0..total);
-    for (nodes, weight) in NODES {
+    let total: u32 = CLUSTER_SIZE_WEIGHTS.iter().map(|(_, weight)| weight).sum();
+    let mut left = rng_stream(seed, &["nodes"]).random_range(0..total);
+    for (nodes, weight) in CLUSTER_SIZE_WEIGHTS {
         if left < weight {
             return nodes;
         }
@@ -78,11 +78,11 @@ fn draw_nodes(seed: u64) -> u32 {
     unreachable!("the draw is less than the sum of the weights")
 }
 
-fn draw_config(seed: u64, nodes: u32, faults: &[Planned]) -> Config {
+fn draw_config(seed: u64, nodes: u32, faults: &[PlannedFault]) -> Config {
     let rotates = faults.iter().any(|planned| matches!(planned.fault, Fault::RotateGossipKey { .. }));
-    let mut rng = stream(seed, &["gossip"]);
+    let mut rng = rng_stream(seed, &["gossip"]);
     let gossip_encrypted = nodes > 1 && (rotates || rng.random_bool(0.5));
-    let mut rng = stream(seed, &["config"]);
+    let mut rng = rng_stream(seed, &["config"]);
     // Small segments fill up while a leader is cut off.
     let fills_segments =
         |fault: &Fault| matches!(fault, Fault::Overtaken { .. } | Fault::Outvoted { restarts: true, .. });
@@ -101,15 +101,15 @@ fn draw_config(seed: u64, nodes: u32, faults: &[Planned]) -> Config {
         scrub_bytes_per_s: 1 << rng.random_range(20..=24),
         scrub_pause_ms: rng.random_range(200..=3_000),
         gossip_encrypted,
-        all_are_founders: stream(seed, &["founders"]).random_bool(0.25),
+        all_are_founders: rng_stream(seed, &["founders"]).random_bool(0.25),
         ..Config::default()
     }
 }
 
 fn draw_network(seed: u64, has_large_batches: bool) -> Network {
-    let mut calls = stream(seed, &["network", "calls"]);
-    let mut flipped = stream(seed, &["network", "flipped bits"]);
-    let mut rng = stream(seed, &["network"]);
+    let mut calls = rng_stream(seed, &["network", "calls"]);
+    let mut flipped = rng_stream(seed, &["network", "flipped bits"]);
+    let mut rng = rng_stream(seed, &["network"]);
     let latency_ms_min = rng.random_range(1..=5);
 
     Network {
@@ -124,17 +124,17 @@ fn draw_network(seed: u64, has_large_batches: bool) -> Network {
     }
 }
 
-fn draw_buggify(seed: u64, nodes: u32, has_large_batches: bool) -> Vec<Buggified> {
+fn draw_buggify(seed: u64, nodes: u32, has_large_batches: bool) -> Vec<BuggifySetting> {
     let mut buggify = buggify::draw(seed, nodes);
     if has_large_batches {
         // One request then has entries from the disk and from memory, and must not become too large.
         buggify.retain(|it| it.point != "tail_forgotten");
-        buggify.push(Buggified { point: "tail_forgotten".to_owned(), per_mille: 500 });
+        buggify.push(BuggifySetting { point: "tail_forgotten".to_owned(), per_mille: 500 });
     }
-    if stream(seed, &["small pieces"]).random_bool(0.5) {
+    if rng_stream(seed, &["small pieces"]).random_bool(0.5) {
         // A run sends few checkpoints, so a rare point would seldom meet one.
         buggify.retain(|it| it.point != "small_pieces");
-        buggify.push(Buggified { point: "small_pieces".to_owned(), per_mille: 1_000 });
+        buggify.push(BuggifySetting { point: "small_pieces".to_owned(), per_mille: 1_000 });
     }
     buggify
 }

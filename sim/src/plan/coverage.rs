@@ -4,11 +4,11 @@
 use super::{Fault, points};
 use crate::workload;
 
-/// Any size of a cluster that has all faults and points.
+/// A cluster size at which all kinds of fault and all `buggify!` points can occur.
 const SEVERAL_NODES: u32 = 3;
 
 /// The rare states that belong to no single workload.
-const RARE: &[&str] = &[
+const RARE_STATES: &[&str] = &[
     "node_inspected",
     "runs_that_relocate",
     "purge_with_several_topics",
@@ -58,7 +58,7 @@ const RARE: &[&str] = &[
 ];
 
 /// The states that only a very long sweep must see.
-pub const RAREST: &[&str] = &[
+pub const RAREST_STATES: &[&str] = &[
     "too_many_partitions",
     "extents_at_the_limit",
     "rot_harmless",
@@ -84,7 +84,7 @@ pub const RAREST: &[&str] = &[
 ];
 
 /// The states that a sweep with a mirror must see.
-pub const OF_A_MIRROR: &[&str] = &[
+pub const MIRROR_STATES: &[&str] = &[
     "mirrored_a_gap",
     "mirrored_once",
     "mirror_missed_deletions",
@@ -103,15 +103,16 @@ pub const OF_A_MIRROR: &[&str] = &[
 
 /// States that no sweep needs. `mixed_versions` happens only while the current protobuf files have a field or a method
 /// that `proto/released/last` lacks. Seeds seldom reach the other states, so scenarios expect them.
-const OPTIONAL: &[&str] = &["mixed_versions", "produce_outlived_its_topic", "elected_in_joint_membership"];
+const OPTIONAL_STATES: &[&str] = &["mixed_versions", "produce_outlived_its_topic", "elected_in_joint_membership"];
 
 /// The counters that a long sweep without a mirror must see.
 pub fn required() -> impl Iterator<Item = &'static str> {
     let of_workloads = workload::registered().flat_map(|it| [it.work, it.rare_states]).flatten();
-    Fault::kinds(SEVERAL_NODES).chain(points(SEVERAL_NODES)).chain(RARE.iter().chain(of_workloads).copied())
+    Fault::kinds(SEVERAL_NODES).chain(points(SEVERAL_NODES)).chain(RARE_STATES.iter().chain(of_workloads).copied())
 }
 
 /// Whether some run counts a fault or a state with this name.
 pub fn is_counted(name: &str) -> bool {
-    required().any(|state| state == name) || [RAREST, OF_A_MIRROR, OPTIONAL].iter().any(|list| list.contains(&name))
+    required().any(|state| state == name)
+        || [RAREST_STATES, MIRROR_STATES, OPTIONAL_STATES].iter().any(|list| list.contains(&name))
 }

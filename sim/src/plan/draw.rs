@@ -1,7 +1,7 @@
 //! Draws the details of a fault of each kind.
 
 use super::fault::SCATTERED;
-use super::{At, Damage, DiskError, Fault, Point, Way};
+use super::{CrashMoment, CrashPoint, Damage, DiskError, Fault, LinkDirection};
 use rand::RngExt;
 
 /// The free space that a node reserves; small, because the simulated disk is small.
@@ -18,7 +18,7 @@ pub(super) fn draw(kind: &str, nodes: u32, rng: &mut impl RngExt) -> Fault {
         "power_loss" => Fault::PowerLoss { down_ms, power_seed },
         "crash_at_disk_op" => Fault::CrashAtDiskOp {
             after_ops: if rng.random_bool(0.5) { rng.random_range(0..12) } else { rng.random_range(0..60) },
-            at: draw_at(rng),
+            at: draw_crash_moment(rng),
             power_seed: rng.random_bool(0.6).then_some(power_seed),
             down_ms,
         },
@@ -64,12 +64,14 @@ pub(super) fn draw(kind: &str, nodes: u32, rng: &mut impl RngExt) -> Fault {
             for_ms: rng.random_range(300..6_000),
         },
         SCATTERED => Fault::Scattered { for_ms: rng.random_range(8_000..12_000) },
-        "isolate" => {
-            Fault::Isolate { way: draw_way(rng), clients: rng.random_bool(0.3), for_ms: rng.random_range(300..6_000) }
-        }
+        "isolate" => Fault::Isolate {
+            way: draw_direction(rng),
+            clients: rng.random_bool(0.3),
+            for_ms: rng.random_range(300..6_000),
+        },
         "cut_link" => Fault::CutLink {
             other: rng.random_range(1..=nodes),
-            way: draw_way(rng),
+            way: draw_direction(rng),
             for_ms: rng.random_range(300..8_000),
         },
         "flaky_link" => Fault::FlakyLink { other: rng.random_range(1..=nodes), for_ms: rng.random_range(500..6_000) },
@@ -91,7 +93,7 @@ pub(super) fn draw(kind: &str, nodes: u32, rng: &mut impl RngExt) -> Fault {
             for_ms: rng.random_range(3_000..8_000),
             restarts: power_seed % 2 == 0,
             after_ops: rng.random_range(0..4),
-            at: draw_at(rng),
+            at: draw_crash_moment(rng),
             power_seed,
             down_ms,
         },
@@ -119,10 +121,10 @@ pub(super) fn draw(kind: &str, nodes: u32, rng: &mut impl RngExt) -> Fault {
         "cut_store" => draw_damage(Damage::Cut, down_ms, rng),
         "lost_segment" => draw_damage(Damage::Lost, down_ms, rng),
         "crash_at_sync" | "crash_at_rename" | "crash_at_removal" | "crash_at_ack" => {
-            let points = Point::of(kind);
+            let points = CrashPoint::of_kind(kind);
             let point = points[rng.random_range(0..points.len())];
             let skip = if rng.random_bool(0.5) { 0 } else { rng.random_range(0..8) };
-            let at = [At::Before, At::After][rng.random_range(0..2usize)];
+            let at = [CrashMoment::Before, CrashMoment::After][rng.random_range(0..2usize)];
             let power_seed = rng.random_bool(0.7).then_some(power_seed);
             Fault::CrashAtPoint { point, skip, at, power_seed, within_ms: rng.random_range(2_000..8_000), down_ms }
         }
@@ -149,7 +151,7 @@ pub(super) fn draw(kind: &str, nodes: u32, rng: &mut impl RngExt) -> Fault {
         },
         "slow_link" => Fault::SlowLink {
             other: rng.random_range(1..=nodes),
-            way: draw_way(rng),
+            way: draw_direction(rng),
             delay_ms: if rng.random_bool(0.5) { rng.random_range(5..=50) } else { rng.random_range(5..=500) },
             for_ms: rng.random_range(500..8_000),
         },
@@ -182,12 +184,12 @@ fn draw_damage(what: Damage, down_ms: u64, rng: &mut impl RngExt) -> Fault {
     Fault::Damage { what, stores: rng.random_range(1..=4), seed: rng.random(), down_ms, live: rng.random_bool(0.5) }
 }
 
-fn draw_at(rng: &mut impl RngExt) -> At {
-    [At::Before, At::Inside, At::After][rng.random_range(0..3usize)]
+fn draw_crash_moment(rng: &mut impl RngExt) -> CrashMoment {
+    [CrashMoment::Before, CrashMoment::Inside, CrashMoment::After][rng.random_range(0..3usize)]
 }
 
-fn draw_way(rng: &mut impl RngExt) -> Way {
-    [Way::Both, Way::In, Way::Out][rng.random_range(0..3usize)]
+fn draw_direction(rng: &mut impl RngExt) -> LinkDirection {
+    [LinkDirection::Both, LinkDirection::In, LinkDirection::Out][rng.random_range(0..3usize)]
 }
 
 /// Some of the nodes in order: at least one, and not all.

@@ -14,7 +14,7 @@ use seedlog_runtime::rng::keyed;
 const CYCLE_SEEDS: u64 = 17;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Density {
+pub(super) enum PlanDensity {
     /// One to three workloads, and one to four kinds of fault.
     Lean,
     /// Almost half of the workloads, and dozens of faults.
@@ -22,7 +22,7 @@ pub(super) enum Density {
 }
 
 #[derive(Clone, Copy)]
-enum Style {
+enum PlanStyle {
     Lean,
     Crowded,
     /// A scripted sequence of faults.
@@ -37,18 +37,18 @@ enum Style {
     WithRollback,
 }
 
-impl Style {
-    fn of(seed: u64, mirror: bool) -> Style {
+impl PlanStyle {
+    fn of(seed: u64, mirror: bool) -> PlanStyle {
         let cycle = seed / CYCLE_SEEDS;
         match seed % CYCLE_SEEDS {
-            16 => Style::Crowded,
+            16 => PlanStyle::Crowded,
             // The other styles test only seedlog itself.
-            _ if !workload::custom().is_empty() => Style::Lean,
-            3 => Style::Focused { turn: 2 * cycle },
-            11 => Style::Focused { turn: 2 * cycle + 1 },
-            8 if !mirror => Style::WithIncident { turn: cycle },
-            5 | 13 if !mirror => Style::WithRollback,
-            _ => Style::Lean,
+            _ if !workload::custom().is_empty() => PlanStyle::Lean,
+            3 => PlanStyle::Focused { turn: 2 * cycle },
+            11 => PlanStyle::Focused { turn: 2 * cycle + 1 },
+            8 if !mirror => PlanStyle::WithIncident { turn: cycle },
+            5 | 13 if !mirror => PlanStyle::WithRollback,
+            _ => PlanStyle::Lean,
         }
     }
 }
@@ -61,8 +61,8 @@ pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
 
 /// As [`plan`], with the workload named `required` among the drawn ones.
 pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&str>) -> Plan {
-    let style = Style::of(seed, mirror);
-    let density = if matches!(style, Style::Crowded) { Density::Crowded } else { Density::Lean };
+    let style = PlanStyle::of(seed, mirror);
+    let density = if matches!(style, PlanStyle::Crowded) { PlanDensity::Crowded } else { PlanDensity::Lean };
     let mut plan = cluster::draw(seed, nodes, density);
     if mirror {
         plan.add_mirror(density);
@@ -77,10 +77,10 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
     }
 
     match style {
-        Style::Lean | Style::Crowded => {}
-        Style::Focused { turn } => plan.focus(turn),
-        Style::WithIncident { turn } => plan.incident = Some(Incident::draw(seed, turn)),
-        Style::WithRollback => plan.rollback = Some(Rollback::draw(seed, plan.nodes)),
+        PlanStyle::Lean | PlanStyle::Crowded => {}
+        PlanStyle::Focused { turn } => plan.apply_fault_script(turn),
+        PlanStyle::WithIncident { turn } => plan.incident = Some(Incident::draw(seed, turn)),
+        PlanStyle::WithRollback => plan.rollback = Some(Rollback::draw(seed, plan.nodes)),
     }
     plan.faults.sort_by_key(|planned| planned.at_ms);
     plan.align_destination();
@@ -90,23 +90,23 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
 impl Plan {
     /// Each workload draws from its own stream, so that one more or less does not change the others.
     pub(super) fn add_workload(&mut self, workload: &Registration) {
-        let mut rng = stream(self.seed, &["workload", workload.name]);
+        let mut rng = rng_stream(self.seed, &["workload", workload.name]);
         (workload.add_to)(self, &mut rng);
     }
 }
 
-fn choose_workloads(seed: u64, style: Style, required: Option<&str>) -> Vec<&str> {
+fn choose_workloads(seed: u64, style: PlanStyle, required: Option<&str>) -> Vec<&str> {
     let mut chosen = Vec::from_iter(required);
     if !workload::custom().is_empty() {
         chosen.extend(workload::custom().iter().map(|workload| workload.name));
         return chosen;
     }
 
-    let mut rng = stream(seed, &["workloads"]);
+    let mut rng = rng_stream(seed, &["workloads"]);
     let mut candidates: Vec<_> = workload::registered().filter(|it| cfg!(madsim) || it.runs_on_processes).collect();
     let count = match style {
-        Style::Crowded => rng.random_range(5..=8),
-        Style::Focused { .. } => rng.random_range(0..=1),
+        PlanStyle::Crowded => rng.random_range(5..=8),
+        PlanStyle::Focused { .. } => rng.random_range(0..=1),
         _ => rng.random_range(1..=3),
     };
     while chosen.len() < count {
@@ -126,7 +126,7 @@ fn needs_records(fault: &Fault) -> bool {
 }
 
 /// The random stream of the decision with these names.
-pub(super) fn stream(seed: u64, names: &[&str]) -> ChaCha12Rng {
+pub(super) fn rng_stream(seed: u64, names: &[&str]) -> ChaCha12Rng {
     let mut key = vec!["plan".into()];
     for &name in names {
         key.push(name.into());
@@ -136,7 +136,7 @@ pub(super) fn stream(seed: u64, names: &[&str]) -> ChaCha12Rng {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Planned, Target, points};
+    use super::super::{FaultTarget, PlannedFault, points};
     use super::*;
 
     const SIZES: [u32; 3] = [1, 3, 5];
@@ -164,8 +164,8 @@ mod tests {
     fn every_fault_hits_a_node_that_there_is() {
         for seed in 0..200 {
             let plan = plan(seed, Some(3), false);
-            for Planned { node, fault, .. } in plan.faults {
-                assert!(matches!(node, Target::Leader | Target::Node(1..=3)));
+            for PlannedFault { node, fault, .. } in plan.faults {
+                assert!(matches!(node, FaultTarget::Leader | FaultTarget::Node(1..=3)));
                 if let Fault::Partition { side, .. } | Fault::PowerLossSome { side, .. } = &fault {
                     assert!(matches!(side.len(), 1 | 2) && side.iter().all(|node| (1..=3).contains(node)));
                 }

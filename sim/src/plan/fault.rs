@@ -1,6 +1,6 @@
 //! The faults, and the node that each of them hits.
 
-use super::point::Point;
+use super::point::CrashPoint;
 use seedlog_runtime::disk::sim as disk;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -8,64 +8,65 @@ use std::fmt;
 /// The node that a fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub enum Target {
+pub enum FaultTarget {
     /// The number of the node, from 1.
     Node(u32),
     /// The node that leads when the fault begins. Without a leader: the first node that is up.
     Leader,
 }
 
-impl Default for Target {
-    fn default() -> Target {
-        Target::Node(1)
+impl Default for FaultTarget {
+    fn default() -> FaultTarget {
+        FaultTarget::Node(1)
     }
 }
 
-impl Target {
+impl FaultTarget {
     pub(super) fn is_default(&self) -> bool {
-        *self == Target::default()
+        *self == FaultTarget::default()
     }
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for FaultTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Target::Node(number) => write!(f, "{number}"),
-            Target::Leader => write!(f, "leader"),
+            FaultTarget::Node(number) => write!(f, "{number}"),
+            FaultTarget::Leader => write!(f, "leader"),
         }
     }
 }
 
-impl From<Target> for String {
-    fn from(target: Target) -> String {
+impl From<FaultTarget> for String {
+    fn from(target: FaultTarget) -> String {
         target.to_string()
     }
 }
 
-impl TryFrom<String> for Target {
+impl TryFrom<String> for FaultTarget {
     type Error = String;
 
-    fn try_from(text: String) -> Result<Target, String> {
+    fn try_from(text: String) -> Result<FaultTarget, String> {
         match text.as_str() {
-            "leader" => Ok(Target::Leader),
+            "leader" => Ok(FaultTarget::Leader),
             number => match number.parse() {
-                Ok(number) if number > 0 => Ok(Target::Node(number)),
+                Ok(number) if number > 0 => Ok(FaultTarget::Node(number)),
                 _ => Err(format!("{text:?} is not a node: write a number from 1, or \"leader\"")),
             },
         }
     }
 }
 
+/// A fault, with the time at which it begins and the node that it hits.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Planned {
+pub struct PlannedFault {
     pub at_ms: u64,
     #[serde(default, skip_serializing_if = "Target::is_default")]
-    pub node: Target,
+    pub node: FaultTarget,
     #[serde(flatten)]
     pub fault: Fault,
 }
 
-impl fmt::Display for Planned {
+impl fmt::Display for PlannedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>9.3} s  ", self.at_ms as f64 / 1e3)?;
         if self.fault.has_target() {
@@ -94,7 +95,7 @@ pub enum Fault {
     /// The process is killed, or the machine loses power, during a disk operation.
     CrashAtDiskOp {
         after_ops: u64,
-        at: At,
+        at: CrashMoment,
         power_seed: Option<u64>,
         down_ms: u64,
     },
@@ -188,14 +189,14 @@ pub enum Fault {
     },
     /// One node is cut off from all other nodes; with `clients`, also from the clients.
     Isolate {
-        way: Way,
+        way: LinkDirection,
         clients: bool,
         for_ms: u64,
     },
     /// Two nodes do not reach each other, or only in one direction.
     CutLink {
         other: u32,
-        way: Way,
+        way: LinkDirection,
         for_ms: u64,
     },
     /// The link between two nodes fails and recovers many times.
@@ -255,7 +256,7 @@ pub enum Fault {
         #[serde(default)]
         restarts: bool,
         after_ops: u64,
-        at: At,
+        at: CrashMoment,
         power_seed: u64,
         down_ms: u64,
     },
@@ -307,12 +308,12 @@ pub enum Fault {
     LeaderTransfer {
         to: u32,
     },
-    /// The process is killed, or the machine loses power, at a [`Point`] of the code. The first `skip` occurrences of
-    /// the point pass, and the fault expires after `within_ms`. For a response, `inside` means `before`.
+    /// The process is killed, or the machine loses power, at a [`CrashPoint`] of the code. The first `skip` occurrences
+    /// of the point pass, and the fault expires after `within_ms`. For a response, `inside` means `before`.
     CrashAtPoint {
-        point: Point,
+        point: CrashPoint,
         skip: u64,
-        at: At,
+        at: CrashMoment,
         power_seed: Option<u64>,
         within_ms: u64,
         down_ms: u64,
@@ -345,7 +346,7 @@ pub enum Fault {
     /// Each message of a call between two nodes takes this much longer.
     SlowLink {
         other: u32,
-        way: Way,
+        way: LinkDirection,
         delay_ms: u64,
         for_ms: u64,
     },
@@ -423,7 +424,7 @@ pub enum Damage {
 /// The direction, seen from the node that the fault hits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Way {
+pub enum LinkDirection {
     Both,
     /// The node hears nothing.
     In,
@@ -431,27 +432,28 @@ pub enum Way {
     Out,
 }
 
+/// When a crash happens, relative to the operation that triggers it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum At {
+pub enum CrashMoment {
     Before,
     Inside,
     After,
 }
 
-impl From<At> for disk::CrashAt {
-    fn from(at: At) -> disk::CrashAt {
+impl From<CrashMoment> for disk::CrashAt {
+    fn from(at: CrashMoment) -> disk::CrashAt {
         match at {
-            At::Before => disk::CrashAt::Before,
-            At::Inside => disk::CrashAt::Inside,
-            At::After => disk::CrashAt::After,
+            CrashMoment::Before => disk::CrashAt::Before,
+            CrashMoment::Inside => disk::CrashAt::Inside,
+            CrashMoment::After => disk::CrashAt::After,
         }
     }
 }
 
 impl Fault {
     /// Faults that can hit any node.
-    pub const OF_A_NODE: [&'static str; 27] = [
+    pub const NODE_KINDS: [&'static str; 27] = [
         "process_crash",
         "power_loss",
         "crash_at_disk_op",
@@ -482,7 +484,7 @@ impl Fault {
     ];
 
     /// Faults that need a cluster of several nodes.
-    pub const OF_A_CLUSTER: [&'static str; 28] = [
+    pub const CLUSTER_KINDS: [&'static str; 28] = [
         "process_crash_all",
         "power_loss_all",
         "partition",
@@ -515,8 +517,8 @@ impl Fault {
 
     /// The kinds that a plan for this many nodes may draw.
     pub fn kinds(nodes: u32) -> impl Iterator<Item = &'static str> {
-        let of_a_cluster = if nodes > 1 { &Fault::OF_A_CLUSTER[..] } else { &[] };
-        Fault::OF_A_NODE.iter().chain(of_a_cluster).copied()
+        let of_a_cluster = if nodes > 1 { &Fault::CLUSTER_KINDS[..] } else { &[] };
+        Fault::NODE_KINDS.iter().chain(of_a_cluster).copied()
     }
 
     pub fn kind(&self) -> &'static str {
@@ -578,7 +580,7 @@ impl Fault {
         }
     }
 
-    /// Whether the fault hits the node in [`Planned::node`].
+    /// Whether the fault hits the node in [`PlannedFault::node`].
     pub fn has_target(&self) -> bool {
         !matches!(
             self,
@@ -601,13 +603,13 @@ impl Fault {
 
 #[cfg(test)]
 mod tests {
-    use super::Target;
+    use super::FaultTarget;
 
     #[test]
     fn a_target_is_a_number_or_the_leader() {
-        let read = |text: &str| Target::try_from(text.to_owned());
-        assert_eq!(read("3"), Ok(Target::Node(3)));
-        assert_eq!(read("leader"), Ok(Target::Leader));
+        let read = |text: &str| FaultTarget::try_from(text.to_owned());
+        assert_eq!(read("3"), Ok(FaultTarget::Node(3)));
+        assert_eq!(read("leader"), Ok(FaultTarget::Leader));
         assert!(read("0").is_err() && read("follower").is_err());
     }
 }

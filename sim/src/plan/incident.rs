@@ -31,7 +31,7 @@ pub enum IncidentKind {
 }
 
 impl Incident {
-    /// The kinds take turns.
+    /// Returns an incident whose kind `turn` selects in rotation.
     pub(super) fn draw(seed: u64, turn: u64) -> Incident {
         use IncidentKind::*;
         let kinds = [PausedNode, FullDisk, SlowFollower, SlowReplacement, SlowSnapshots, BusyTable, MirrorGap];

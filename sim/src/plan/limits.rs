@@ -3,7 +3,7 @@
 use seedlog_state::State;
 use serde::{Deserialize, Serialize};
 
-/// Each 0 stands for the limit of a real node, which no run reaches.
+/// The limits that a plan lowers. A value of 0 keeps the limit of a real node, which no run reaches.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
@@ -27,7 +27,8 @@ impl Limits {
     /// The bytes of all groups, if their number is limited.
     pub const GROUP_BYTES: usize = 4_000;
 
-    /// A new leader does not know which entries its predecessor has admitted, so the state may reach twice its limits.
+    /// Checks that the state is within twice its limits. It may exceed the limits themselves, because a new leader does
+    /// not know which entries its predecessor has admitted.
     ///
     /// # Errors
     /// Names a limit that the state exceeds by more.

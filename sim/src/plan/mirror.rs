@@ -1,6 +1,6 @@
 //! Draws the second cluster, into which the log is mirrored, with faults of its own, and the crashes of the mirror.
 
-use super::expand::Density;
+use super::expand::PlanDensity;
 use super::{Network, Plan, Topics, cluster, upgrade};
 use crate::workload::Registration;
 use crate::workload::access::AccessControl;
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Mirroring {
+pub struct MirrorPlan {
     /// The approximate limit for records that the mirror has read and not delivered yet.
     pub buffer_bytes_max: usize,
     /// How often the mirror asks both clusters for their ids and topics.
@@ -39,32 +39,32 @@ pub struct MirrorCrash {
 }
 
 /// The site number of the destination; the source is site 0.
-const DESTINATION: u32 = 1;
+const DESTINATION_SITE: u32 = 1;
 
 /// Faults of the whole network, which both clusters share. The liveness checks of a cluster know only the faults of
 /// that cluster.
-const SHARED: [&str; 1] = ["network_storm"];
+const NETWORK_WIDE_FAULTS: [&str; 1] = ["network_storm"];
 /// Faults that change the version of a node. The simulation tells versions apart in only one cluster.
-const OF_VERSIONS: [&str; 1] = [upgrade::KIND];
+const VERSION_FAULTS: [&str; 1] = [upgrade::KIND];
 /// Faults that trim the log. The destination is never trimmed, so that the whole copy can be compared.
-const TRIMMING: [&str; 2] = ["crash_in_trim", "overtaken"];
+const TRIMMING_FAULTS: [&str; 2] = ["crash_in_trim", "overtaken"];
 
 /// Whether plans with a mirror never have this kind of fault.
 fn is_excluded(kind: &str) -> bool {
-    SHARED.contains(&kind) || OF_VERSIONS.contains(&kind)
+    NETWORK_WIDE_FAULTS.contains(&kind) || VERSION_FAULTS.contains(&kind)
 }
 
 impl Plan {
     /// Whether the log may be trimmed during the run.
     pub fn trims(&self) -> bool {
-        let trimming = |kind: &str| TRIMMING.contains(&kind);
+        let trimming = |kind: &str| TRIMMING_FAULTS.contains(&kind);
         self.workloads.contains::<Trimming>()
             || self.workloads.get::<Compaction>().is_some_and(|it| it.trims || it.has_retention())
             || self.workloads.get::<Transactions>().is_some_and(|it| it.trims || it.retention_age_ms > 0)
             || self.faults.iter().any(|planned| trimming(planned.fault.kind()))
     }
 
-    pub(super) fn add_mirror(&mut self, density: Density) {
+    pub(super) fn add_mirror(&mut self, density: PlanDensity) {
         let mut rng = keyed(self.seed, &["plan".into(), "mirror".into()]);
         let nodes = if rng.random_bool(0.5) { 1 } else { 3 };
         let mut destination = cluster::draw(rng.random(), Some(nodes), density);
@@ -79,8 +79,8 @@ impl Plan {
         self.network.message_bytes_max = Network::default().message_bytes_max;
         self.traffic.varied_records = true;
 
-        destination.site = DESTINATION;
-        destination.faults.retain(|planned| !TRIMMING.contains(&planned.fault.kind()));
+        destination.site = DESTINATION_SITE;
+        destination.faults.retain(|planned| !TRIMMING_FAULTS.contains(&planned.fault.kind()));
         destination.faults.sort_by_key(|planned| planned.at_ms);
         destination.topics = Topics::default();
         destination.limits = Default::default();
@@ -103,7 +103,7 @@ impl Plan {
             })
             .collect();
         crashes.sort_by_key(|crash| crash.at_ms);
-        self.mirror = Some(Mirroring {
+        self.mirror = Some(MirrorPlan {
             buffer_bytes_max: 1 << rng.random_range(11..=17),
             look_every_ms: rng.random_range(200..=2_000),
             has_competitor: rng.random_bool(0.3),
@@ -114,7 +114,7 @@ impl Plan {
 
     /// Gives the destination what it shares with the finished plan of its source.
     pub(super) fn align_destination(&mut self) {
-        let Some(Mirroring { destination, crashes, .. }) = &mut self.mirror else { return };
+        let Some(MirrorPlan { destination, crashes, .. }) = &mut self.mirror else { return };
         destination.network = self.network.clone();
         destination.trouble_ms = self.trouble_ms;
         destination.faults.retain(|planned| planned.at_ms < self.trouble_ms);

@@ -19,18 +19,18 @@ mod schedule;
 mod topics;
 mod upgrade;
 
-pub use buggify::{Buggified, points};
+pub use buggify::{BuggifySetting, points};
 pub use cluster::MESSAGE_OVERHEAD_BYTES;
 pub use coverage::is_counted;
 pub use expand::{plan, plan_with};
 pub use failure::Failure;
-pub use fault::{At, Damage, DiskError, Fault, Planned, Target, Way};
+pub use fault::{CrashMoment, Damage, DiskError, Fault, FaultTarget, LinkDirection, PlannedFault};
 pub use incident::{Incident, IncidentKind};
 pub use limits::Limits;
-pub use mirror::{MirrorCrash, Mirroring};
-pub use point::{Point, Where};
+pub use mirror::{MirrorCrash, MirrorPlan};
+pub use point::{CrashPoint, CrashTrigger};
 pub use rollback::Rollback;
-pub use topics::{NAMES, Topics};
+pub use topics::{TOPIC_NAMES, Topics};
 
 use crate::workload::WorkloadSettings;
 use defaults::{differences, is_default};
@@ -39,7 +39,7 @@ use serde::{Deserialize, Serialize};
 /// The partitions of a topic that a Kafka client creates without a number.
 pub const DEFAULT_PARTITIONS: u32 = 2;
 
-/// A field that is absent from the TOML has its default; see `defaults.rs`.
+/// The complete description of one run. A field that is absent from the TOML has its default; see `defaults.rs`.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
@@ -57,7 +57,7 @@ pub struct Plan {
     /// serve no wrong record.
     pub last_rot_seed: Option<u64>,
     /// What must happen in a scenario, in this order; otherwise the scenario no longer tests its situation. Each entry
-    /// is a counted cell, optionally followed by `on node 3`, or part of an event's text.
+    /// is a counted state, optionally followed by `on node 3`, or part of an event's text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expect: Vec<String>,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
@@ -73,8 +73,8 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]
     pub limits: Limits,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
-    pub faults: Vec<Planned>,
-    /// The numbers of the nodes that start as the last release.
+    pub faults: Vec<PlannedFault>,
+    /// The numbers of the nodes that start as the older version; see `to_next_version`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_version: Vec<u32>,
     /// The upgrades lead from the current version to the next one, and not from the last release to the current
@@ -83,13 +83,13 @@ pub struct Plan {
     pub to_next_version: bool,
     /// Which `buggify!` points are on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub buggify: Vec<Buggified>,
+    pub buggify: Vec<BuggifySetting>,
     /// How an earlier run of this plan failed. A run ignores this field; the report compares the two failures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
     /// The mirror and the second cluster, if the log is mirrored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub mirror: Option<Mirroring>,
+    pub mirror: Option<MirrorPlan>,
     /// If set: after the run, another cluster is rolled back to an earlier copy of its data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<Rollback>,
@@ -98,6 +98,7 @@ pub struct Plan {
     pub incident: Option<Incident>,
 }
 
+/// The configuration of the nodes, and the speed of their disks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
@@ -126,6 +127,7 @@ pub struct Config {
     pub group_retention_ms: u64,
 }
 
+/// How the network behaves throughout the run, apart from the planned faults.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Network {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Point {
+pub enum CrashPoint {
     /// The sync of a batch.
     StoreSync,
     /// The sync of the checkpoint at the beginning of a segment.
@@ -37,52 +37,59 @@ pub enum Point {
 }
 
 /// Where the simulation triggers a point.
-pub enum Where {
+pub enum CrashTrigger {
     Disk(disk::OperationFilter),
     /// The responses to these methods.
-    Answer(&'static [&'static str]),
+    Response(&'static [&'static str]),
 }
 
-impl Point {
-    const SYNCS: [Point; 4] = [Point::StoreSync, Point::StateSync, Point::VoteSync, Point::DirectorySync];
-    const RENAMES: [Point; 5] =
-        [Point::VoteRename, Point::StateRename, Point::StoreRename, Point::StartRename, Point::MarkerRename];
-    const REMOVALS: [Point; 2] = [Point::StoreCut, Point::StoreRemoval];
-    const ACKS: [Point; 4] = [Point::ProduceAck, Point::AppendAck, Point::VoteAck, Point::ForwardAck];
+impl CrashPoint {
+    const SYNCS: [CrashPoint; 4] =
+        [CrashPoint::StoreSync, CrashPoint::StateSync, CrashPoint::VoteSync, CrashPoint::DirectorySync];
+    const RENAMES: [CrashPoint; 5] = [
+        CrashPoint::VoteRename,
+        CrashPoint::StateRename,
+        CrashPoint::StoreRename,
+        CrashPoint::StartRename,
+        CrashPoint::MarkerRename,
+    ];
+    const REMOVALS: [CrashPoint; 2] = [CrashPoint::StoreCut, CrashPoint::StoreRemoval];
+    const ACKS: [CrashPoint; 4] =
+        [CrashPoint::ProduceAck, CrashPoint::AppendAck, CrashPoint::VoteAck, CrashPoint::ForwardAck];
 
     /// The points that a kind of fault draws from.
-    pub fn of(kind: &str) -> &'static [Point] {
+    pub fn of_kind(kind: &str) -> &'static [CrashPoint] {
         match kind {
-            "crash_at_sync" => &Point::SYNCS,
-            "crash_at_rename" => &Point::RENAMES,
-            "crash_at_removal" => &Point::REMOVALS,
-            _ => &Point::ACKS,
+            "crash_at_sync" => &CrashPoint::SYNCS,
+            "crash_at_rename" => &CrashPoint::RENAMES,
+            "crash_at_removal" => &CrashPoint::REMOVALS,
+            _ => &CrashPoint::ACKS,
         }
     }
 
     pub fn kind(self) -> &'static str {
         let kinds = ["crash_at_sync", "crash_at_rename", "crash_at_removal"];
-        kinds.into_iter().find(|kind| Point::of(kind).contains(&self)).unwrap_or("crash_at_ack")
+        kinds.into_iter().find(|kind| CrashPoint::of_kind(kind).contains(&self)).unwrap_or("crash_at_ack")
     }
 
-    pub fn place(self) -> Where {
-        let disk = |operation, path_suffix| Where::Disk(disk::OperationFilter { operation, path_suffix });
+    pub fn trigger(self) -> CrashTrigger {
+        let disk = |operation, path_suffix| CrashTrigger::Disk(disk::OperationFilter { operation, path_suffix });
         match self {
-            Point::StoreSync => disk("sync", ".store"),
-            Point::StateSync => disk("sync", ".state.tmp"),
-            Point::VoteSync => disk("sync", "vote.tmp"),
-            Point::DirectorySync => disk("sync directory", "raft/0"),
-            Point::VoteRename => disk("rename", "vote.tmp"),
-            Point::StateRename => disk("rename", ".state.tmp"),
-            Point::StoreRename => disk("rename", ".store.tmp"),
-            Point::StartRename => disk("rename", "start.tmp"),
-            Point::MarkerRename => disk("rename", "tail_lost.tmp"),
-            Point::StoreCut => disk("set length of", ".store"),
-            Point::StoreRemoval => disk("remove", ".store"),
-            Point::ProduceAck => Where::Answer(&["Produce", "ProduceStream"]),
-            Point::AppendAck => Where::Answer(&["Append"]),
-            Point::VoteAck => Where::Answer(&["Vote"]),
-            Point::ForwardAck => Where::Answer(&["Forward"]),
+            CrashPoint::StoreSync => disk("sync", ".store"),
+            CrashPoint::StateSync => disk("sync", ".state.tmp"),
+            CrashPoint::VoteSync => disk("sync", "vote.tmp"),
+            CrashPoint::DirectorySync => disk("sync directory", "raft/0"),
+            CrashPoint::VoteRename => disk("rename", "vote.tmp"),
+            CrashPoint::StateRename => disk("rename", ".state.tmp"),
+            CrashPoint::StoreRename => disk("rename", ".store.tmp"),
+            CrashPoint::StartRename => disk("rename", "start.tmp"),
+            CrashPoint::MarkerRename => disk("rename", "tail_lost.tmp"),
+            CrashPoint::StoreCut => disk("set length of", ".store"),
+            CrashPoint::StoreRemoval => disk("remove", ".store"),
+            CrashPoint::ProduceAck => CrashTrigger::Response(&["Produce", "ProduceStream"]),
+            CrashPoint::AppendAck => CrashTrigger::Response(&["Append"]),
+            CrashPoint::VoteAck => CrashTrigger::Response(&["Vote"]),
+            CrashPoint::ForwardAck => CrashTrigger::Response(&["Forward"]),
         }
     }
 }

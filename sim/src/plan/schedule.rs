@@ -1,9 +1,9 @@
 //! Draws which faults a plan has, when they begin, and which nodes they hit.
 
 use super::draw::draw;
-use super::expand::{Density, stream};
+use super::expand::{PlanDensity, rng_stream};
 use super::fault::SCATTERED;
-use super::{Fault, Plan, Planned, Target, upgrade};
+use super::{Fault, FaultTarget, Plan, PlannedFault, upgrade};
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha12Rng;
@@ -12,14 +12,14 @@ use seedlog_runtime::rng::keyed;
 /// For this long, a stalled disk of the leader is the only new fault.
 const ALONE_MS: u64 = 7_000;
 
-pub(super) fn add_faults(plan: &mut Plan, density: Density) {
+pub(super) fn add_faults(plan: &mut Plan, density: PlanDensity) {
     let Plan { seed, nodes, trouble_ms, .. } = *plan;
-    let mut rng = stream(seed, &["swarm"]);
+    let mut rng = rng_stream(seed, &["swarm"]);
     let mut kinds: Vec<_> = Fault::kinds(nodes).filter(|kind| ![upgrade::KIND, SCATTERED].contains(kind)).collect();
     kinds.shuffle(&mut rng);
     let (kind_count, per_kind_max) = match density {
-        Density::Lean => (rng.random_range(1..=4), 2),
-        Density::Crowded => (rng.random_range(6..=22), 3),
+        PlanDensity::Lean => (rng.random_range(1..=4), 2),
+        PlanDensity::Crowded => (rng.random_range(6..=22), 3),
     };
     for kind in &kinds[..kind_count] {
         for nth in 0..rng.random_range(1..=per_kind_max) {
@@ -27,7 +27,7 @@ pub(super) fn add_faults(plan: &mut Plan, density: Density) {
         }
     }
 
-    let upgrade_chance = if density == Density::Crowded { 0.3 } else { 0.12 };
+    let upgrade_chance = if density == PlanDensity::Crowded { 0.3 } else { 0.12 };
     let (previous_version, upgrades) = upgrade::draw(seed, nodes, trouble_ms, upgrade_chance);
     plan.to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
     plan.previous_version = previous_version;
@@ -42,15 +42,15 @@ pub(super) fn add_faults(plan: &mut Plan, density: Density) {
     }
 }
 
-fn draw_planned(plan: &Plan, kind: &str, nth: u64) -> Planned {
+fn draw_planned(plan: &Plan, kind: &str, nth: u64) -> PlannedFault {
     let mut rng = fault_stream(plan.seed, kind, nth);
     // Heal ends a fault, which must first have some time to work.
     let at_ms = rng.random_range(500..plan.trouble_ms - 500);
     let fault = draw(kind, plan.nodes, &mut rng);
     // Some machines boot with a wrong clock.
     let at_ms = if kind == "long_skew" && rng.random_bool(0.2) { 0 } else { at_ms };
-    let node = if fault.has_target() { draw_target(plan.seed, plan.nodes, kind, nth) } else { Target::default() };
-    Planned { at_ms, node, fault }
+    let node = if fault.has_target() { draw_target(plan.seed, plan.nodes, kind, nth) } else { FaultTarget::default() };
+    PlannedFault { at_ms, node, fault }
 }
 
 /// The leader needs time to notice the stall and to transfer leadership, so no other fault begins meanwhile.
@@ -58,7 +58,7 @@ fn stall_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let at_ms = rng.random_range(1_000..plan.trouble_ms / 2);
     plan.faults.retain(|planned| !(at_ms..at_ms + ALONE_MS).contains(&planned.at_ms));
     let fault = Fault::StalledDisk { for_ms: rng.random_range(ALONE_MS..2 * ALONE_MS) };
-    plan.faults.push(Planned { at_ms, node: Target::Leader, fault });
+    plan.faults.push(PlannedFault { at_ms, node: FaultTarget::Leader, fault });
     plan.trouble_ms = plan.trouble_ms.max(at_ms + ALONE_MS);
 }
 
@@ -67,7 +67,7 @@ fn scatter(plan: &mut Plan) {
     let at_ms = plan.trouble_ms / 4;
     plan.faults.retain(|planned| planned.at_ms < at_ms);
     let fault = draw(SCATTERED, plan.nodes, &mut fault_stream(plan.seed, SCATTERED, 0));
-    plan.faults.push(Planned { at_ms, node: Target::default(), fault });
+    plan.faults.push(PlannedFault { at_ms, node: FaultTarget::default(), fault });
     plan.trouble_ms = at_ms + 12_500;
     plan.last_power_seed = None;
 }
@@ -78,10 +78,10 @@ fn fault_stream(seed: u64, kind: &str, nth: u64) -> ChaCha12Rng {
 }
 
 /// Draws the leader more often than chance would: most bugs are near the leader.
-fn draw_target(seed: u64, nodes: u32, kind: &str, nth: u64) -> Target {
+fn draw_target(seed: u64, nodes: u32, kind: &str, nth: u64) -> FaultTarget {
     if nodes == 1 {
-        return Target::default();
+        return FaultTarget::default();
     }
     let mut rng = keyed(seed, &["plan".into(), "target".into(), kind.into(), nth.into()]);
-    if rng.random_bool(0.4) { Target::Leader } else { Target::Node(rng.random_range(1..=nodes)) }
+    if rng.random_bool(0.4) { FaultTarget::Leader } else { FaultTarget::Node(rng.random_range(1..=nodes)) }
 }

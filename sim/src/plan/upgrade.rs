@@ -1,14 +1,14 @@
 //! Draws a rolling upgrade: all nodes start as an older version and restart as a newer one, one after the other. The
 //! versions are the last release and the current one, or the current one and the next.
 
-use super::{Fault, Plan, Planned, Target};
+use super::{Fault, FaultTarget, Plan, PlannedFault};
 use rand::RngExt;
 use seedlog_runtime::rng::keyed;
 
 pub(super) const KIND: &str = "upgrade";
 
 /// The numbers of the nodes that start as the older version, and their restarts.
-pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64, chance: f64) -> (Vec<u32>, Vec<Planned>) {
+pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64, chance: f64) -> (Vec<u32>, Vec<PlannedFault>) {
     let mut rng = keyed(seed, &["plan".into(), KIND.into()]);
     if nodes == 1 || !rng.random_bool(chance) {
         return (Vec::new(), Vec::new());
@@ -21,16 +21,16 @@ pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64, chance: f64) -> (Vec<
     let pause_ms = if rng.random_bool(0.3) { rng.random_range(1..500) } else { rng.random_range(500..trouble_ms / 5) };
     let mut planned = Vec::new();
     while !left.is_empty() {
-        let node = Target::Node(left.remove(rng.random_range(0..left.len())));
-        planned.push(Planned { at_ms, node, fault: restart(false, &mut rng) });
+        let node = FaultTarget::Node(left.remove(rng.random_range(0..left.len())));
+        planned.push(PlannedFault { at_ms, node, fault: restart(false, &mut rng) });
         at_ms += rng.random_range(pause_ms..=2 * pause_ms);
     }
     if rng.random_bool(0.5) {
         // One node returns to the older version. After heal, the supervisor upgrades it together with all other old
         // nodes.
-        let Planned { at_ms, node, .. } = planned[rng.random_range(0..planned.len())];
+        let PlannedFault { at_ms, node, .. } = planned[rng.random_range(0..planned.len())];
         let at_ms = at_ms + rng.random_range(1_500..4_000);
-        planned.push(Planned { at_ms, node, fault: restart(true, &mut rng) });
+        planned.push(PlannedFault { at_ms, node, fault: restart(true, &mut rng) });
     }
     planned.retain(|planned| planned.at_ms < trouble_ms);
     (all, planned)
@@ -55,8 +55,8 @@ mod tests {
     use super::super::plan;
     use super::*;
 
-    fn upgrades(plan: &Plan) -> Vec<(Target, bool)> {
-        let of = |planned: &Planned| match planned.fault {
+    fn upgrades(plan: &Plan) -> Vec<(FaultTarget, bool)> {
+        let of = |planned: &PlannedFault| match planned.fault {
             Fault::Upgrade { back, .. } => Some((planned.node, back)),
             _ => None,
         };

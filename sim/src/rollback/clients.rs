@@ -1,8 +1,8 @@
 //! Applications that use the client library across the rollback. They try again after every error, because a client
 //! must not forget that it was refused.
 
-use super::{PARTITIONS, Stage, TOPIC, client_machine};
-use crate::checks::rollback::{Experience, Fate};
+use super::{PARTITIONS, RollbackContext, TOPIC, client_machine};
+use crate::checks::rollback::{ClientObservations, RollbackFate};
 use crate::machine::address;
 use crate::spawn::SpawnBoxed as _;
 use madsim::task::NodeId;
@@ -14,7 +14,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 const PRODUCE_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy)]
-pub enum Role {
+pub enum ClientRole {
     Tail,
     TopicTail,
     Producer,
@@ -23,30 +23,30 @@ pub enum Role {
 
 struct Application {
     client: u32,
-    stage: Stage,
+    context: RollbackContext,
     cluster: Cluster,
 }
 
-pub fn connect(stage: &Stage) -> Cluster {
-    let seeds = (1..=stage.plan.nodes).map(|number| address(0, number));
+pub fn connect(context: &RollbackContext) -> Cluster {
+    let seeds = (1..=context.plan.nodes).map(|number| address(0, number));
     Cluster::connect_with(seeds, ClusterOptions::default()).expect("addresses").topic(TOPIC)
 }
 
 /// Starts a client, and returns its machine.
-pub fn start(stage: &Stage, role: Role) -> NodeId {
-    let client = stage.notes().clients.len() as u32;
-    stage.notes().clients.push(Experience::default());
-    stage.world.event(format!("client {client} is a {role:?}"));
+pub fn start(context: &RollbackContext, role: ClientRole) -> NodeId {
+    let client = context.notes().clients.len() as u32;
+    context.notes().clients.push(ClientObservations::default());
+    context.world.event(format!("client {client} is a {role:?}"));
 
     let machine = client_machine(client);
-    let stage = stage.clone();
+    let context = context.clone();
     drop(machine.spawn_boxed(async move {
-        let application = Application { client, cluster: connect(&stage), stage };
+        let application = Application { client, cluster: connect(&context), context };
         match role {
-            Role::Tail => application.tail().await,
-            Role::TopicTail => application.tail_topic().await,
-            Role::Producer => application.produce().await,
-            Role::Consumer => application.consume().await,
+            ClientRole::Tail => application.tail().await,
+            ClientRole::TopicTail => application.tail_topic().await,
+            ClientRole::Producer => application.produce().await,
+            ClientRole::Consumer => application.consume().await,
         }
     }));
     machine.id()
@@ -101,11 +101,11 @@ impl Application {
         let partition = PARTITIONS - 1;
         loop {
             sleep(PRODUCE_EVERY).await;
-            let fate_before = self.stage.notes().truth.fate_now();
+            let fate_before = self.context.notes().truth.fate_now();
             let delivered = async { producer.send_to(partition, Record::default()).await?.await }.await;
-            let fate_after = self.stage.notes().truth.fate_now();
+            let fate_after = self.context.notes().truth.fate_now();
 
-            let fate = if fate_before == fate_after { fate_after } else { Fate::Unknown };
+            let fate = if fate_before == fate_after { fate_after } else { RollbackFate::Unknown };
             match delivered {
                 Ok(delivered) => self.note("is acknowledged", partition, delivered.offset, fate),
                 Err(error) => self.back_off(&error).await,
@@ -114,30 +114,30 @@ impl Application {
     }
 
     fn note_read(&self, record: &Record) {
-        let fate = self.stage.notes().truth.fate_of_record(record.append_time_ms);
+        let fate = self.context.notes().truth.fate_of_record(record.append_time_ms);
         self.note("reads", record.partition, record.offset, fate);
     }
 
-    fn note(&self, verb: &str, partition: u32, offset: u64, fate: Fate) {
-        let Application { client, stage, .. } = self;
+    fn note(&self, verb: &str, partition: u32, offset: u64, fate: RollbackFate) {
+        let Application { client, context, .. } = self;
         let remark = match fate {
-            Fate::Kept | Fate::Unknown => "",
-            Fate::Lost => ", which the copy lacks",
-            Fate::New => ", from after the rollback",
+            RollbackFate::Kept | RollbackFate::Unknown => "",
+            RollbackFate::Lost => ", which the copy lacks",
+            RollbackFate::New => ", from after the rollback",
         };
         let event = format!("client {client} {verb} offset {offset} of partition {partition}{remark}");
-        stage.world.event(&event);
+        context.world.event(&event);
 
-        let is_admitted = stage.notes().clients[*client as usize].admits(partition, fate);
+        let is_admitted = context.notes().clients[*client as usize].admit_record(partition, fate);
         if !is_admitted {
-            stage.complain(format!("{event}, although it has seen a lost record there"));
+            context.fail(format!("{event}, although it has seen a lost record there"));
         }
     }
 
     async fn back_off(&self, error: &Error) {
-        let Application { client, stage, .. } = self;
-        stage.world.event(format!("client {client}: {error}"));
-        stage.notes().clients[*client as usize].is_refused |= error.is_other_history();
+        let Application { client, context, .. } = self;
+        context.world.event(format!("client {client}: {error}"));
+        context.notes().clients[*client as usize].is_refused |= error.is_other_history();
         sleep(RETRY_AFTER).await;
     }
 }

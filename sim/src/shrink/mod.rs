@@ -1,5 +1,5 @@
 //! Makes a failing plan smaller: removes faults, clients, nodes and time while the same check still fails. This module
-//! runs nothing itself; its caller implements [`Trial`].
+//! runs nothing itself; its caller implements [`PlanRunner`].
 
 mod ddmin;
 mod smaller;
@@ -7,47 +7,49 @@ mod smaller;
 use crate::plan::Plan;
 use ddmin::ddmin;
 
-/// Returns the index of the first plan that still fails the same check. `None` if no plan does, or if the limit of runs
-/// is reached.
-pub trait Trial {
+/// Runs the candidate plans of a shrink.
+pub trait PlanRunner {
     type Error;
 
+    /// Returns the index of the first plan that still fails the same check. `None` if no plan does, or if the limit of
+    /// runs is reached.
+    ///
     /// # Errors
     /// If the plans cannot be run at all.
     fn first_failing(&mut self, plans: &[Plan]) -> Result<Option<usize>, Self::Error>;
 }
 
-/// Returns the smallest plan that was found. No single step makes it smaller, unless the trial stopped early.
+/// Returns the smallest plan that was found. No single step makes it smaller, unless the runner stopped early.
 ///
 /// # Errors
-/// If the trial returns an error.
-pub fn shrink<T: Trial>(failing: &Plan, trial: &mut T) -> Result<Plan, T::Error> {
-    let mut least = failing.clone();
+/// If the runner returns an error.
+pub fn shrink<T: PlanRunner>(failing: &Plan, runner: &mut T) -> Result<Plan, T::Error> {
+    let mut smallest = failing.clone();
     loop {
-        let before = least.clone();
-        least = without_faults(least, trial)?;
+        let before = smallest.clone();
+        smallest = minimize_faults(smallest, runner)?;
         for step in smaller::STEPS {
             // Repeats each step until it finds no smaller plan.
-            while let Some(smaller) = step_down(step(&least), trial)? {
-                least = smaller;
+            while let Some(smaller) = first_failing_plan(step(&smallest), runner)? {
+                smallest = smaller;
             }
         }
-        if least == before {
-            return Ok(least);
+        if smallest == before {
+            return Ok(smallest);
         }
     }
 }
 
-fn without_faults<T: Trial>(plan: Plan, trial: &mut T) -> Result<Plan, T::Error> {
+fn minimize_faults<T: PlanRunner>(plan: Plan, runner: &mut T) -> Result<Plan, T::Error> {
     let faults = ddmin(plan.faults.clone(), |some: &[Vec<_>]| {
         let plans: Vec<Plan> = some.iter().map(|faults| Plan { faults: faults.clone(), ..plan.clone() }).collect();
-        trial.first_failing(&plans)
+        runner.first_failing(&plans)
     })?;
     Ok(Plan { faults, ..plan })
 }
 
-fn step_down<T: Trial>(mut plans: Vec<Plan>, trial: &mut T) -> Result<Option<Plan>, T::Error> {
-    Ok(trial.first_failing(&plans)?.map(|nth| plans.swap_remove(nth)))
+fn first_failing_plan<T: PlanRunner>(mut plans: Vec<Plan>, runner: &mut T) -> Result<Option<Plan>, T::Error> {
+    Ok(runner.first_failing(&plans)?.map(|nth| plans.swap_remove(nth)))
 }
 
 #[cfg(test)]
@@ -63,7 +65,7 @@ mod tests {
         left: usize,
     }
 
-    impl<F: Fn(&Plan) -> bool> Trial for Fake<F> {
+    impl<F: Fn(&Plan) -> bool> PlanRunner for Fake<F> {
         type Error = Infallible;
 
         fn first_failing(&mut self, plans: &[Plan]) -> Result<Option<usize>, Infallible> {
@@ -75,9 +77,9 @@ mod tests {
 
     fn shrunk(plan: &Plan, budget: usize, fails: impl Fn(&Plan) -> bool) -> Plan {
         assert!(fails(plan), "it fails to begin with");
-        let Ok(least) = shrink(plan, &mut Fake { fails: &fails, left: budget });
-        assert!(fails(&least), "it still fails");
-        least
+        let Ok(smallest) = shrink(plan, &mut Fake { fails: &fails, left: budget });
+        assert!(fails(&smallest), "it still fails");
+        smallest
     }
 
     /// A plan for three nodes with many faults, of which one is a power loss.
@@ -90,16 +92,19 @@ mod tests {
     #[test]
     fn only_the_parts_that_the_failure_needs_are_left() {
         let is_power_loss = |fault: &Fault| matches!(fault, Fault::PowerLoss { .. });
-        let least = shrunk(&large(), usize::MAX, |plan| {
+        let smallest = shrunk(&large(), usize::MAX, |plan| {
             plan.faults.iter().any(|planned| is_power_loss(&planned.fault))
                 && plan.workloads.get::<Native>().is_some_and(|it| it.producers > 0)
         });
-        assert_eq!(least.faults.len(), 1);
-        assert!(is_power_loss(&least.faults[0].fault));
-        assert_eq!(least.nodes, 1);
-        assert_eq!(toml::to_string(&least.workloads).unwrap(), "[native]\nproducers = 1\n");
-        assert_eq!((least.last_power_seed, least.last_rot_seed, least.network.loss_per_mille), (None, None, 0));
-        assert!(least.trouble_ms < 1_000, "{}", least.trouble_ms);
+        assert_eq!(smallest.faults.len(), 1);
+        assert!(is_power_loss(&smallest.faults[0].fault));
+        assert_eq!(smallest.nodes, 1);
+        assert_eq!(toml::to_string(&smallest.workloads).unwrap(), "[native]\nproducers = 1\n");
+        assert_eq!(
+            (smallest.last_power_seed, smallest.last_rot_seed, smallest.network.loss_per_mille),
+            (None, None, 0)
+        );
+        assert!(smallest.trouble_ms < 1_000, "{}", smallest.trouble_ms);
     }
 
     #[test]
@@ -108,34 +113,34 @@ mod tests {
         let all = kinds(&large());
         let one = all[0];
         let other = all[all.len() - 1];
-        let least = shrunk(&large(), usize::MAX, |plan| {
+        let smallest = shrunk(&large(), usize::MAX, |plan| {
             plan.nodes >= 3 && kinds(plan).contains(&one) && kinds(plan).contains(&other)
         });
-        assert_eq!(least.nodes, 3);
-        assert_eq!(kinds(&least).len(), if one == other { 1 } else { 2 });
+        assert_eq!(smallest.nodes, 3);
+        assert_eq!(kinds(&smallest).len(), if one == other { 1 } else { 2 });
     }
 
     #[test]
     fn a_failure_that_needs_no_faults_shrinks_to_a_plan_without_faults() {
-        let least = shrunk(&large(), usize::MAX, |_| true);
-        assert_eq!((least.faults.len(), least.nodes), (0, 1));
-        assert_eq!(least.workloads.names().count(), 0);
+        let smallest = shrunk(&large(), usize::MAX, |_| true);
+        assert_eq!((smallest.faults.len(), smallest.nodes), (0, 1));
+        assert_eq!(smallest.workloads.names().count(), 0);
     }
 
     #[test]
     fn a_spent_budget_ends_the_search_with_the_smallest_plan_so_far() {
         let large = large();
         let needs = |plan: &Plan| plan.faults.len() >= 2;
-        let least = shrunk(&large, 5, needs);
-        assert!(least.faults.len() >= 2 && least != large);
+        let smallest = shrunk(&large, 5, needs);
+        assert!(smallest.faults.len() >= 2 && smallest != large);
         assert_eq!(shrunk(&large, 0, needs), large);
     }
 
     #[test]
     fn a_shrunk_plan_survives_its_toml() {
         for fails in [|_: &Plan| true, |plan: &Plan| plan.nodes == 3, |plan: &Plan| !plan.faults.is_empty()] {
-            let least = shrunk(&large(), usize::MAX, fails);
-            assert_eq!(toml::from_str::<Plan>(&toml::to_string(&least).unwrap()).unwrap(), least);
+            let smallest = shrunk(&large(), usize::MAX, fails);
+            assert_eq!(toml::from_str::<Plan>(&toml::to_string(&smallest).unwrap()).unwrap(), smallest);
         }
     }
 }

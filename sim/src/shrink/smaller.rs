@@ -1,15 +1,25 @@
 //! The steps of a shrink. Each returns plans that are one step smaller, the largest reduction first.
 
-use crate::plan::{Fault, Plan, Planned, Rollback, Target, Topics};
+use crate::plan::{Fault, FaultTarget, Plan, PlannedFault, Rollback, Topics};
 use serde_json::Value;
 
-pub type Step = fn(&Plan) -> Vec<Plan>;
+pub type ShrinkStep = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [Step; 10] =
-    [incident, rollback, workloads, nodes, last_things, buggified, topics, operations, time, times_of_faults];
+pub const STEPS: [ShrinkStep; 10] = [
+    incident,
+    rollback,
+    workloads,
+    nodes,
+    background_faults,
+    buggify_points,
+    topics,
+    limits_and_traffic,
+    trouble_duration,
+    times_of_faults,
+];
 
 /// Smaller savings are not worth a run.
-const TIME_MS_MIN: u64 = 10;
+const SAVING_MS_MIN: u64 = 10;
 
 fn incident(plan: &Plan) -> Vec<Plan> {
     plan.incident.iter().map(|_| Plan { incident: None, ..plan.clone() }).collect()
@@ -30,14 +40,16 @@ fn rollback(plan: &Plan) -> Vec<Plan> {
 }
 
 fn nodes(plan: &Plan) -> Vec<Plan> {
-    (1..plan.nodes).flat_map(|nodes| [with_nodes(plan, nodes), with_nodes(&moved(plan, nodes), nodes)]).collect()
+    (1..plan.nodes)
+        .flat_map(|nodes| [with_nodes(plan, nodes), with_nodes(&with_faults_moved(plan, nodes), nodes)])
+        .collect()
 }
 
 /// Moves the faults of the removed nodes to the remaining ones.
-fn moved(plan: &Plan, nodes: u32) -> Plan {
+fn with_faults_moved(plan: &Plan, nodes: u32) -> Plan {
     let mut plan = plan.clone();
     for planned in &mut plan.faults {
-        if let Target::Node(number) = &mut planned.node {
+        if let FaultTarget::Node(number) = &mut planned.node {
             *number = (*number - 1) % nodes + 1;
         }
     }
@@ -46,11 +58,11 @@ fn moved(plan: &Plan, nodes: u32) -> Plan {
 
 /// The same plan with fewer nodes, and without the removed nodes' faults.
 fn with_nodes(plan: &Plan, nodes: u32) -> Plan {
-    let is_there = |planned: &Planned| match planned.node {
-        Target::Node(number) => number <= nodes,
-        Target::Leader => true,
+    let is_there = |planned: &PlannedFault| match planned.node {
+        FaultTarget::Node(number) => number <= nodes,
+        FaultTarget::Leader => true,
     };
-    let cut = |planned: &Planned| {
+    let cut = |planned: &PlannedFault| {
         let mut planned = planned.clone();
         match &mut planned.fault {
             Fault::Partition { side, .. } | Fault::PowerLossSome { side, .. } => {
@@ -76,7 +88,7 @@ fn with_nodes(plan: &Plan, nodes: u32) -> Plan {
 }
 
 /// Removes the events after heal, the old versions, and the constant faults of the network.
-fn last_things(plan: &Plan) -> Vec<Plan> {
+fn background_faults(plan: &Plan) -> Vec<Plan> {
     let changes: [fn(&mut Plan); 8] = [
         |plan| plan.last_power_seed = None,
         |plan| plan.last_rot_seed = None,
@@ -87,11 +99,11 @@ fn last_things(plan: &Plan) -> Vec<Plan> {
         |plan| plan.network.calls_doubled_per_mille = 0,
         |plan| plan.network.latency_ms_max = plan.network.latency_ms_min,
     ];
-    changed(plan, &changes)
+    with_each_change(plan, &changes)
 }
 
 /// Switches off all `buggify!` points, or one of them.
-fn buggified(plan: &Plan) -> Vec<Plan> {
+fn buggify_points(plan: &Plan) -> Vec<Plan> {
     let with = |buggify| Plan { buggify, ..plan.clone() };
     let without = |nth: usize| {
         let mut left = plan.buggify.clone();
@@ -111,7 +123,7 @@ fn topics(plan: &Plan) -> Vec<Plan> {
         |plan| _ = plan.topics.partitions.pop(),
         |plan| plan.topics.partitions.fill(1),
     ];
-    changed(plan, &changes)
+    with_each_change(plan, &changes)
 }
 
 fn workloads(plan: &Plan) -> Vec<Plan> {
@@ -119,7 +131,7 @@ fn workloads(plan: &Plan) -> Vec<Plan> {
 }
 
 /// Removes tiny limits, and reduces the traffic.
-fn operations(plan: &Plan) -> Vec<Plan> {
+fn limits_and_traffic(plan: &Plan) -> Vec<Plan> {
     let changes: [fn(&mut Plan); 12] = [
         |plan| plan.limits.compaction_keys = 0,
         |plan| plan.traffic.varied_records = false,
@@ -135,11 +147,11 @@ fn operations(plan: &Plan) -> Vec<Plan> {
         // Doubles the pause: half as many calls.
         |plan| plan.traffic.pause_ms_mean = (2 * plan.traffic.pause_ms_mean).min(2_000).max(plan.traffic.pause_ms_mean),
     ];
-    changed(plan, &changes)
+    with_each_change(plan, &changes)
 }
 
 /// Shortens the trouble at its end or its beginning.
-fn time(plan: &Plan) -> Vec<Plan> {
+fn trouble_duration(plan: &Plan) -> Vec<Plan> {
     let shorter = |trouble_ms: u64| {
         let faults = plan.faults.iter().filter(|planned| planned.at_ms < trouble_ms).cloned().collect();
         Plan { trouble_ms, faults, ..plan.clone() }
@@ -156,7 +168,7 @@ fn time(plan: &Plan) -> Vec<Plan> {
     let ends = [length / 4, length / 2, length * 3 / 4, length * 7 / 8].into_iter().map(shorter);
     let first_ms = plan.faults.iter().map(|planned| planned.at_ms).min().unwrap_or(0);
     let starts = [first_ms * 3 / 4, first_ms / 2, first_ms / 4].into_iter().map(sooner);
-    ends.chain(starts).filter(|plan| plan.trouble_ms + TIME_MS_MIN <= length).collect()
+    ends.chain(starts).filter(|plan| plan.trouble_ms + SAVING_MS_MIN <= length).collect()
 }
 
 /// Halves the times of single faults, and removes their optional parts.
@@ -171,11 +183,11 @@ fn times_of_faults(plan: &Plan) -> Vec<Plan> {
     simpler.map(with).collect()
 }
 
-/// Works on the names of the fields, so that it also covers new kinds of fault.
+/// Returns simpler versions of a fault. It goes by the names of the fields, so it also covers new kinds of fault.
 fn simpler(fault: &Fault) -> Vec<Fault> {
     let Ok(Value::Object(fields)) = serde_json::to_value(fault) else { return Vec::new() };
     let smaller = |name: &str, value: &Value| match value.as_u64() {
-        Some(ms) if name.ends_with("_ms") && ms >= 2 * TIME_MS_MIN => Some(Value::from(ms / 2)),
+        Some(ms) if name.ends_with("_ms") && ms >= 2 * SAVING_MS_MIN => Some(Value::from(ms / 2)),
         // If `power_seed` is not optional, the result does not parse and is dropped.
         Some(_) if name == "power_seed" => Some(Value::Null),
         _ => None,
@@ -188,7 +200,7 @@ fn simpler(fault: &Fault) -> Vec<Fault> {
     changed.collect()
 }
 
-fn changed(plan: &Plan, changes: &[fn(&mut Plan)]) -> Vec<Plan> {
+fn with_each_change(plan: &Plan, changes: &[fn(&mut Plan)]) -> Vec<Plan> {
     let each = changes.iter().map(|change| {
         let mut plan = plan.clone();
         change(&mut plan);
@@ -222,9 +234,9 @@ mod tests {
     fn with_less_nodes_every_fault_hits_one_that_is_left() {
         for seed in 0..200 {
             for smaller in nodes(&plan(seed, Some(5), false)) {
-                for Planned { node, fault, .. } in &smaller.faults {
+                for PlannedFault { node, fault, .. } in &smaller.faults {
                     assert!(Fault::kinds(smaller.nodes).any(|kind| kind == fault.kind()));
-                    assert!(!matches!(node, Target::Node(number) if *number > smaller.nodes));
+                    assert!(!matches!(node, FaultTarget::Node(number) if *number > smaller.nodes));
                     if let Fault::Partition { side, .. } | Fault::PowerLossSome { side, .. } = fault {
                         assert!(!side.is_empty() && side.len() < smaller.nodes as usize);
                     }

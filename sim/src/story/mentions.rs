@@ -31,13 +31,13 @@ impl Mentions {
             |word: &&&str| word.split_once('#').is_some_and(|(_, id)| id.starts_with(|c: char| c.is_ascii_digit()));
         Mentions {
             place: words.iter().find(is_place).map(|word| (*word).to_owned()),
-            offsets: after(&["offset", "offsets"]).find_map(range),
-            entries: after(&["entry", "entries"]).find_map(range),
+            offsets: after(&["offset", "offsets"]).find_map(parse_range),
+            entries: after(&["entry", "entries"]).find_map(parse_range),
             group: after(&["group"]).next().map(str::to_owned),
         }
     }
 
-    /// The same in the words that the timeline page takes as a filter. `None` without a partition or a group.
+    /// Names the record and the group in the filter syntax of the timeline page. `None` without a partition or a group.
     pub fn title(&self) -> Option<String> {
         let record = self.place.as_ref().map(|place| match &self.offsets {
             Some(offsets) => format!("offset {} of {place}", offsets.start),
@@ -48,7 +48,7 @@ impl Mentions {
     }
 }
 
-fn range(word: &str) -> Option<Range<u64>> {
+fn parse_range(word: &str) -> Option<Range<u64>> {
     match word.split_once("..") {
         Some((start, "")) => Some(start.parse().ok()?..u64::MAX),
         Some((start, end)) => Some(start.parse().ok()?..end.parse().ok()?),

@@ -6,18 +6,18 @@ mod mentions;
 
 pub use mentions::Mentions;
 
-use crate::event::{Kind, Subject, meaning};
+use crate::event::{EventKind, Subject, classify};
 use crate::history::Violation;
 use crate::trace::{Event, Trace};
-use fold::{Line, fold};
+use fold::{FoldedLine, fold};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A longer history of a record or group loses its middle.
+/// The maximum number of lines about a record or group. Excess lines are omitted from the middle.
 const TOUCHING_LINES_MAX: usize = 40;
-/// For each node and client.
+/// The maximum number of last events that are shown for each node and client.
 const LAST_LINES_MAX: usize = 12;
-/// The same beside the history of a record or group.
+/// Replaces [`LAST_LINES_MAX`] if the report also has a section about a record or group.
 const CONTEXT_LINES_MAX: usize = 5;
 
 /// A part of a report.
@@ -27,11 +27,11 @@ pub struct Section {
     pub lines: Vec<String>,
 }
 
-/// `node_of` knows the machine of a node id.
-pub fn tell(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Option<u32>) -> Vec<Section> {
+/// Builds the sections of a report that explain the violation. `node_of` maps a node id to the number of its machine.
+pub fn explain(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Option<u32>) -> Vec<Section> {
     let events = trace.events();
     let events = &events[..events.partition_point(|event| violation.at_ns.is_none_or(|at_ns| event.at_ns <= at_ns))];
-    let shown = |lines: Vec<Line<'_>>| lines.iter().map(|line| line.shown(trace.name())).collect::<Vec<_>>();
+    let render = |lines: Vec<FoldedLine<'_>>| lines.iter().map(|line| line.render(trace.name())).collect::<Vec<_>>();
     let mut sections = Vec::new();
 
     let subject = Mentions::of(&violation.what);
@@ -39,7 +39,7 @@ pub fn tell(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Optio
         let moves_the_record = |event: &Event| {
             subject.offsets.is_some() && event.text.starts_with("entry ") && event.text.contains(" offsets ")
         };
-        let mut lines = shown(fold(touching(events, &subject), moves_the_record));
+        let mut lines = render(fold(events_touching(events, &subject), moves_the_record));
         if let Some(excess @ 1..) = lines.len().checked_sub(TOUCHING_LINES_MAX) {
             let first = TOUCHING_LINES_MAX / 4;
             lines.splice(first..first + excess, [format!("{:>13}  {excess} more lines", "..")]);
@@ -47,13 +47,13 @@ pub fn tell(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Optio
         sections.push(Section { title: format!("what happened to {title}"), lines });
     }
 
-    let lines = last(events, &named(&violation.what, node_of), sections.is_empty());
-    sections.push(Section { title: "last events".to_owned(), lines: shown(lines) });
+    let lines = last_events(events, &named_subjects(&violation.what, node_of), sections.is_empty());
+    sections.push(Section { title: "last events".to_owned(), lines: render(lines) });
     sections
 }
 
 /// The events that name the subject, or an entry that has stored its record. `page.js` has the same rules.
-fn touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
+fn events_touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
     let offset = subject.offsets.as_ref().map(|offsets| offsets.start);
     let topic = subject.place.as_deref().and_then(|place| place.split('/').next());
     let mut entries = BTreeSet::new();
@@ -64,41 +64,41 @@ fn touching<'a>(events: &'a [Event], subject: &Mentions) -> Vec<&'a Event> {
         }
 
         let Some(place) = named.place.as_deref() else {
-            return kind == Kind::Storage
+            return kind == EventKind::Storage
                 && named.entries.is_some_and(|range| entries.iter().any(|it| range.contains(it)));
         };
         if Some(place) != subject.place.as_deref() {
-            return kind == Kind::Commit && Some(place) == topic;
+            return kind == EventKind::Commit && Some(place) == topic;
         }
 
-        let Some((offset, offsets)) = offset.zip(named.offsets) else { return kind == Kind::Commit };
+        let Some((offset, offsets)) = offset.zip(named.offsets) else { return kind == EventKind::Commit };
         if offsets.contains(&offset) && !event.text.contains(" trims ") {
             entries.extend(named.entries.map(|entries| entries.start));
         }
         // A trim or a relocation that ends at the record may be off by one.
         offsets.contains(&offset)
-            || (kind == Kind::Commit && offsets.end == offset && !event.text.contains(" appends "))
+            || (kind == EventKind::Commit && offsets.end == offset && !event.text.contains(" appends "))
     };
     let is_touching = |event: &&Event| {
-        meaning(&event.text)
-            .is_some_and(|(_, kind)| !matches!(kind, Kind::Disk | Kind::Complaint) && touches(event, kind))
+        classify(&event.text)
+            .is_some_and(|(_, kind)| !matches!(kind, EventKind::Disk | EventKind::Complaint) && touches(event, kind))
     };
     events.iter().filter(is_touching).collect()
 }
 
 /// The last events of the whole run and of the `named` nodes and clients. If no node is named, those of all nodes.
-fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, is_only_section: bool) -> Vec<Line<'a>> {
+fn last_events<'a>(events: &'a [Event], named: &BTreeSet<Subject>, is_only_section: bool) -> Vec<FoldedLine<'a>> {
     let names_a_node = named.iter().any(|subject| matches!(subject, Subject::Node(_)));
     let with_disks = names_a_node && is_only_section;
     let mut by_subject: BTreeMap<Subject, Vec<&Event>> = BTreeMap::new();
     for event in events {
-        let (subject, kind) = meaning(&event.text).unwrap_or((Subject::World, Kind::Admin));
+        let (subject, kind) = classify(&event.text).unwrap_or((Subject::World, EventKind::Admin));
         let is_concerned = match subject {
-            Subject::World => kind != Kind::Commit,
+            Subject::World => kind != EventKind::Commit,
             Subject::Node(_) if !names_a_node => true,
             subject => named.contains(&subject),
         };
-        if is_concerned && (with_disks || kind != Kind::Disk) {
+        if is_concerned && (with_disks || kind != EventKind::Disk) {
             by_subject.entry(subject).or_default().push(event);
         }
     }
@@ -112,7 +112,7 @@ fn last<'a>(events: &'a [Event], named: &BTreeSet<Subject>, is_only_section: boo
 }
 
 /// The clients that a text names, and the nodes that it names by number or by id.
-fn named(text: &str, node_of: impl Fn(u64) -> Option<u32>) -> BTreeSet<Subject> {
+fn named_subjects(text: &str, node_of: impl Fn(u64) -> Option<u32>) -> BTreeSet<Subject> {
     let words: Vec<&str> = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
     let by_id = words.iter().filter_map(|word| node_of(u64::from_str_radix(word, 16).ok()?));
     let by_number = words.windows(2).filter_map(|pair| match pair[0] {
@@ -135,7 +135,7 @@ mod tests {
         }
         trace.event(2, "node 2 restarts".to_owned());
         let violation = Violation { check: "any", what: what.to_owned(), at_ns: Some(1) };
-        let sections = tell(&trace, &violation, |id| (id == 0xabc).then_some(2));
+        let sections = explain(&trace, &violation, |id| (id == 0xabc).then_some(2));
         sections[0].lines.iter().map(|line| line[15..].to_owned()).collect()
     }
 

@@ -1,6 +1,6 @@
 //! The current conditions of the nodes and the network, for the timeline.
 
-use super::{Supervisor, Watched};
+use super::{SupervisedNode, Supervisor};
 use crate::event::Subject;
 use crate::timeline::Condition;
 use std::collections::BTreeSet;
@@ -11,10 +11,10 @@ impl Supervisor {
         for node in &self.nodes {
             let subject = Subject::Node(node.machine.number);
             let mut hold = |kind, text| _ = now.insert(Condition { subject, kind, text });
-            for (kind, text) in states(node) {
+            for (kind, text) in node_conditions(node) {
                 hold(kind, text);
             }
-            let cut = self.cut_from(node);
+            let cut = self.describe_cuts(node);
             if !cut.is_empty() {
                 hold("cut", cut);
             }
@@ -27,7 +27,7 @@ impl Supervisor {
 
     /// `>2`: node 2 does not hear this node. `<2`: this node does not hear node 2. `clients`: a client is cut off from
     /// this node.
-    fn cut_from(&self, node: &Watched) -> String {
+    fn describe_cuts(&self, node: &SupervisedNode) -> String {
         let here = node.machine.id;
         let mut cut = Vec::new();
         for other in self.machines().filter(|other| other.number != node.machine.number) {
@@ -47,7 +47,7 @@ impl Supervisor {
     }
 }
 
-fn states(node: &Watched) -> Vec<(&'static str, String)> {
+fn node_conditions(node: &SupervisedNode) -> Vec<(&'static str, String)> {
     let states = [
         ("down", !node.machine.is_up()),
         ("paused", node.paused),
@@ -55,7 +55,7 @@ fn states(node: &Watched) -> Vec<(&'static str, String)> {
         ("slow disk", node.slow),
         ("stalled disk", node.stalled),
         ("full disk", node.full),
-        ("failing disk", node.failing > 0),
+        ("failing disk", node.failing_operations > 0),
     ];
     let holding = states.into_iter().filter(|(_, holds)| *holds).map(|(kind, _)| (kind, String::new()));
     let skew = node.skew;

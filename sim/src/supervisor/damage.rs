@@ -12,154 +12,163 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 pub(super) const RAFT_DIR: &str = "/data/raft/0";
-const SECTOR: usize = 512;
-pub(super) const SEE_SOUND_MS: u64 = 300;
+const SECTOR_BYTES: usize = 512;
+pub(super) const POLL_REPAIR_MS: u64 = 300;
 
 /// A closed segment whose entries are all committed.
-pub(super) struct Settled {
+pub(super) struct CommittedSegment {
     pub entries: Range<u64>,
     pub store: PathBuf,
 }
 
 impl Supervisor {
-    /// With `down_ms`, the node is down while its disk is damaged; otherwise it keeps running.
+    /// Damages up to `stores` committed segments. With `down_ms`, the node is down meanwhile; otherwise it keeps
+    /// running.
     pub(super) fn damage(
         &mut self,
-        at: usize,
+        node_index: usize,
         what: Damage,
         stores: u32,
         seed: u64,
         down_ms: Option<u64>,
         kind: &'static str,
     ) {
-        if self.untouched().is_none() || !self.nodes[at].machine.is_up() {
+        if self.intact_since().is_none() || !self.nodes[node_index].machine.is_up() {
             return;
         }
         if let Some(down_ms) = down_ms {
-            self.crash(at, None);
-            self.after_ms(down_ms, Action::Restart { at });
+            self.crash(node_index, None);
+            self.schedule_after_ms(down_ms, Action::Restart { node_index });
         }
 
         let mut rng = keyed(seed, &["damage".into()]);
-        let mut settled = self.settled(at);
+        let mut segments = self.committed_segments(node_index);
         for _ in 0..stores {
-            if settled.is_empty() {
+            if segments.is_empty() {
                 break;
             }
 
-            let Settled { mut store, .. } = settled.swap_remove(rng.random_range(0..settled.len()));
+            let CommittedSegment { mut store, .. } = segments.swap_remove(rng.random_range(0..segments.len()));
             // The next start reads the whole index. A running node would be killed when it touches the sector.
             if what == Damage::Unreadable && down_ms.is_some() && rng.random_bool(0.25) {
                 store.set_extension("index");
             } else if matches!(what, Damage::Rot | Damage::Unreadable) && rng.random_bool(0.2) {
                 store.set_extension("state");
-                self.world.fired("state_damaged");
+                self.world.count("state_damaged");
             }
 
             // The disk counts flipped bits and unreadable sectors itself.
-            if self.lose(at, &store, what, &mut rng) && !matches!(what, Damage::Rot | Damage::Unreadable) {
-                self.world.fired(kind);
+            if self.damage_segment(node_index, &store, what, &mut rng)
+                && !matches!(what, Damage::Rot | Damage::Unreadable)
+            {
+                self.world.count(kind);
             }
         }
 
-        if self.damaged == Some(at) {
-            self.after_ms(SEE_SOUND_MS, Action::SeeSound { at, was_sound: false });
+        if self.damaged_node == Some(node_index) {
+            self.schedule_after_ms(POLL_REPAIR_MS, Action::PollRepair { node_index, was_sound: false });
         }
     }
 
-    /// The closed segments of which the node's own log says that all entries are committed.
-    pub(super) fn settled(&self, at: usize) -> Vec<Settled> {
-        settled_stores(&self.nodes[at].machine.disk)
+    /// The closed segments whose entries are all committed, according to the node's own log.
+    pub(super) fn committed_segments(&self, node_index: usize) -> Vec<CommittedSegment> {
+        committed_segments_on(&self.nodes[node_index].machine.disk)
     }
 
     /// Damages a segment. Returns whether the damage changed anything.
-    pub(super) fn lose(&mut self, at: usize, store: &Path, what: Damage, rng: &mut ChaCha12Rng) -> bool {
-        let Machine { disk, number, .. } = &self.nodes[at].machine;
+    pub(super) fn damage_segment(
+        &mut self,
+        node_index: usize,
+        store: &Path,
+        what: Damage,
+        rng: &mut ChaCha12Rng,
+    ) -> bool {
+        let Machine { disk, number, .. } = &self.nodes[node_index].machine;
         let is_damaged = damage(disk, store, what, rng);
         if is_damaged {
             self.world.event(format!("node {number} has damage, {what:?}, in {}", store.display()));
-            self.damaged = Some(at);
+            self.damaged_node = Some(node_index);
         }
         is_damaged
     }
 
-    /// Waits until the disk has no damage left and the node serves. Looks twice, so that the node has time to report a
-    /// problem.
-    pub(super) fn see_sound(&mut self, at: usize, was_sound: bool) {
-        let node = &self.nodes[at];
-        let has_no_damage = || report(&node.machine.disk).is_some_and(|report| !report.damaged);
+    /// Polls until the disk has no damage left and the node is ready. This must hold in two consecutive polls, so that
+    /// the node has time to report a problem.
+    pub(super) fn poll_repair(&mut self, node_index: usize, was_sound: bool) {
+        let node = &self.nodes[node_index];
+        let has_no_damage = || diagnose_copy(&node.machine.disk).is_some_and(|report| !report.damaged);
         let is_sound = node.ready && !node.tail_lost && has_no_damage();
         if is_sound && was_sound {
             let number = node.machine.number;
             self.world.event(format!("node {number} has repaired its log"));
-            self.damaged = None;
+            self.damaged_node = None;
         } else {
-            self.after_ms(SEE_SOUND_MS, Action::SeeSound { at, was_sound: is_sound });
+            self.schedule_after_ms(POLL_REPAIR_MS, Action::PollRepair { node_index, was_sound: is_sound });
         }
     }
 
-    /// Counts the entries that a start fetched for its repair.
-    pub(super) fn see_repaired(&mut self, at: usize) {
-        let agent = self.world.agent(self.nodes[at].machine.number);
+    /// If the node repaired its log during its start, counts the repair and checks that it had a cause.
+    pub(super) fn check_startup_repair(&mut self, node_index: usize) {
+        let agent = self.world.agent(self.nodes[node_index].machine.number);
         if let Some(entries) = agent.and_then(|agent| agent.node().monitor().startup_repaired_entries()) {
-            self.world.fired("repaired");
-            let excused = self.nodes[at].is_excused();
-            self.check_repair_was_needed(at, excused, entries as u64);
+            self.world.count("repaired");
+            let had_disk_error = self.nodes[node_index].take_new_disk_errors();
+            self.check_repair_was_needed(node_index, had_disk_error, entries as u64);
         }
     }
 
     /// Counts the repairs of running nodes, and nodes whose tail is lost.
-    pub(super) fn see_live_repairs(&mut self) {
-        for at in 0..self.nodes.len() {
-            let number = self.nodes[at].machine.number;
+    pub(super) fn poll_live_repairs(&mut self) {
+        for node_index in 0..self.nodes.len() {
+            let number = self.nodes[node_index].machine.number;
             let Some(agent) = self.world.agent(number) else { continue };
             let is_lost = agent.node().monitor().is_tail_lost();
-            let was_lost = std::mem::replace(&mut self.nodes[at].tail_lost, is_lost);
+            let was_lost = std::mem::replace(&mut self.nodes[node_index].tail_lost, is_lost);
             if is_lost != was_lost {
                 let change = if is_lost { "lost" } else { "recovered" };
                 self.world.event(format!("node {number} has {change} the tail of its log"));
-                self.world.fired(if is_lost { "tail_lost" } else { "tail_recovered" });
+                self.world.count(if is_lost { "tail_lost" } else { "tail_recovered" });
             }
 
             let repairs = agent.node().monitor().live_repairs();
-            let before = std::mem::replace(&mut self.nodes[at].repairs, repairs);
+            let before = std::mem::replace(&mut self.nodes[node_index].repairs, repairs);
             if repairs.segments > before.segments {
-                self.world.fired("live_repaired");
+                self.world.count("live_repaired");
                 // A failed read counts as damage.
-                let excused = self.nodes[at].disk_errors() > 0;
-                self.check_repair_was_needed(at, excused, repairs.entries - before.entries);
+                let had_disk_error = self.nodes[node_index].disk_error_count() > 0;
+                self.check_repair_was_needed(node_index, had_disk_error, repairs.entries - before.entries);
             }
         }
     }
 
     /// A node must not repair entries that its disk kept. Otherwise its peers would hide a missing sync.
-    fn check_repair_was_needed(&self, at: usize, excused: bool, entries: u64) {
-        let had_damage = self.damaged == Some(at) || self.rotten == Some(at);
-        if !had_damage && !excused {
-            let number = self.nodes[at].machine.number;
+    fn check_repair_was_needed(&self, node_index: usize, had_disk_error: bool, entries: u64) {
+        let had_damage = self.damaged_node == Some(node_index) || self.bit_rot_node == Some(node_index);
+        if !had_damage && !had_disk_error {
+            let number = self.nodes[node_index].machine.number;
             let what = format!("node {number} fetched {entries} entries to repair a log that had no damage");
-            self.world.complain("recovery", what);
+            self.world.fail("recovery", what);
         }
     }
 }
 
-/// Works on a copy, so that the node is not disturbed.
-fn report(disk: &SimDisk) -> Option<DamageReport> {
+/// Looks for damage in a copy of the disk, so that the node is not disturbed.
+fn diagnose_copy(disk: &SimDisk) -> Option<DamageReport> {
     let copy = SimDisk::new(0);
     disk.copy_to(&copy, Path::new("/")).ok()?;
     diagnose(&copy, Path::new(RAFT_DIR), &seedlog_log::Config::default()).ok()
 }
 
-fn settled_stores(disk: &SimDisk) -> Vec<Settled> {
+fn committed_segments_on(disk: &SimDisk) -> Vec<CommittedSegment> {
     let dir = Path::new(RAFT_DIR);
-    let Some(report) = report(disk).filter(|report| !report.damaged) else { return Vec::new() };
+    let Some(report) = diagnose_copy(disk).filter(|report| !report.damaged) else { return Vec::new() };
     let first_index = |path: &Path| path.file_stem().and_then(|stem| stem.to_str()?.parse::<u64>().ok());
     let stores = disk.paths().into_iter().filter(|path| is_store(path, dir));
     let stores: Vec<(u64, PathBuf)> = stores.filter_map(|path| Some((first_index(&path)?, path))).collect();
 
     let next = report.committed.map_or(0, |index| index + 1);
     let closed = stores.windows(2).filter(|pair| pair[1].0 <= next);
-    closed.map(|pair| Settled { entries: pair[0].0..pair[1].0, store: pair[0].1.clone() }).collect()
+    closed.map(|pair| CommittedSegment { entries: pair[0].0..pair[1].0, store: pair[0].1.clone() }).collect()
 }
 
 pub(super) fn is_store(path: &Path, dir: &Path) -> bool {
@@ -177,14 +186,14 @@ fn damage(disk: &SimDisk, store: &Path, what: Damage, rng: &mut ChaCha12Rng) -> 
         Damage::Rot => disk.rot(store, rng.random()).is_some(),
         Damage::Unreadable => disk.break_sector(store, rng.random_range(0..bytes.len() as u64)),
         Damage::Misdirected => {
-            let sectors = bytes.len() / SECTOR;
+            let sectors = bytes.len() / SECTOR_BYTES;
             if sectors < 2 {
                 return false;
             }
             let from = rng.random_range(0..sectors);
             let to = (from + rng.random_range(1..sectors)) % sectors;
             let count = rng.random_range(1..=sectors - from.max(to));
-            bytes.copy_within(from * SECTOR..(from + count) * SECTOR, to * SECTOR);
+            bytes.copy_within(from * SECTOR_BYTES..(from + count) * SECTOR_BYTES, to * SECTOR_BYTES);
             disk.tamper(store, bytes)
         }
         Damage::Cut => {

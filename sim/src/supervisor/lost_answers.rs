@@ -13,7 +13,7 @@ const POLL_EVERY_MS: u64 = 5;
 /// How long the producer may take to connect. The cluster may have no leader at first.
 const CONNECT_MAX_MS: u64 = 8_000;
 
-pub(super) struct LosingAnswers {
+pub(super) struct LostAnswersFault {
     /// From the nodes to the clients.
     links: Vec<Link>,
     connected: oneshot::Receiver<()>,
@@ -23,25 +23,25 @@ pub(super) struct LosingAnswers {
 }
 
 impl Supervisor {
-    pub(super) fn lost_answers(&mut self, for_ms: u64) {
+    pub(super) fn begin_lost_answers(&mut self, for_ms: u64) {
         let Some(client) = self.clients.first() else { return };
-        self.world.fired("lost_answers");
+        self.world.count("lost_answers");
         let nodes: Vec<NodeId> = self.machines().map(|machine| machine.id).collect();
         let links = between(&nodes, &self.clients);
         let (is_connected, connected) = oneshot::channel();
         let (cut, is_cut) = oneshot::channel();
         window::fill_window(&self.world, &self.plan, *client, is_connected, is_cut);
         let until_ns = now_ns() + CONNECT_MAX_MS * 1_000_000;
-        self.losing_answers(LosingAnswers { links, connected, cut, until_ns, for_ms });
+        self.advance_lost_answers(LostAnswersFault { links, connected, cut, until_ns, for_ms });
     }
 
-    pub(super) fn losing_answers(&mut self, mut losing: LosingAnswers) {
-        if losing.connected.try_recv().is_ok() {
-            self.cut(losing.links, losing.for_ms);
+    pub(super) fn advance_lost_answers(&mut self, mut fault: LostAnswersFault) {
+        if fault.connected.try_recv().is_ok() {
+            self.cut(fault.links, fault.for_ms);
             // The producer's machine may be gone.
-            let _ = losing.cut.send(());
-        } else if now_ns() < losing.until_ns {
-            self.after_ms(POLL_EVERY_MS, Action::LosingAnswers(losing));
+            let _ = fault.cut.send(());
+        } else if now_ns() < fault.until_ns {
+            self.schedule_after_ms(POLL_EVERY_MS, Action::LostAnswersFault(fault));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `Fault::Misled`: a node's disk lost committed entries, and for a while the node reaches only a former leader, which
 //! has other, uncommitted entries at the same place.
 
-use super::damage::SEE_SOUND_MS;
+use super::damage::POLL_REPAIR_MS;
 use super::{Action, Supervisor};
 use crate::client::local;
 use crate::links::{Link, between, both_ways};
@@ -15,9 +15,9 @@ const POLL_EVERY_MS: u64 = 20;
 /// whole segment from this leader.
 const UNCOMMITTED_ENTRIES: usize = 42;
 /// Counted when the two nodes are alone.
-const ALONE: &str = "alone_with_an_outvoted_leader";
+const ALONE_COUNTER: &str = "alone_with_an_outvoted_leader";
 
-pub(super) struct Misleading {
+pub(super) struct MisledFault {
     /// The number of the first leader.
     number: u32,
     /// The index of its first entry that no other node gets.
@@ -32,26 +32,26 @@ pub(super) struct Misleading {
 }
 
 impl Supervisor {
-    pub(super) fn misled(&mut self, for_ms: u64, alone_ms: u64, down_ms: u64) {
+    pub(super) fn begin_misled(&mut self, for_ms: u64, alone_ms: u64, down_ms: u64) {
         let Some((number, agent)) = self.world.leader() else { return };
-        if self.untouched().is_none() {
+        if self.intact_since().is_none() {
             return;
         }
 
         let first_uncommitted = agent.node().monitor().observe().last.map_or(0, |last| last.index + 1);
-        self.world.fired("misled");
-        self.misleading = true;
+        self.world.count("misled");
+        self.is_misled_running = true;
 
         let (here, others) = self.sides(&[number]);
         let links = both_ways(between(&here, &others));
         self.links.cut(&links);
         // Each of these tasks makes three calls.
         for _ in 0..UNCOMMITTED_ENTRIES / 3 {
-            drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), number, here[0], 0)));
+            drop(seedlog_runtime::spawn(local::produce_on_node(self.world.clone(), number, here[0], 0)));
         }
 
         let until_ns = now_ns() + for_ms * 1_000_000;
-        self.misleading(Misleading {
+        self.advance_misled(MisledFault {
             number,
             first_uncommitted,
             links,
@@ -63,48 +63,50 @@ impl Supervisor {
         });
     }
 
-    pub(super) fn misleading(&mut self, mut misleading: Misleading) {
-        if now_ns() >= misleading.until_ns {
-            self.links.restore(&misleading.links);
-            self.misleading = false;
+    pub(super) fn advance_misled(&mut self, mut fault: MisledFault) {
+        if now_ns() >= fault.until_ns {
+            self.links.restore(&fault.links);
+            self.is_misled_running = false;
             return;
         }
-        if !misleading.alone
-            && let Some(at) = self.lose_what_was_outvoted(&mut misleading)
+        if !fault.alone
+            && let Some(node_index) = self.lose_what_was_outvoted(&mut fault)
         {
-            let (here, others) = self.sides(&[misleading.number, self.nodes[at].machine.number]);
-            self.links.restore(&misleading.links);
-            misleading.links = both_ways(between(&here, &others));
-            self.links.cut(&misleading.links);
-            misleading.until_ns = now_ns() + (misleading.down_ms + misleading.alone_ms) * 1_000_000;
-            misleading.alone = true;
+            let (here, others) = self.sides(&[fault.number, self.nodes[node_index].machine.number]);
+            self.links.restore(&fault.links);
+            fault.links = both_ways(between(&here, &others));
+            self.links.cut(&fault.links);
+            fault.until_ns = now_ns() + (fault.down_ms + fault.alone_ms) * 1_000_000;
+            fault.alone = true;
         }
-        self.after_ms(POLL_EVERY_MS, Action::Misleading(misleading));
+        self.schedule_after_ms(POLL_EVERY_MS, Action::MisledFault(fault));
     }
 
     /// Damages a follower of the new leader: it loses the segment with the committed entries that replace the first
     /// leader's uncommitted ones.
-    fn lose_what_was_outvoted(&mut self, misleading: &mut Misleading) -> Option<usize> {
-        self.world.agent(misleading.number)?;
-        let (leader, _) = self.world.leader().filter(|(leader, _)| *leader != misleading.number)?;
-        if !misleading.filled {
-            misleading.filled = true;
+    fn lose_what_was_outvoted(&mut self, fault: &mut MisledFault) -> Option<usize> {
+        self.world.agent(fault.number)?;
+        let (leader, _) = self.world.leader().filter(|(leader, _)| *leader != fault.number)?;
+        if !fault.filled {
+            fault.filled = true;
             let machine = self.nodes[leader as usize - 1].machine.id;
             let bytes = self.plan.config.segment_bytes_max;
-            drop(seedlog_runtime::spawn(local::produce_there(self.world.clone(), leader, machine, bytes as usize)));
+            drop(seedlog_runtime::spawn(local::produce_on_node(self.world.clone(), leader, machine, bytes as usize)));
         }
 
-        let follows = |number: u32| number != leader && number != misleading.number;
-        let at = self.nodes.iter().position(|node| follows(node.machine.number) && node.machine.is_up())?;
-        self.world.whole_since()?;
-        let settled =
-            self.settled(at).into_iter().find(|settled| settled.entries.contains(&misleading.first_uncommitted))?;
+        let follows = |number: u32| number != leader && number != fault.number;
+        let node_index = self.nodes.iter().position(|node| follows(node.machine.number) && node.machine.is_up())?;
+        self.world.full_membership_since()?;
+        let segment = self
+            .committed_segments(node_index)
+            .into_iter()
+            .find(|segment| segment.entries.contains(&fault.first_uncommitted))?;
 
-        self.crash(at, None);
-        self.lose(at, &settled.store, Damage::Lost, &mut keyed(self.plan.seed, &["misled".into()]));
-        self.world.fired(ALONE);
-        self.after_ms(misleading.down_ms, Action::Restart { at });
-        self.after_ms(misleading.down_ms + SEE_SOUND_MS, Action::SeeSound { at, was_sound: false });
-        Some(at)
+        self.crash(node_index, None);
+        self.damage_segment(node_index, &segment.store, Damage::Lost, &mut keyed(self.plan.seed, &["misled".into()]));
+        self.world.count(ALONE_COUNTER);
+        self.schedule_after_ms(fault.down_ms, Action::Restart { node_index });
+        self.schedule_after_ms(fault.down_ms + POLL_REPAIR_MS, Action::PollRepair { node_index, was_sound: false });
+        Some(node_index)
     }
 }

@@ -9,16 +9,16 @@ use seedlog_runtime::disk::SimDisk;
 use seedlog_state::FeatureLevel;
 use std::sync::Arc;
 
-/// No machine moves so often, so the address is free.
-const MOVES: u32 = 200;
+/// A machine's address depends on how often it has changed. No node reaches this count, so the address is free.
+const ADDRESS_CHANGES: u32 = 200;
 
 impl Supervisor {
-    pub(super) fn namesake(&mut self, number: u32) {
-        if self.nodes.len() == 1 || self.world.whole_since().is_none() {
+    pub(super) fn start_namesake(&mut self, number: u32) {
+        if self.nodes.len() == 1 || self.world.full_membership_since().is_none() {
             return;
         }
 
-        let mut config = agent_config(number, &self.plan, &self.plan.config, FeatureLevel::FIRST, MOVES);
+        let mut config = agent_config(number, &self.plan, &self.plan.config, FeatureLevel::FIRST, ADDRESS_CHANGES);
         if self.plan.config.gossip_encrypted {
             config.gossip_keys = seedlog_runtime::watch::channel(gossip_keys::keys(&[self.gossip_key])).1;
         }
@@ -30,9 +30,9 @@ impl Supervisor {
         drop(machine.spawn_boxed(async move {
             match Agent::start(config, disk).await {
                 Ok(agent) if agent.node().membership().wait_until_committed_member().await.is_ok() => {
-                    world.complain("gossip", format!("a second machine with the name of node {number} is a member"));
+                    world.fail("gossip", format!("a second machine with the name of node {number} is a member"));
                 }
-                _ => world.fired("namesake_refused"),
+                _ => world.count("namesake_refused"),
             }
         }));
     }

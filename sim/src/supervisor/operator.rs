@@ -10,36 +10,36 @@ use seedlog_raft::{ChangeError, Peer};
 const ASK_EVERY_MS: u64 = 150;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Replacing {
-    at: usize,
+pub(super) struct ReplaceFault {
+    node_index: usize,
     old: u64,
     until_ns: u64,
 }
 
 impl Supervisor {
     /// Replaces the machine's disk, and asks for the new node to become a voter in place of the old one.
-    pub(super) fn replace(&mut self, at: usize, down_ms: u64, for_ms: u64) {
-        let number = self.nodes[at].machine.number;
-        if self.untouched().is_none() {
+    pub(super) fn begin_replace(&mut self, node_index: usize, down_ms: u64, for_ms: u64) {
+        let number = self.nodes[node_index].machine.number;
+        if self.intact_since().is_none() {
             return;
         }
         let Some(old) = self.world.agent(number) else { return };
 
-        self.world.fired("replace");
-        self.new_disk(at);
-        self.after_ms(down_ms, Action::Restart { at });
+        self.world.count("replace");
+        self.replace_disk(node_index);
+        self.schedule_after_ms(down_ms, Action::Restart { node_index });
         let old = old.identity().node_id;
-        self.replacing(Replacing { at, old, until_ns: now_ns() + (down_ms + for_ms) * 1_000_000 });
+        self.request_replacement(ReplaceFault { node_index, old, until_ns: now_ns() + (down_ms + for_ms) * 1_000_000 });
     }
 
-    pub(super) fn replacing(&mut self, replacing: Replacing) {
-        let Replacing { at, old, until_ns } = replacing;
+    pub(super) fn request_replacement(&mut self, fault: ReplaceFault) {
+        let ReplaceFault { node_index, old, until_ns } = fault;
         if now_ns() >= until_ns || !self.disk_replaced {
             return;
         }
-        self.after_ms(ASK_EVERY_MS, Action::Replacing(replacing));
+        self.schedule_after_ms(ASK_EVERY_MS, Action::ReplaceFault(fault));
 
-        let machine = &self.nodes[at].machine;
+        let machine = &self.nodes[node_index].machine;
         let Some(new) = self.world.agent(machine.number).map(|agent| agent.identity().node_id) else { return };
         let level = self.world.lock().level_of(machine.number);
         let peer = Peer { name: machine.name(), rpc_addr: machine.address(), level };
@@ -55,14 +55,12 @@ impl Supervisor {
         drop(handle.spawn_boxed(async move {
             let called_ns = now_ns();
             let replaced = agent.node().membership().replace_member(old, new, Some(peer)).await;
-            let was_connected = world.lock().health.connected().is_some_and(|since_ns| since_ns < called_ns);
+            let was_connected = world.lock().health.connected_since().is_some_and(|since_ns| since_ns < called_ns);
             match replaced {
-                Ok(()) => world.fired("replaced_by_an_operator"),
+                Ok(()) => world.count("replaced_by_an_operator"),
                 Err(error @ ChangeError::NoLiveMajority { .. }) if was_connected => {
-                    world.complain(
-                        "liveness",
-                        format!("all nodes run and are connected, but a replacement fails: {error}"),
-                    );
+                    world
+                        .fail("liveness", format!("all nodes run and are connected, but a replacement fails: {error}"));
                 }
                 Err(_) => {}
             }

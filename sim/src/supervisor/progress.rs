@@ -1,31 +1,33 @@
-//! Tells the check [`progress`](crate::checks::progress) which position must move.
+//! Feeds the check [`progress`](crate::checks::progress), which requires the cluster to advance while disks are stalled
+//! or full.
 
-use super::{Supervisor, Watched};
+use super::{SupervisedNode, Supervisor};
 use crate::workload::conditional::Conditional;
 use crate::workload::native::Native;
 use crate::world::now_ns;
 
 impl Supervisor {
-    pub(super) fn see_progress(&mut self) {
-        match self.progress.see(now_ns(), self.position()) {
-            Ok(true) => self.world.fired("progress_despite_disks"),
+    pub(super) fn check_progress(&mut self) {
+        match self.progress.observe(now_ns(), self.progress_position()) {
+            Ok(true) => self.world.count("progress_despite_disks"),
             Ok(false) => {}
-            Err(what) => self.world.complain("liveness", what),
+            Err(what) => self.world.fail("liveness", what),
         }
     }
 
-    /// `None` if nothing must move, or if another fault may be the reason.
-    fn position(&self) -> Option<u64> {
-        let disturbed: Vec<&Watched> = self.nodes.iter().filter(|node| !node.is_healthy()).collect();
+    /// The number that must keep growing: the acknowledged records if a minority of the disks is affected, and
+    /// otherwise the commit index. `None` if no progress is required, or if another fault could prevent it.
+    fn progress_position(&self) -> Option<u64> {
+        let disturbed: Vec<&SupervisedNode> = self.nodes.iter().filter(|node| !node.is_healthy()).collect();
         let only_disks = disturbed.iter().all(|node| node.machine.is_up() && (node.stalled || node.full));
-        if disturbed.is_empty() || !only_disks || !self.links.are_whole() || self.storms > 0 {
+        if disturbed.is_empty() || !only_disks || !self.links.are_all_intact() || self.storms > 0 {
             return None;
         }
         if disturbed.len() * 2 < self.nodes.len() {
             let workloads = &self.plan.workloads;
             let writes = workloads.get::<Native>().is_some_and(|it| it.producers > 0)
                 && workloads.get::<Conditional>().is_none_or(|it| it.fencers == 0);
-            if !writes || self.world.whole_since().is_none() {
+            if !writes || self.world.full_membership_since().is_none() {
                 return None;
             }
             return Some(self.world.lock().history.acked_records());

@@ -11,64 +11,64 @@ pub(super) enum Version {
 
 impl Supervisor {
     /// Sets the versions before the first start.
-    pub(super) fn start_as_they_are(&mut self) {
+    pub(super) fn set_initial_versions(&mut self) {
         for number in self.plan.previous_version.clone() {
             if number as usize <= self.nodes.len() {
-                self.set(number, Version::Older);
+                self.set_version(number, Version::Older);
             }
         }
     }
 
-    pub(super) fn upgrade(&mut self, at: usize, down_ms: u64, graceful: bool, back: bool) {
-        let becomes = if back { Version::Older } else { Version::Newer };
-        if self.version(at) == becomes {
+    pub(super) fn upgrade(&mut self, node_index: usize, down_ms: u64, graceful: bool, back: bool) {
+        let pending_version = if back { Version::Older } else { Version::Newer };
+        if self.version(node_index) == pending_version {
             return;
         }
-        self.nodes[at].becomes = Some(becomes);
-        if graceful && (self.nodes[at].stopping.is_some() || self.ask_to_stop(at, down_ms)) {
+        self.nodes[node_index].pending_version = Some(pending_version);
+        if graceful && (self.nodes[node_index].stopping.is_some() || self.ask_to_stop(node_index, down_ms)) {
             return;
         }
 
         // If the node is already down, another fault will restart it.
-        if self.nodes[at].machine.is_up() {
-            self.crash(at, None);
-            self.after_ms(down_ms, Action::Restart { at });
+        if self.nodes[node_index].machine.is_up() {
+            self.crash(node_index, None);
+            self.schedule_after_ms(down_ms, Action::Restart { node_index });
         }
     }
 
     /// Upgrades the node at heal: the phases after it need the newer version.
-    pub(super) fn upgrade_in_the_end(&mut self, at: usize) {
-        self.nodes[at].becomes = None;
-        if self.version(at) == Version::Newer {
+    pub(super) fn upgrade_at_heal(&mut self, node_index: usize) {
+        self.nodes[node_index].pending_version = None;
+        if self.version(node_index) == Version::Newer {
             return;
         }
-        self.nodes[at].becomes = Some(Version::Newer);
-        if self.nodes[at].machine.is_up() {
-            self.crash(at, None);
+        self.nodes[node_index].pending_version = Some(Version::Newer);
+        if self.nodes[node_index].machine.is_up() {
+            self.crash(node_index, None);
         }
     }
 
     /// Sets the version of a node that is about to start.
-    pub(super) fn exchange(&mut self, at: usize) {
-        let Some(becomes) = self.nodes[at].becomes.take() else { return };
-        let number = self.nodes[at].machine.number;
-        self.set(number, becomes);
-        let what = if becomes == Version::Newer { "upgrade" } else { "rolled_back" };
+    pub(super) fn apply_pending_version(&mut self, node_index: usize) {
+        let Some(pending_version) = self.nodes[node_index].pending_version.take() else { return };
+        let number = self.nodes[node_index].machine.number;
+        self.set_version(number, pending_version);
+        let what = if pending_version == Version::Newer { "upgrade" } else { "rolled_back" };
         self.world.lock().count_on(what, Some(number));
     }
 
-    pub(super) fn version(&self, at: usize) -> Version {
-        if self.world.lock().previous.contains(&self.nodes[at].machine.number) {
+    pub(super) fn version(&self, node_index: usize) -> Version {
+        if self.world.lock().older_nodes.contains(&self.nodes[node_index].machine.number) {
             Version::Older
         } else {
             Version::Newer
         }
     }
 
-    fn set(&self, number: u32, version: Version) {
+    fn set_version(&self, number: u32, version: Version) {
         let is_changed = match version {
-            Version::Older => self.world.lock().previous.insert(number),
-            Version::Newer => self.world.lock().previous.remove(&number),
+            Version::Older => self.world.lock().older_nodes.insert(number),
+            Version::Newer => self.world.lock().older_nodes.remove(&number),
         };
         if is_changed {
             self.world.event(match (version, self.plan.to_next_version) {

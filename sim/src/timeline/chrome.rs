@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 impl Timeline {
-    /// Writes one entry per line, so that text tools can search the file.
+    /// Renders the trace with one entry per line, so that text tools can search the file.
     pub fn chrome_trace(&self) -> String {
-        let mut rows = Rows { trace: Vec::new(), known: BTreeMap::new() };
+        let mut rows = ChromeTraceBuilder { trace: Vec::new(), thread_ids: BTreeMap::new() };
         for lane in &self.lanes {
             rows.row(lane.subject, "");
         }
@@ -18,8 +18,8 @@ impl Timeline {
             // Slices in one row must nest, so each kind of band has its own row.
             let row = rows.row(band.subject, band.kind);
             let named = format!("{} {}", band.kind, band.text);
-            let ts = us(band.from_ns);
-            let dur = us(band.to_ns - band.from_ns);
+            let ts = microseconds(band.from_ns);
+            let dur = microseconds(band.to_ns - band.from_ns);
             rows.trace.push(json!({
                 "ph": "X", "name": named.trim_end(), "cat": band.kind, "pid": row.0, "tid": row.1, "ts": ts, "dur": dur,
             }));
@@ -29,18 +29,18 @@ impl Timeline {
             let row = rows.row(event.subject, "");
             let scope = if event.subject == Subject::World { "g" } else { "t" };
             rows.trace.push(json!({
-                "ph": "i", "name": event.text, "cat": event.kind, "pid": row.0, "tid": row.1, "ts": us(event.at_ns), "s": scope,
+                "ph": "i", "name": event.text, "cat": event.kind, "pid": row.0, "tid": row.1, "ts": microseconds(event.at_ns), "s": scope,
             }));
         }
 
         for (id, message) in self.messages.iter().enumerate() {
             let from = rows.row(message.from, "messages");
             let to = rows.row(message.to, "messages");
-            let (sent_ns, arrived_ns) = self.ends(message);
+            let (sent_ns, arrived_ns) = self.sent_and_arrived_ns(message);
             for (row, at_ns, flow) in [(from, sent_ns, "s"), (to, arrived_ns, "f")] {
                 let text = &message.text;
                 let kind = message.kind;
-                let ts = us(at_ns);
+                let ts = microseconds(at_ns);
                 // An arrow must start and end in a slice.
                 rows.trace.push(json!({
                     "ph": "X", "name": text, "cat": kind, "pid": row.0, "tid": row.1, "ts": ts, "dur": 1.0,
@@ -59,7 +59,7 @@ impl Timeline {
             let named = format!("VIOLATION {}: {}", violation.check, violation.what);
             let (pid, tid) = rows.row(Subject::World, "");
             rows.trace.push(json!({
-                "ph": "i", "name": named, "cat": "violation", "pid": pid, "tid": tid, "ts": us(violation.at_ns), "s": "g",
+                "ph": "i", "name": named, "cat": "violation", "pid": pid, "tid": tid, "ts": microseconds(violation.at_ns), "s": "g",
             }));
         }
         let lines: Vec<String> = rows.trace.iter().map(Value::to_string).collect();
@@ -68,21 +68,22 @@ impl Timeline {
     }
 }
 
-struct Rows {
+struct ChromeTraceBuilder {
     trace: Vec<Value>,
-    known: BTreeMap<(Subject, &'static str), u64>,
+    thread_ids: BTreeMap<(Subject, &'static str), u64>,
 }
 
-impl Rows {
-    /// The row's process and thread in Chrome's terms: the node or client, and its row.
+impl ChromeTraceBuilder {
+    /// Returns the process id and thread id of a row, and declares the row on its first use. Each node or client is a
+    /// process, and each of its rows is a thread.
     fn row(&mut self, subject: Subject, what: &'static str) -> (u64, u64) {
         let pid = match subject {
             Subject::World => 1,
             Subject::Node(number) => 10 + u64::from(number),
             Subject::Client(number) => 1_000 + u64::from(number),
         };
-        let count = self.known.keys().filter(|(other, _)| *other == subject).count() as u64;
-        let tid = *self.known.entry((subject, what)).or_insert_with(|| {
+        let count = self.thread_ids.keys().filter(|(other, _)| *other == subject).count() as u64;
+        let tid = *self.thread_ids.entry((subject, what)).or_insert_with(|| {
             if count == 0 {
                 let args = json!({ "name": name(subject) });
                 self.trace.push(json!({ "ph": "M", "name": "process_name", "pid": pid, "args": args }));
@@ -98,7 +99,7 @@ impl Rows {
     }
 }
 
-fn us(ns: u64) -> f64 {
+fn microseconds(ns: u64) -> f64 {
     ns as f64 / 1e3
 }
 

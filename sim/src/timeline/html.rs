@@ -11,19 +11,19 @@ const STYLE: &str = include_str!("page/page.css");
 const SCRIPT: &str = include_str!("page/page.js");
 
 impl Timeline {
-    /// The same timeline always gives the same bytes.
+    /// Renders the page. The same timeline always gives the same bytes.
     pub fn html(&self) -> String {
         let parts = [
-            ("{{title}}", escaped(&self.title)),
+            ("{{title}}", escape_html(&self.title)),
             ("{{style}}", STYLE.to_owned()),
             ("{{script}}", SCRIPT.to_owned()),
-            ("{{data}}", in_script(&self.data())),
+            ("{{data}}", escape_for_script(&self.data())),
         ];
         // The data comes last, because it may contain text that looks like a placeholder.
         parts.iter().fold(PAGE.to_owned(), |page, (place, part)| page.replace(place, part))
     }
 
-    /// Uses compact arrays and lane numbers: the page of a long run has some megabytes.
+    /// The data for `page.js`. It uses arrays and lane numbers to save space, because a long run takes megabytes.
     fn data(&self) -> Value {
         let lanes: BTreeMap<Subject, usize> =
             self.lanes.iter().enumerate().map(|(nth, lane)| (lane.subject, nth)).collect();
@@ -34,7 +34,7 @@ impl Timeline {
             json!([event.at_ns, lanes[&event.subject], event.kind, event.text, Mentions::of(&event.text)])
         });
         let messages = self.messages.iter().map(|message| {
-            let (sent_ns, arrived_ns) = self.ends(message);
+            let (sent_ns, arrived_ns) = self.sent_and_arrived_ns(message);
             let from = lanes[&message.from];
             let to = lanes[&message.to];
             json!([sent_ns, arrived_ns, from, to, message.kind, message.text])
@@ -56,7 +56,7 @@ impl Timeline {
     }
 
     /// When the message left and arrived. Only the time at the node is exact.
-    pub(super) fn ends(&self, message: &Message) -> (u64, u64) {
+    pub(super) fn sent_and_arrived_ns(&self, message: &Message) -> (u64, u64) {
         if message.is_answer {
             (message.at_ns, message.at_ns + self.latency_ns_min)
         } else {
@@ -65,12 +65,12 @@ impl Timeline {
     }
 }
 
-fn escaped(text: &str) -> String {
+fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }
 
 /// Escapes the data so that it cannot end the script element.
-fn in_script(data: &Value) -> String {
+fn escape_for_script(data: &Value) -> String {
     data.to_string().replace('<', "\\u003c")
 }
 

@@ -11,12 +11,12 @@ mod recording;
 
 pub use recording::{Condition, Recording};
 
-use crate::event::{Kind, Subject, meaning};
+use crate::event::{EventKind, Subject, classify};
 use crate::trace;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// All times are simulated nanoseconds since the start of the world.
+/// Everything that is drawn for one run. All times are simulated nanoseconds since its start.
 #[derive(Debug, Default, Serialize)]
 pub struct Timeline {
     pub title: String,
@@ -82,7 +82,7 @@ impl Timeline {
     pub fn fill(&mut self, recording: Recording, events: &[trace::Event]) {
         (self.messages, self.bands) = recording.into_parts(self.end_ns);
         let event = |trace::Event { at_ns, text }: &trace::Event| {
-            let (subject, kind) = meaning(text).unwrap_or((Subject::World, Kind::Admin));
+            let (subject, kind) = classify(text).unwrap_or((Subject::World, EventKind::Admin));
             Event { at_ns: *at_ns, subject, kind: kind.name(), text: text.clone() }
         };
         self.events = events.iter().map(event).collect();
@@ -128,7 +128,7 @@ pub(crate) mod sample {
             text: "Produce: offset 3".to_owned(),
         });
         let down = Condition { subject: Subject::Node(2), kind: "down", text: String::new() };
-        recording.hold("nodes", 1_200_000_000, [down].into());
+        recording.set_conditions("nodes", 1_200_000_000, [down].into());
         let mut timeline = Timeline {
             title: "seed 7".to_owned(),
             nodes: 3,

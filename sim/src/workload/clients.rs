@@ -1,9 +1,9 @@
 //! The running clients of one cluster.
 
 use super::registered;
-use crate::client::topics::Post;
-use crate::client::{self, CONVERGE, ClientMachine, Maker, READER};
-use crate::histories::Place;
+use crate::client::topics::PartitionAssignment;
+use crate::client::{self, ClientContext, ClientMachine, READER, RECOVERY_TIMEOUT};
+use crate::histories::TopicPartition;
 use crate::plan::Plan;
 use crate::world::World;
 use futures_util::future::BoxFuture;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// The simulated time after which a step at the end of a run counts as hanging.
-const STEP_MAX: Duration = CONVERGE.saturating_mul(15);
+const STEP_MAX: Duration = RECOVERY_TIMEOUT.saturating_mul(15);
 
 /// Starts the clients of the workloads, and runs their checks.
 ///
@@ -42,12 +42,12 @@ impl Clients {
     }
 
     /// What the task of a client needs: its random numbers, a connection to the cluster, and ways to report.
-    pub fn context(&self, client: u32) -> Maker {
-        Maker::new(client, Place::DEFAULT, &self.plan, &self.world)
+    pub fn context(&self, client: u32) -> ClientContext {
+        ClientContext::new(client, TopicPartition::DEFAULT, &self.plan, &self.world)
     }
 
     /// Starts a client that changes the cluster. It must return within 20 simulated seconds once
-    /// [`Maker::is_over`] is true, which is after the last fault.
+    /// [`ClientContext::is_over`] is true, which is after the last fault.
     pub fn spawn_writer(&mut self, client: u32, task: impl Future<Output = ()> + Send + 'static) {
         let running = self.machine(client).spawn(task);
         self.writers.push(running);
@@ -83,7 +83,7 @@ impl Clients {
         &mut self,
         partition: (&'static str, u32),
         client: u32,
-        work: impl Fn(Maker) -> F + Send + 'static,
+        work: impl Fn(ClientContext) -> F + Send + 'static,
     ) {
         self.spawn_writer(client, self.post(partition, client).write(work));
     }
@@ -93,13 +93,13 @@ impl Clients {
         &mut self,
         partition: (&'static str, u32),
         client: u32,
-        work: impl Fn(Maker) -> F + Send + 'static,
+        work: impl Fn(ClientContext) -> F + Send + 'static,
     ) {
         self.spawn_reader(client, self.post(partition, client).read(work));
     }
 
-    pub(crate) fn post(&self, partition: (&'static str, u32), client: u32) -> Post {
-        Post { client, partition, plan: self.plan.clone(), world: self.world.clone() }
+    pub(crate) fn post(&self, partition: (&'static str, u32), client: u32) -> PartitionAssignment {
+        PartitionAssignment { client, partition, plan: self.plan.clone(), world: self.world.clone() }
     }
 }
 
@@ -160,8 +160,8 @@ impl Clients {
     }
 
     async fn run_step(&self, Step { workload, task }: Step) {
-        if !self.world.complained() && clock::timeout(STEP_MAX, self.examine(task)).await.is_err() {
-            self.world.complain("liveness", format!("a check of the workload {workload} hangs for {STEP_MAX:?}"));
+        if !self.world.has_failed() && clock::timeout(STEP_MAX, self.examine(task)).await.is_err() {
+            self.world.fail("liveness", format!("a check of the workload {workload} hangs for {STEP_MAX:?}"));
         }
     }
 }

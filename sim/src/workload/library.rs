@@ -2,7 +2,7 @@
 //! must be in the log exactly once, and no client may keep waiting for a node that is cut off.
 
 use crate::client::*;
-use crate::plan::{Fault, Planned, Target, Way};
+use crate::plan::{Fault, FaultTarget, LinkDirection, PlannedFault};
 
 // The numbers of the clients.
 const PRODUCERS: u32 = 500;
@@ -47,21 +47,22 @@ impl Workload for Library {
             if client.is_multiple_of(2) {
                 clients.write_to(plan.partition_of(client), client, cluster::produce);
             } else {
-                clients.write_to(plan.busy(), client, cluster::pipeline);
+                clients.write_to(plan.busy_partition(), client, cluster::pipeline);
             }
         }
         for client in CALLERS..CALLERS + self.callers {
-            clients.write_to(plan.busy(), client, cluster::callers);
+            clients.write_to(plan.busy_partition(), client, cluster::produce_from_many_tasks);
         }
         for client in CONSUMERS..CONSUMERS + self.consumers {
             if client.is_multiple_of(2) {
-                clients.read_from(plan.spread(client), client, cluster::tail);
+                clients.read_from(plan.spread_partition(client), client, cluster::tail);
             } else {
-                clients.read_from(plan.spread(client), client, |maker| cluster::tail_topic(maker, |_| {}));
+                clients
+                    .read_from(plan.spread_partition(client), client, |context| cluster::tail_topic(context, |_| {}));
             }
         }
         if self.has_returning_consumer {
-            clients.read_from(plan.busy(), RETURNING_CONSUMER, cluster::return_late);
+            clients.read_from(plan.busy_partition(), RETURNING_CONSUMER, cluster::return_late);
         }
     }
 }
@@ -70,7 +71,7 @@ impl Workload for Library {
 fn isolate_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let at_ms = rng.random_range(500..plan.trouble_ms / 2);
     let for_ms = rng.random_range(8_000..12_000);
-    let fault = Fault::Isolate { way: pick(&[Way::Both, Way::Out], rng), clients: false, for_ms };
-    plan.faults.push(Planned { at_ms, node: Target::Leader, fault });
+    let fault = Fault::Isolate { way: pick(&[LinkDirection::Both, LinkDirection::Out], rng), clients: false, for_ms };
+    plan.faults.push(PlannedFault { at_ms, node: FaultTarget::Leader, fault });
     plan.trouble_ms = plan.trouble_ms.max(at_ms + for_ms);
 }

@@ -21,7 +21,7 @@ pub(crate) mod state_limits;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 
-pub use crate::client::Maker;
+pub use crate::client::ClientContext;
 pub use clients::Clients;
 pub use registry::{Registration, custom, find, register, registered};
 pub use settings::WorkloadSettings;

@@ -2,7 +2,7 @@
 //! produced after a response is behind the end that the response named. A confirmed fencing token keeps older tokens
 //! out. A read from a time starts at the first record whose timestamp is at least that time.
 
-use crate::history::{History, Outcome, Produce, Said, Seen, Violation, show};
+use crate::history::{History, Outcome, PartitionFact, Produce, ReadRecord, Violation, show};
 use std::collections::BTreeMap;
 
 /// For each time, the smallest value that a later response may have.
@@ -45,7 +45,7 @@ fn check_acknowledged(history: &History, ends: &Floor, tokens: &Floor) -> Result
         if offset < least {
             let what = format!(
                 "{} went to offset {offset}, but the log had already ended at {least} when it was sent",
-                first(produce)
+                show_first_value(produce)
             );
             return violation(what, produce);
         }
@@ -53,12 +53,15 @@ fn check_acknowledged(history: &History, ends: &Floor, tokens: &Floor) -> Result
             && token < tokens.before(produce.called_ns)
         {
             let newer = tokens.before(produce.called_ns);
-            let what =
-                format!("{} was appended with fencing token {token}, although {newer} was set before", first(produce));
+            let what = format!(
+                "{} was appended with fencing token {token}, although {newer} was set before",
+                show_first_value(produce)
+            );
             return violation(what, produce);
         }
-        if produce.fencing_token.is_none() && is_kept_out(history, produce) {
-            let what = format!("{} was appended without a fencing token, which the log required", first(produce));
+        if produce.fencing_token.is_none() && was_token_required(history, produce) {
+            let what =
+                format!("{} was appended without a fencing token, which the log required", show_first_value(produce));
             return violation(what, produce);
         }
     }
@@ -68,13 +71,13 @@ fn check_acknowledged(history: &History, ends: &Floor, tokens: &Floor) -> Result
 /// An unanswered produce may be in the log or not. If it is, it follows the records that were there when it was sent.
 fn check_final_log(history: &History, ends: &Floor) -> Result<(), Violation> {
     let by_value = history.by_value();
-    for seen in &history.last {
+    for seen in &history.final_records {
         let Some((call, 0)) = by_value.get(seen.value.as_slice()) else { continue };
         let produce = &history.produces[*call];
         if seen.offset < ends.before(produce.called_ns) {
             let what = format!(
                 "{} is at offset {}, before records that were there when it was sent",
-                first(produce),
+                show_first_value(produce),
                 seen.offset
             );
             return violation(what, produce);
@@ -89,19 +92,23 @@ fn check_other_calls(history: &History, starts: &Floor, ends: &Floor, tokens: &F
         let end = ends.before(call.called_ns);
         let start = starts.before(call.called_ns);
         match call.said {
-            Said::Range { next, .. } | Said::Next { next } | Said::Since { found: None, next, .. } if next < end => {
+            PartitionFact::Range { next, .. }
+            | PartitionFact::Next { next }
+            | PartitionFact::Since { found: None, next, .. }
+                if next < end =>
+            {
                 return fail(format!(
                     "client {} was told that the log ends at {next}, but it had already ended at {end}",
                     call.client
                 ));
             }
-            Said::Range { first, .. } | Said::Trimmed { first } if first < start => {
+            PartitionFact::Range { first, .. } | PartitionFact::Trimmed { first } if first < start => {
                 return fail(format!(
                     "client {} was told that the log starts at {first}, but it had already started at {start}",
                     call.client
                 ));
             }
-            Said::FencedBy { token } => {
+            PartitionFact::FencedBy { token } => {
                 let is_outdated = token < tokens.before(call.called_ns);
                 let was_set =
                     history.fences.iter().any(|fence| fence.token == token && fence.called_ns < call.returned_ns);
@@ -109,7 +116,9 @@ fn check_other_calls(history: &History, starts: &Floor, ends: &Floor, tokens: &F
                     return fail(format!("client {} was told of fencing token {token}", call.client));
                 }
             }
-            Said::Since { time_ms, found, next } => since(history, time_ms, found, next).or_else(fail)?,
+            PartitionFact::Since { time_ms, found, next } => {
+                check_read_from_time(history, time_ms, found, next).or_else(fail)?
+            }
             _ => {}
         }
     }
@@ -121,10 +130,10 @@ fn known_ends(history: &History) -> Vec<(u64, u64)> {
         Outcome::Acked { first_offset, at_ns } => Some((at_ns, first_offset + produce.values.len() as u64)),
         Outcome::Unknown | Outcome::Refused => None,
     });
-    let read = history.seen.iter().chain(&history.reads).map(|seen| (seen.at_ns, seen.offset + 1));
+    let read = history.consumed.iter().chain(&history.reads).map(|seen| (seen.at_ns, seen.offset + 1));
     let said = history.calls.iter().filter_map(|call| match call.said {
-        Said::Range { next, .. } | Said::Next { next } => Some((call.returned_ns, next)),
-        Said::Hit { offset } => Some((call.returned_ns, offset + 1)),
+        PartitionFact::Range { next, .. } | PartitionFact::Next { next } => Some((call.returned_ns, next)),
+        PartitionFact::Hit { offset } => Some((call.returned_ns, offset + 1)),
         _ => None,
     });
     acked.chain(read).chain(said).collect()
@@ -132,14 +141,14 @@ fn known_ends(history: &History) -> Vec<(u64, u64)> {
 
 fn known_starts(history: &History) -> Vec<(u64, u64)> {
     let said = history.calls.iter().filter_map(|call| match call.said {
-        Said::Range { first, .. } | Said::Trimmed { first } => Some((call.returned_ns, first)),
+        PartitionFact::Range { first, .. } | PartitionFact::Trimmed { first } => Some((call.returned_ns, first)),
         _ => None,
     });
     said.collect()
 }
 
 /// Whether the log required a fencing token during the whole produce call.
-fn is_kept_out(history: &History, produce: &Produce) -> bool {
+fn was_token_required(history: &History, produce: &Produce) -> bool {
     let Outcome::Acked { at_ns, .. } = produce.outcome else { return false };
     let is_let_in_again = |since: u64| {
         history.fences.iter().any(|fence| {
@@ -152,10 +161,12 @@ fn is_kept_out(history: &History, produce: &Produce) -> bool {
     })
 }
 
-/// Compares with the final log. Timestamps have no order, so each record before the start counts.
-fn since(history: &History, time_ms: i64, found: Option<u64>, next: u64) -> Result<(), String> {
+/// Checks the start of a read from `time_ms` against the final log. Timestamps are not ordered, so every record before
+/// the start must be examined.
+fn check_read_from_time(history: &History, time_ms: i64, found: Option<u64>, next: u64) -> Result<(), String> {
     let start = found.unwrap_or(next);
-    for &Seen { offset, timestamp_ms, .. } in history.last.iter().take_while(|seen| seen.offset <= start) {
+    for &ReadRecord { offset, timestamp_ms, .. } in history.final_records.iter().take_while(|seen| seen.offset <= start)
+    {
         if offset < start && timestamp_ms >= time_ms {
             return Err(format!("a read from time {time_ms} left out offset {offset} with timestamp {timestamp_ms}"));
         }
@@ -166,7 +177,7 @@ fn since(history: &History, time_ms: i64, found: Option<u64>, next: u64) -> Resu
     Ok(())
 }
 
-fn first(produce: &Produce) -> String {
+fn show_first_value(produce: &Produce) -> String {
     produce.values.first().map_or_else(String::new, |value| show(value))
 }
 
@@ -178,26 +189,26 @@ fn violation(what: String, produce: &Produce) -> Result<(), Violation> {
 mod tests {
     use super::check;
     use crate::checks::sample::history;
-    use crate::history::{Call, FenceCall, History, Said};
+    use crate::history::{AnsweredCall, FenceCall, History, PartitionFact};
 
     /// Two records are acknowledged at 1 (called at 0); then comes the call.
-    fn said(called_ns: u64, said: Said) -> bool {
+    fn said(called_ns: u64, said: PartitionFact) -> bool {
         let mut history = history(&[(0, &["a"]), (1, &["b"])], &[], &["a", "b"]);
-        history.calls.push(Call { client: 5, called_ns, returned_ns: called_ns + 1, said });
+        history.calls.push(AnsweredCall { client: 5, called_ns, returned_ns: called_ns + 1, said });
         check(&history).is_ok()
     }
 
     #[test]
     fn an_end_that_was_true_at_some_moment_of_the_call_passes() {
-        assert!(said(5, Said::Range { first: 0, next: 2 }));
-        assert!(said(0, Said::Range { first: 0, next: 1 }));
+        assert!(said(5, PartitionFact::Range { first: 0, next: 2 }));
+        assert!(said(0, PartitionFact::Range { first: 0, next: 1 }));
     }
 
     #[test]
     fn canary_an_end_before_an_acked_record() {
-        assert!(!said(5, Said::Range { first: 0, next: 1 }));
-        assert!(!said(5, Said::Next { next: 0 }));
-        assert!(!said(5, Said::Since { time_ms: 9, found: None, next: 1 }));
+        assert!(!said(5, PartitionFact::Range { first: 0, next: 1 }));
+        assert!(!said(5, PartitionFact::Next { next: 0 }));
+        assert!(!said(5, PartitionFact::Since { time_ms: 9, found: None, next: 1 }));
     }
 
     #[test]
@@ -206,16 +217,31 @@ mod tests {
         history.produces[0].called_ns = 9;
         history.produces[0].outcome = crate::history::Outcome::Acked { first_offset: 0, at_ns: 10 };
         assert_eq!(check(&history), Ok(()));
-        history.calls.push(Call { client: 5, called_ns: 1, returned_ns: 2, said: Said::Hit { offset: 4 } });
+        history.calls.push(AnsweredCall {
+            client: 5,
+            called_ns: 1,
+            returned_ns: 2,
+            said: PartitionFact::Hit { offset: 4 },
+        });
         assert!(check(&history).is_err());
     }
 
     #[test]
     fn canary_a_start_that_goes_back() {
         let mut history = History::default();
-        history.calls.push(Call { client: 5, called_ns: 1, returned_ns: 2, said: Said::Trimmed { first: 4 } });
+        history.calls.push(AnsweredCall {
+            client: 5,
+            called_ns: 1,
+            returned_ns: 2,
+            said: PartitionFact::Trimmed { first: 4 },
+        });
         assert_eq!(check(&history), Ok(()));
-        history.calls.push(Call { client: 5, called_ns: 3, returned_ns: 4, said: Said::Range { first: 3, next: 9 } });
+        history.calls.push(AnsweredCall {
+            client: 5,
+            called_ns: 3,
+            returned_ns: 4,
+            said: PartitionFact::Range { first: 3, next: 9 },
+        });
         assert!(check(&history).is_err());
     }
 
@@ -223,11 +249,11 @@ mod tests {
     fn canaries_a_time_start_before_or_after_the_first_record_of_that_time() {
         let starts_at = |offset| {
             let mut history = history(&[(0, &["a", "b", "c", "d"])], &[], &["a", "b", "c", "d"]);
-            for (time, seen) in [10, 11, 9, 11].into_iter().zip(&mut history.last) {
+            for (time, seen) in [10, 11, 9, 11].into_iter().zip(&mut history.final_records) {
                 seen.timestamp_ms = time;
             }
-            let said = Said::Since { time_ms: 11, found: Some(offset), next: 4 };
-            history.calls.push(Call { client: 5, called_ns: 5, returned_ns: 6, said });
+            let said = PartitionFact::Since { time_ms: 11, found: Some(offset), next: 4 };
+            history.calls.push(AnsweredCall { client: 5, called_ns: 5, returned_ns: 6, said });
             check(&history).is_ok()
         };
         assert_eq!([0, 1, 2, 3].map(starts_at), [false, true, false, false]);
@@ -251,6 +277,6 @@ mod tests {
 
     #[test]
     fn canary_a_token_that_was_never_set() {
-        assert!(!said(5, Said::FencedBy { token: 4 }));
+        assert!(!said(5, PartitionFact::FencedBy { token: 4 }));
     }
 }

@@ -1,5 +1,5 @@
-//! Checks that all responses together are possible for one log whose clients take turns. [`floors`] gives the smallest
-//! value that each response may have, and explains a violation. [`search`] looks for a valid order of the calls.
+//! Checks linearizability: a single log that executes one call at a time could have given all the responses. [`floors`]
+//! checks a lower bound for each response, which gives clear messages. [`search`] looks for a valid order of the calls.
 
 mod floors;
 mod search;

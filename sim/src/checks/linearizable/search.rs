@@ -12,14 +12,14 @@
 //! offset, and after any call whose response excludes it. Without this step, calls that hang for seconds overlap with
 //! all others, and the search tries every order of them.
 
-use crate::history::{History, Outcome, Said, Violation};
+use crate::history::{History, Outcome, PartitionFact, Violation};
 use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Far more than any history has needed. If the search takes longer, the check fails as undecided.
-const SEARCH_MAX: Duration = Duration::from_secs(60);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a call did, or the response that it got.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,9 +34,9 @@ pub enum Op {
 
 /// The model: its state is the end of the log.
 #[derive(Debug, Clone)]
-pub struct Log;
+pub struct LogEndModel;
 
-impl Model for Log {
+impl Model for LogEndModel {
     type State = u64;
     type Op = Op;
     type Metadata = ();
@@ -55,27 +55,27 @@ impl Model for Log {
 }
 
 pub fn check(history: &History) -> Result<(), Violation> {
-    if !history.complete {
+    if !history.is_final_read_complete {
         return Ok(());
     }
     let operations = operations(history);
     let what = match search(&operations) {
         CheckResult::Ok => return Ok(()),
-        CheckResult::Unknown => format!("undecided after {SEARCH_MAX:?}, with {} calls", operations.len()),
+        CheckResult::Unknown => format!("undecided after {SEARCH_TIMEOUT:?}, with {} calls", operations.len()),
         CheckResult::Illegal => explain(&operations),
     };
     Err(Violation { check: "linearizable", what, at_ns: None })
 }
 
-fn search(operations: &[Operation<Log>]) -> CheckResult {
+fn search(operations: &[Operation<LogEndModel>]) -> CheckResult {
     match narrowed(operations) {
-        Some(narrowed) => check_operations_timeout(&narrowed, SEARCH_MAX),
+        Some(narrowed) => check_operations_timeout(&narrowed, SEARCH_TIMEOUT),
         None => CheckResult::Illegal,
     }
 }
 
 /// Shortens each call to the time in which it can have taken effect; `None` if one call has no such time.
-fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
+fn narrowed(operations: &[Operation<LogEndModel>]) -> Option<Vec<Operation<LogEndModel>>> {
     let mut appends: Vec<(u64, u64, i64, i64)> = Vec::new();
     // For each offset: when a response first showed that it exists, and when a call last showed that it did not exist
     // yet.
@@ -122,7 +122,7 @@ fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
         passed.insert(*at, latest);
         latest
     });
-    let narrow = |operation: &Operation<Log>| {
+    let narrow = |operation: &Operation<LogEndModel>| {
         let Operation { call_time, return_time, .. } = *operation;
         let (earliest, latest) = match operation.op {
             Op::Append { at, count } => (reached.get(&(at + count))?, passed.get(&at)?),
@@ -137,13 +137,13 @@ fn narrowed(operations: &[Operation<Log>]) -> Option<Vec<Operation<Log>>> {
 }
 
 /// Finds the first response after which no valid order is left.
-fn explain(operations: &[Operation<Log>]) -> String {
+fn explain(operations: &[Operation<LogEndModel>]) -> String {
     let mut returns: Vec<i64> = operations.iter().map(|operation| operation.return_time).collect();
     returns.sort_unstable();
     // If the calls up to a time have no valid order, neither have more calls.
-    let wrong = returns.partition_point(|now| has_order(&until(operations, *now)));
+    let wrong = returns.partition_point(|now| has_order(&operations_until(operations, *now)));
     let now = returns.get(wrong).copied().unwrap_or(i64::MAX);
-    let known = until(operations, now);
+    let known = operations_until(operations, now);
     let last = known.iter().filter(|operation| operation.return_time == now).map(|last| {
         let client = last.client_id.unwrap_or_default();
         let called_s = last.call_time as f64 / 1e9;
@@ -159,7 +159,7 @@ fn explain(operations: &[Operation<Log>]) -> String {
 }
 
 /// The history at that time: without later calls and later responses.
-fn until(operations: &[Operation<Log>], now: i64) -> Vec<Operation<Log>> {
+fn operations_until(operations: &[Operation<LogEndModel>], now: i64) -> Vec<Operation<LogEndModel>> {
     let made = operations.iter().filter(|operation| operation.call_time <= now);
     let known = made.filter_map(|operation| match (&operation.op, operation.return_time <= now) {
         (_, true) => Some(operation.clone()),
@@ -170,11 +170,11 @@ fn until(operations: &[Operation<Log>], now: i64) -> Vec<Operation<Log>> {
     known.collect()
 }
 
-fn has_order(operations: &[Operation<Log>]) -> bool {
+fn has_order(operations: &[Operation<LogEndModel>]) -> bool {
     search(operations) != CheckResult::Illegal
 }
 
-pub fn operations(history: &History) -> Vec<Operation<Log>> {
+pub fn operations(history: &History) -> Vec<Operation<LogEndModel>> {
     let operation = |client: u32, called_ns: u64, returned_ns: u64, op| Operation {
         client_id: Some(client),
         call_time: called_ns as i64,
@@ -186,9 +186,9 @@ pub fn operations(history: &History) -> Vec<Operation<Log>> {
     let mut hits: Vec<(u64, Reverse<u64>, u32)> = Vec::new();
     let mut hit = |offset: u64, at_ns: u64, client: u32| hits.push((at_ns, Reverse(offset), client));
     let mut taken: BTreeMap<u64, u64> = BTreeMap::new();
-    let places = places(history);
+    let offsets_by_call = offsets_by_call(history);
     for (call, produce) in history.produces.iter().enumerate() {
-        let Some(at) = places.get(&call) else { continue };
+        let Some(at) = offsets_by_call.get(&call) else { continue };
         let count = produce.values.len() as u64;
         let returned_ns = match produce.outcome {
             Outcome::Acked { at_ns, .. } => at_ns,
@@ -198,18 +198,20 @@ pub fn operations(history: &History) -> Vec<Operation<Log>> {
         operations.push(operation(produce.client, produce.called_ns, returned_ns, Op::Append { at: *at, count }));
     }
 
-    for seen in history.seen.iter().chain(&history.reads) {
+    for seen in history.consumed.iter().chain(&history.reads) {
         hit(seen.offset, seen.at_ns, seen.client);
     }
 
     for call in &history.calls {
         let op = match call.said {
-            Said::Range { next, .. } | Said::Next { next } | Said::Since { found: None, next, .. } => Op::End { next },
-            Said::Hit { offset } | Said::Since { found: Some(offset), .. } => {
+            PartitionFact::Range { next, .. }
+            | PartitionFact::Next { next }
+            | PartitionFact::Since { found: None, next, .. } => Op::End { next },
+            PartitionFact::Hit { offset } | PartitionFact::Since { found: Some(offset), .. } => {
                 hit(offset, call.returned_ns, call.client);
                 continue;
             }
-            Said::Trimmed { .. } | Said::FencedBy { .. } => continue,
+            PartitionFact::Trimmed { .. } | PartitionFact::FencedBy { .. } => continue,
         };
         operations.push(operation(call.client, call.called_ns, call.returned_ns, op));
     }
@@ -237,14 +239,14 @@ pub fn operations(history: &History) -> Vec<Operation<Log>> {
     operations
 }
 
-/// The offset of the call with this number, if it is known.
-fn places(history: &History) -> BTreeMap<usize, u64> {
+/// Maps the number of each produce call to its first offset, where that is known.
+fn offsets_by_call(history: &History) -> BTreeMap<usize, u64> {
     let acked = history.produces.iter().enumerate().filter_map(|(call, produce)| match produce.outcome {
         Outcome::Acked { first_offset, .. } => Some((call, first_offset)),
         Outcome::Unknown | Outcome::Refused => None,
     });
     let by_value = history.by_value();
-    let read = history.last.iter().chain(&history.seen).chain(&history.reads).filter_map(|seen| {
+    let read = history.final_records.iter().chain(&history.consumed).chain(&history.reads).filter_map(|seen| {
         let (call, nth) = by_value.get(seen.value.as_slice())?;
         Some((*call, seen.offset.checked_sub(*nth as u64)?))
     });
@@ -255,7 +257,7 @@ fn places(history: &History) -> BTreeMap<usize, u64> {
 mod tests {
     use super::check;
     use crate::checks::sample::{history, seen};
-    use crate::history::{Call, History, Outcome, Said};
+    use crate::history::{AnsweredCall, History, Outcome, PartitionFact};
 
     /// Three calls with one record each: acknowledged from 10 to 20, unanswered and sent at 30, acknowledged from 40 to
     /// 50.
@@ -270,33 +272,36 @@ mod tests {
         history
     }
 
-    fn accepts(called_ns: u64, returned_ns: u64, said: Said) -> bool {
+    fn accepts(called_ns: u64, returned_ns: u64, said: PartitionFact) -> bool {
         let mut history = three();
-        history.calls.push(Call { client: 5, called_ns, returned_ns, said });
+        history.calls.push(AnsweredCall { client: 5, called_ns, returned_ns, said });
         check(&history).is_ok()
     }
 
     #[test]
     fn an_answer_that_is_true_at_some_moment_of_the_call_passes() {
         assert_eq!(check(&three()), Ok(()));
-        assert!(accepts(5, 15, Said::Range { first: 0, next: 0 }) && accepts(5, 15, Said::Range { first: 0, next: 1 }));
-        assert!(accepts(35, 36, Said::Next { next: 1 }) && accepts(35, 36, Said::Next { next: 2 }));
-        assert!(accepts(45, 46, Said::Hit { offset: 2 }));
+        assert!(
+            accepts(5, 15, PartitionFact::Range { first: 0, next: 0 })
+                && accepts(5, 15, PartitionFact::Range { first: 0, next: 1 })
+        );
+        assert!(accepts(35, 36, PartitionFact::Next { next: 1 }) && accepts(35, 36, PartitionFact::Next { next: 2 }));
+        assert!(accepts(45, 46, PartitionFact::Hit { offset: 2 }));
     }
 
     #[test]
     fn canaries_an_end_that_is_old_and_one_that_is_yet_to_come() {
-        assert!(!accepts(25, 26, Said::Range { first: 0, next: 0 }));
-        assert!(!accepts(25, 26, Said::Range { first: 0, next: 2 }));
-        assert!(!accepts(55, 56, Said::Next { next: 2 }));
-        assert!(!accepts(25, 26, Said::Since { time_ms: 9, found: None, next: 2 }));
+        assert!(!accepts(25, 26, PartitionFact::Range { first: 0, next: 0 }));
+        assert!(!accepts(25, 26, PartitionFact::Range { first: 0, next: 2 }));
+        assert!(!accepts(55, 56, PartitionFact::Next { next: 2 }));
+        assert!(!accepts(25, 26, PartitionFact::Since { time_ms: 9, found: None, next: 2 }));
     }
 
     #[test]
     fn canary_a_record_that_was_read_before_it_was_sent() {
-        assert!(!accepts(25, 26, Said::Hit { offset: 1 }));
+        assert!(!accepts(25, 26, PartitionFact::Hit { offset: 1 }));
         let mut history = three();
-        history.seen.push(crate::history::Seen { at_ns: 29, ..seen(1, "b") });
+        history.consumed.push(crate::history::ReadRecord { at_ns: 29, ..seen(1, "b") });
         assert!(check(&history).is_err());
     }
 
@@ -304,8 +309,8 @@ mod tests {
     fn canary_two_answers_disagree_on_the_time_of_an_unanswered_append() {
         let mut history = three();
         let mut accepts = |called_ns, next| {
-            let said = Said::Range { first: 0, next };
-            history.calls.push(Call { client: 5, called_ns, returned_ns: called_ns + 1, said });
+            let said = PartitionFact::Range { first: 0, next };
+            history.calls.push(AnsweredCall { client: 5, called_ns, returned_ns: called_ns + 1, said });
             check(&history).is_ok()
         };
         assert!(accepts(32, 2));
@@ -323,31 +328,36 @@ mod tests {
     #[test]
     fn trimmed_records_that_were_never_read_may_come_from_any_client() {
         let mut history = three();
-        history.last.drain(..2);
+        history.final_records.drain(..2);
         history.last_range = (2, 3);
         assert_eq!(check(&history), Ok(()));
     }
 
     #[test]
     fn thousands_of_calls_take_no_time_right_or_wrong() {
-        let mut history = History { complete: true, ..History::default() };
+        let mut history = History { is_final_read_complete: true, ..History::default() };
         for nth in 0..5_000u64 {
             let value = format!("{nth}").into_bytes();
             let outcome = match nth % 7 {
                 0 => Outcome::Unknown,
                 _ => Outcome::Acked { first_offset: nth, at_ns: nth * 10 + 95 },
             };
-            history.last.push(seen(nth, &format!("{nth}")));
+            history.final_records.push(seen(nth, &format!("{nth}")));
             let produce =
                 crate::history::Produce { values: vec![value], called_ns: nth * 10, outcome, ..Default::default() };
             history.produces.push(produce);
-            let said = Said::Next { next: nth };
-            history.calls.push(Call { client: 5, called_ns: nth * 10 - nth.min(3), returned_ns: nth * 10 + 60, said });
+            let said = PartitionFact::Next { next: nth };
+            history.calls.push(AnsweredCall {
+                client: 5,
+                called_ns: nth * 10 - nth.min(3),
+                returned_ns: nth * 10 + 60,
+                said,
+            });
         }
         history.last_range = (0, 5_000);
         assert_eq!(check(&history), Ok(()));
-        let said = Said::Next { next: 4_000 };
-        history.calls.push(Call { client: 5, called_ns: 49_000, returned_ns: 49_001, said });
+        let said = PartitionFact::Next { next: 4_000 };
+        history.calls.push(AnsweredCall { client: 5, called_ns: 49_000, returned_ns: 49_001, said });
         assert!(check(&history).is_err());
     }
 }

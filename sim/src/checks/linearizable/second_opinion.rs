@@ -3,7 +3,7 @@
 
 use super::search;
 use crate::checks::{acked_survives, one_truth};
-use crate::history::{Call, History, Outcome, Produce, Said, Seen};
+use crate::history::{AnsweredCall, History, Outcome, PartitionFact, Produce, ReadRecord};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha12Rng;
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
@@ -43,7 +43,7 @@ impl SequentialSpec for Log {
 
 /// One call of one client: its start, its response, and both times.
 #[derive(Clone, Debug)]
-struct Made {
+struct RecordedCall {
     thread: u32,
     called: u64,
     returned: Option<u64>,
@@ -53,7 +53,7 @@ struct Made {
 
 /// Runs some clients against one log at the same time; each call takes effect in its middle. Also returns the final
 /// log.
-fn run(rng: &mut ChaCha12Rng) -> (Vec<Made>, Log) {
+fn run(rng: &mut ChaCha12Rng) -> (Vec<RecordedCall>, Log) {
     let mut log = Log(Vec::new());
     let mut made = Vec::new();
     let mut free = [0u64; 3];
@@ -83,12 +83,12 @@ fn run(rng: &mut ChaCha12Rng) -> (Vec<Made>, Log) {
         gone[thread] = lost;
         let happens = !lost || rng.random_bool(0.5);
         let ret = if happens { log.invoke(&op) } else { Ret::Value(None) };
-        made.push(Made { thread: thread as u32, called, returned: (!lost).then_some(returned), op, ret });
+        made.push(RecordedCall { thread: thread as u32, called, returned: (!lost).then_some(returned), op, ret });
     }
     (made, log)
 }
 
-fn theirs(made: &[Made], log: &Log) -> bool {
+fn theirs(made: &[RecordedCall], log: &Log) -> bool {
     let mut tester = LinearizabilityTester::new(Log(Vec::new()));
     let calls = made.iter().enumerate().map(|(nth, made)| (made.called, false, nth));
     let returns = made.iter().enumerate().filter_map(|(nth, made)| Some((made.returned?, true, nth)));
@@ -96,7 +96,7 @@ fn theirs(made: &[Made], log: &Log) -> bool {
     let mut events: Vec<_> = calls.chain(returns).collect();
     events.sort_unstable();
     for (_, is_return, nth) in events {
-        let Made { thread, op, ret, .. } = &made[nth];
+        let RecordedCall { thread, op, ret, .. } = &made[nth];
         if is_return {
             tester.on_return(*thread, ret.clone()).unwrap();
         } else {
@@ -111,9 +111,9 @@ fn theirs(made: &[Made], log: &Log) -> bool {
     tester.is_consistent()
 }
 
-fn ours(made: &[Made], log: &Log) -> bool {
+fn ours(made: &[RecordedCall], log: &Log) -> bool {
     let bytes = |value: u32| value.to_string().into_bytes();
-    let seen = |offset: usize, value: u32, at_ns: u64| Seen {
+    let seen = |offset: usize, value: u32, at_ns: u64| ReadRecord {
         client: 9,
         offset: offset as u64,
         value: bytes(value),
@@ -121,11 +121,11 @@ fn ours(made: &[Made], log: &Log) -> bool {
         timestamp_ms: 0,
         at_ns,
     };
-    let mut history = History { complete: true, ..History::default() };
+    let mut history = History { is_final_read_complete: true, ..History::default() };
     let ended = made.iter().filter_map(|made| made.returned).max().unwrap_or(0) + 100;
-    history.last = log.0.iter().enumerate().map(|(offset, value)| seen(offset, *value, ended)).collect();
+    history.final_records = log.0.iter().enumerate().map(|(offset, value)| seen(offset, *value, ended)).collect();
     history.last_range = (0, log.0.len() as u64);
-    for Made { thread, called, returned, op, ret } in made {
+    for RecordedCall { thread, called, returned, op, ret } in made {
         let said = match (op, ret, returned) {
             (Op::Append(value), ret, returned) => {
                 let outcome = match (ret, returned) {
@@ -138,16 +138,16 @@ fn ours(made: &[Made], log: &Log) -> bool {
                 history.produces.push(Produce { client, values, called_ns, outcome, ..Produce::default() });
                 continue;
             }
-            (Op::End, Ret::At(next), _) => Said::Range { first: 0, next: *next as u64 },
+            (Op::End, Ret::At(next), _) => PartitionFact::Range { first: 0, next: *next as u64 },
             (Op::Read(at), Ret::Value(Some(value)), Some(returned)) => {
                 history.reads.push(seen(*at, *value, *returned));
-                Said::Hit { offset: *at as u64 }
+                PartitionFact::Hit { offset: *at as u64 }
             }
             // This read only says that the end is not past the offset; the product names the end.
             _ => continue,
         };
         let returned_ns = returned.expect("only appends are lost");
-        history.calls.push(Call { client: *thread, called_ns: *called, returned_ns, said });
+        history.calls.push(AnsweredCall { client: *thread, called_ns: *called, returned_ns, said });
     }
 
     // The search ignores values. These two checks compare them.
@@ -156,7 +156,7 @@ fn ours(made: &[Made], log: &Log) -> bool {
 }
 
 /// Leaves out the calls that our checker is not given.
-fn with_answers(made: Vec<Made>) -> Vec<Made> {
+fn with_answers(made: Vec<RecordedCall>) -> Vec<RecordedCall> {
     made.into_iter().filter(|made| !matches!((&made.op, &made.ret), (Op::Read(_), Ret::Value(None)))).collect()
 }
 

@@ -8,10 +8,11 @@ pub fn created_ms(record: &Record) -> i64 {
     record.timestamp_ms.unwrap_or(-1)
 }
 
-/// `asked` is the timestamp of the request, and `time_of` gives the one that the topic shows for a record.
+/// Fails the run unless the model explains the `listed` offset. `asked` is the timestamp in the request, and `time_of`
+/// returns a record's timestamp according to the topic's timestamp type.
 pub fn check_listed(
-    maker: &Maker,
-    place: Place,
+    context: &ClientContext,
+    place: TopicPartition,
     called_ns: u64,
     asked: i64,
     listed: &ListedOffset,
@@ -23,15 +24,17 @@ pub fn check_listed(
         MAX_TIMESTAMP => "the largest timestamp".to_owned(),
         time_ms => format!("timestamp {time_ms}"),
     };
-    maker.world.verify(
+    context.world.verify(
         "kafka",
-        format_args!("client {} sent ListOffsets for {question} of {place}", maker.client),
+        format_args!("client {} sent ListOffsets for {question} of {place}", context.client),
         |model| {
             let partition = model.partition(place)?;
             let found = u64::try_from(listed.offset).ok();
             match asked {
-                EARLIEST => return partition.offsets.explains(called_ns, found, |offsets| Some(offsets.start)),
-                LATEST => return partition.offsets.explains(called_ns, found, |offsets| Some(offsets.end)),
+                EARLIEST => {
+                    return partition.offsets.check_linearizable(called_ns, found, |offsets| Some(offsets.start));
+                }
+                LATEST => return partition.offsets.check_linearizable(called_ns, found, |offsets| Some(offsets.end)),
                 MAX_TIMESTAMP => {
                     partition.check_search(called_ns, None, |record| time_of(record) > listed.timestamp)?;
                     partition.check_search(called_ns, found, |record| time_of(record) >= listed.timestamp.max(0))?;

@@ -17,28 +17,28 @@ pub use seedlog_runtime::rpc::Dialer;
 pub use std::io;
 pub use std::sync::Arc;
 
-/// The connection to one node after another.
-pub struct Session {
+/// A Kafka connection that opens on demand, and moves to a random node after a failure.
+pub struct KafkaSession {
     pub site: u32,
     pub caller: Caller,
     pub connection: Option<Connection>,
-    /// Whether the client has only the versions before the flexible encoding.
-    pub is_old: bool,
-    /// When the last fetch began that was redirected on this connection.
+    /// Whether the client uses only the API versions before the flexible encoding.
+    pub uses_old_versions: bool,
+    /// The start time of the last fetch on this connection that was redirected to another replica.
     pub redirected_ns: Option<u64>,
     pub isolation_level: i8,
     pub rng: ChaCha12Rng,
 }
 
-impl Session {
-    pub fn new(maker: &Maker) -> Session {
-        let mut rng = keyed(maker.plan.seed, &["kafka requests".into(), u64::from(maker.client).into()]);
-        let is_old = rng.random_bool(0.3);
-        Session {
-            site: maker.plan.site,
-            caller: maker.caller(),
+impl KafkaSession {
+    pub fn new(context: &ClientContext) -> KafkaSession {
+        let mut rng = keyed(context.plan.seed, &["kafka requests".into(), u64::from(context.client).into()]);
+        let uses_old_versions = rng.random_bool(0.3);
+        KafkaSession {
+            site: context.plan.site,
+            caller: context.caller(),
             connection: None,
-            is_old,
+            uses_old_versions,
             redirected_ns: None,
             isolation_level: 0,
             rng,
@@ -47,7 +47,7 @@ impl Session {
 
     pub async fn connect(&mut self) -> io::Result<Connection> {
         let mut connection = Connection::open(&Dialer::default(), &address(self.site, self.caller.node())).await?;
-        if self.is_old {
+        if self.uses_old_versions {
             for &api in Api::ALL.iter() {
                 connection.limit_version(api, requests::draw_old_version(api, &mut self.rng));
             }
@@ -64,7 +64,7 @@ impl Session {
         let requests = &*requests;
 
         let mut responses = Vec::new();
-        let exchanged = clock::timeout(PATIENCE, async {
+        let exchanged = clock::timeout(RESPONSE_TIMEOUT, async {
             let mut connection = match self.connection.take() {
                 Some(connection) => connection,
                 None => self.connect().await?,
@@ -80,7 +80,7 @@ impl Session {
         });
         match exchanged.await {
             Ok(Ok(connection)) => self.connection = Some(connection),
-            _ => self.move_on(),
+            _ => self.switch_node(),
         }
         responses
     }
@@ -117,18 +117,18 @@ impl Session {
     }
 
     /// Asks for the coordinator of the group, and sends the next requests there.
-    pub async fn find_coordinator(&mut self, maker: &Maker, group: &str) -> Option<()> {
+    pub async fn find_coordinator(&mut self, context: &ClientContext, group: &str) -> Option<()> {
         let called_ns = now_ns();
         let found = self.call(FindCoordinatorRequest { key: group.to_owned(), key_type: 0 }).await?;
         let named = format!("{}:{}", found.host, found.port);
         let is_at = |(_, agent): &(u32, Arc<Agent>)| seedlog_raft::broker_id(agent.identity().node_id) == found.node_id;
-        let node = maker.world.agents().into_iter().find(is_at).map(|(number, _)| number);
+        let node = context.world.agents().into_iter().find(is_at).map(|(number, _)| number);
 
-        let leader = maker.world.leader().map(|(number, _)| number);
-        if node != leader && maker.world.is_undisturbed_since(self.caller.node(), called_ns) {
+        let leader = context.world.leader().map(|(number, _)| number);
+        if node != leader && context.world.is_undisturbed_since(self.caller.node(), called_ns) {
             let what =
-                format!("client {} was sent to {named} for group {group}, and node {leader:?} leads", maker.client);
-            maker.world.complain("groups", what);
+                format!("client {} was sent to {named} for group {group}, and node {leader:?} leads", context.client);
+            context.world.fail("groups", what);
         }
         if node? != self.caller.node() {
             self.connection = None;
@@ -138,20 +138,20 @@ impl Session {
     }
 
     /// The next request opens a new connection, probably to another node.
-    pub fn move_on(&mut self) {
+    pub fn switch_node(&mut self) {
         self.connection = None;
         self.redirected_ns = None;
-        self.caller.failed();
+        self.caller.fail_over();
     }
 }
 
-pub fn by_topic<P>(place: Place, partitions: Vec<P>) -> Vec<ByTopic<P>> {
+pub fn by_topic<P>(place: TopicPartition, partitions: Vec<P>) -> Vec<ByTopic<P>> {
     vec![ByTopic { name: place.topic.to_owned(), partitions }]
 }
 
 /// The records of a response from `offset` on.
-pub fn fetched_records(maker: &Maker, fetched: FetchedPartition, offset: u64) -> Vec<Record> {
-    let Maker { client, place, world, .. } = maker;
+pub fn fetched_records(context: &ClientContext, fetched: FetchedPartition, offset: u64) -> Vec<Record> {
+    let ClientContext { client, place, world, .. } = context;
     let mut records = Vec::new();
     for (first_offset, batch) in fetched.batches.0.into_iter().filter(|(_, batch)| !batch.is_control()) {
         let stored = StoredBatch {
@@ -163,20 +163,21 @@ pub fn fetched_records(maker: &Maker, fetched: FetchedPartition, offset: u64) ->
         match stored.decode_records() {
             Ok(decoded) => records.extend(decoded.into_iter().filter(|record| record.offset >= offset)),
             Err(bad) => {
-                world.complain("linearizable", format!("client {client} fetched offset {offset} of {place}: {bad}"))
+                world.fail("linearizable", format!("client {client} fetched offset {offset} of {place}: {bad}"))
             }
         }
     }
     records
 }
 
-/// Complains unless the client can try again. The topic and the client's permissions never go away.
-pub fn expect_retriable(maker: &Maker, request: &str, error: ErrorCode) {
-    let what = format!("client {} got {error:?} for {request} in {}", maker.client, maker.place);
+/// Fails the run unless the error is retriable. Use this only where the topic and the client's permissions are never
+/// removed.
+pub fn expect_retriable(context: &ClientContext, request: &str, error: ErrorCode) {
+    let what = format!("client {} got {error:?} for {request} in {}", context.client, context.place);
     match error {
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => maker.world.complain("topics", what),
-        error if !error.is_retriable() => maker.world.complain("kafka", what),
-        _ => maker.world.event(what),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => context.world.fail("topics", what),
+        error if !error.is_retriable() => context.world.fail("kafka", what),
+        _ => context.world.event(what),
     }
 }
 

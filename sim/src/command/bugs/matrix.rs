@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// The measurement of one bug.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct BugMeasurement {
     pub name: String,
     /// For each range of seeds: the number of seeds until one failed, or `None`.
     pub counts: Vec<Option<u64>>,
@@ -20,7 +20,7 @@ pub struct Row {
     pub commit: String,
 }
 
-impl Row {
+impl BugMeasurement {
     /// The median of all ranges; `None` if most ranges did not catch the bug.
     fn median(&self) -> Option<u64> {
         let mut counts: Vec<u64> = self.counts.iter().map(|count| count.unwrap_or(u64::MAX)).collect();
@@ -36,12 +36,14 @@ impl Row {
         let checks = self.checks.iter().cloned().collect::<Vec<_>>().join(", ");
         let left = self.faults_left.map(|left| format!("; its shrunk plan has {left} faults")).unwrap_or_default();
         match self.median() {
-            Some(median) => format!("caught {}: after {median} seeds ({}), by {checks}{left}", self.name, self.each()),
-            None => format!("NOT CAUGHT within {} seeds ({}): {}", self.seeds, self.each(), self.name),
+            Some(median) => {
+                format!("caught {}: after {median} seeds ({}), by {checks}{left}", self.name, self.format_counts())
+            }
+            None => format!("NOT CAUGHT within {} seeds ({}): {}", self.seeds, self.format_counts(), self.name),
         }
     }
 
-    fn each(&self) -> String {
+    fn format_counts(&self) -> String {
         let count = |count: &Option<u64>| count.map_or("-".to_owned(), |count| count.to_string());
         self.counts.iter().map(count).collect::<Vec<_>>().join(", ")
     }
@@ -51,8 +53,8 @@ impl Row {
         let median = self.median().map_or("not caught".to_owned(), |median| median.to_string());
         let checks: Vec<&str> = self.checks.iter().map(String::as_str).collect();
         let left = self.faults_left.map_or(String::new(), |left| left.to_string());
-        let Row { seeds, commit, .. } = self;
-        format!("{median} | {} of {seeds} | {} | {left} | {commit}", self.each(), checks.join(", "))
+        let BugMeasurement { seeds, commit, .. } = self;
+        format!("{median} | {} of {seeds} | {} | {left} | {commit}", self.format_counts(), checks.join(", "))
     }
 }
 
@@ -60,37 +62,37 @@ const NOT_MEASURED: &str = "not measured | | | | ";
 
 /// By the name of the bug: the cells after the first two.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Matrix(BTreeMap<String, String>);
+pub struct BugMatrix(BTreeMap<String, String>);
 
-impl Matrix {
+impl BugMatrix {
     /// A missing file is an empty matrix.
     ///
     /// # Errors
     /// If the file exists and cannot be read.
-    pub fn read(file: &Path) -> Result<Matrix, String> {
+    pub fn read(file: &Path) -> Result<BugMatrix, String> {
         match std::fs::read_to_string(file) {
-            Ok(text) => Ok(Matrix::parse(&text)),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Matrix::default()),
+            Ok(text) => Ok(BugMatrix::parse(&text)),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(BugMatrix::default()),
             Err(error) => Err(format!("{}: {error}", file.display())),
         }
     }
 
-    fn parse(text: &str) -> Matrix {
+    fn parse(text: &str) -> BugMatrix {
         let row = |line: &str| {
             let line = line.strip_prefix("| `")?.strip_suffix(" |")?;
             let (name, rest) = line.split_once("` | ")?;
             let (_, cells) = rest.split_once(" | ")?;
             (!cells.starts_with("not measured")).then(|| (name.to_owned(), cells.to_owned()))
         };
-        Matrix(text.lines().filter_map(row).collect())
+        BugMatrix(text.lines().filter_map(row).collect())
     }
 
-    pub fn put(&mut self, row: Row) {
+    pub fn put(&mut self, row: BugMeasurement) {
         self.0.insert(row.name.clone(), row.cells());
     }
 
     /// The file's text, with a row for each of `bugs` and no others.
-    pub fn written(&self, bugs: &[Bug]) -> String {
+    pub fn to_markdown(&self, bugs: &[Bug]) -> String {
         let measured = bugs.iter().filter(|bug| self.0.contains_key(&bug.name)).count();
         let rows = bugs.iter().map(|bug| {
             let cells = self.0.get(&bug.name).map_or(NOT_MEASURED, String::as_str);
@@ -121,11 +123,11 @@ const TABLE: &str = "\
 mod tests {
     use super::*;
 
-    fn row(name: &str, counts: &[Option<u64>]) -> Row {
+    fn row(name: &str, counts: &[Option<u64>]) -> BugMeasurement {
         let checks = ["raft".to_owned(), "liveness".to_owned()].into();
         let counts = counts.to_vec();
         let commit = "abc".to_owned();
-        Row { name: name.to_owned(), counts, seeds: 100, checks, faults_left: Some(2), commit }
+        BugMeasurement { name: name.to_owned(), counts, seeds: 100, checks, faults_left: Some(2), commit }
     }
 
     #[test]
@@ -147,14 +149,14 @@ mod tests {
             nodes: None,
             mirror: false,
         };
-        let mut matrix = Matrix::default();
+        let mut matrix = BugMatrix::default();
         matrix.put(row("one", &[Some(3), None, Some(1)]));
         matrix.put(row("gone", &[Some(3)]));
-        let text = matrix.written(&[bug("new"), bug("one")]);
+        let text = matrix.to_markdown(&[bug("new"), bug("one")]);
         assert!(text.contains("1 of 2 are measured."));
         assert!(text.contains("| `one` | a / b | 3 | 3, -, 1 of 100 | liveness, raft | 2 | abc |\n"), "{text}");
         assert!(text.contains("| `new` | a / b | not measured |") && !text.contains("gone"), "{text}");
-        let read = Matrix::parse(&text);
-        assert_eq!(read.written(&[bug("new"), bug("one")]), text);
+        let read = BugMatrix::parse(&text);
+        assert_eq!(read.to_markdown(&[bug("new"), bug("one")]), text);
     }
 }

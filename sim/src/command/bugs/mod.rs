@@ -5,13 +5,13 @@ pub mod switch;
 pub mod tree;
 
 use super::shrink::shrink_with;
-use super::{Size, build, commit, jobs, say, write};
+use super::{PlanOptions, build, commit, jobs, say, write};
 use crate::each::{failed_check, run_each};
 use clap::Args;
-use matrix::{Matrix, Row};
+use matrix::{BugMatrix, BugMeasurement};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use tree::Tree;
+use tree::SourceTree;
 
 #[derive(Args)]
 pub struct BugsArgs {
@@ -19,7 +19,7 @@ pub struct BugsArgs {
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     /// Seeds to try in each range
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=RANGE))]
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=RANGE_STRIDE))]
     seeds: u64,
     /// Ranges of seeds to sweep; the median counts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
@@ -42,7 +42,7 @@ pub struct BugsArgs {
 }
 
 /// The distance between the first seeds of two ranges.
-const RANGE: u64 = 10_000;
+const RANGE_STRIDE: u64 = 10_000;
 /// The most faults that a shrunk plan may have.
 const FAULTS_MAX: usize = 5;
 const SHRINK_BUDGET: u64 = 1_000;
@@ -50,19 +50,19 @@ const SHRINK_BUDGET: u64 = 1_000;
 pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
     let root = tree::root()?;
     let bugs = Bug::all(&root.join("sim/bugs"))?;
-    let mut wanted = chosen(&bugs, &args.only)?;
+    let mut wanted = select_bugs(&bugs, &args.only)?;
     let file = root.join("sim/bugs/MATRIX.md");
-    let tree = Tree::new(&root, &root.join("target/bugs"))?;
-    let how = match args {
-        BugsArgs { unoptimised: true, .. } => build::How::Unoptimised,
-        BugsArgs { fast: true, .. } => build::How::Fast,
-        _ => build::How::Usual,
+    let tree = SourceTree::new(&root, &root.join("target/bugs"))?;
+    let profile = match args {
+        BugsArgs { unoptimised: true, .. } => build::BuildProfile::Unoptimised,
+        BugsArgs { fast: true, .. } => build::BuildProfile::Fast,
+        _ => build::BuildProfile::Usual,
     };
-    let build = || build::build(&tree.path, how, build::CompilerOutput::IfItFails);
+    let build = || build::build(&tree.path, profile, build::CompilerOutput::IfItFails);
     // The shared build has all bugs, so that it serves the next selection, too.
     let switched = if wanted.len() > 1 {
-        let variants = bugs.iter().map(|bug| tree.patched(&bug.patch));
-        tree.with_switch(&variants.collect::<Result<Vec<_>, _>>()?)?
+        let variants = bugs.iter().map(|bug| tree.variant_from_patch(&bug.patch));
+        tree.apply_switched(&variants.collect::<Result<Vec<_>, _>>()?)?
     } else {
         BTreeSet::new()
     };
@@ -74,23 +74,23 @@ pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
     let mut all_caught = true;
     for bug in wanted {
         let program = match &shared {
-            Some(shared) if switched.contains(&bug.name) => switch::on(shared, &bug.name)?,
-            _ => tree.with(&bug.patch).and_then(|()| build())?,
+            Some(shared) if switched.contains(&bug.name) => switch::link_with_bug(shared, &bug.name)?,
+            _ => tree.apply_patch(&bug.patch).and_then(|()| build())?,
         };
         let measured = measure(bug, &program, &commit, args)?;
         say!("{}", measured.summary());
         all_caught &= measured.is_caught() && measured.faults_left.is_none_or(|left| left <= FAULTS_MAX);
         if !args.no_matrix {
             // After each bug: an interrupted run keeps its results.
-            let mut matrix = Matrix::read(&file)?;
+            let mut matrix = BugMatrix::read(&file)?;
             matrix.put(measured);
-            write(&file, &matrix.written(&bugs))?;
+            write(&file, &matrix.to_markdown(&bugs))?;
         }
     }
     Ok(all_caught)
 }
 
-fn chosen<'a>(bugs: &'a [Bug], only: &[String]) -> Result<Vec<&'a Bug>, String> {
+fn select_bugs<'a>(bugs: &'a [Bug], only: &[String]) -> Result<Vec<&'a Bug>, String> {
     let find = |name: &String| {
         let found = bugs.iter().find(|bug| bug.name == name.trim_end_matches(".patch"));
         found.ok_or_else(|| format!("there is no planted bug {name:?}: see sim/bugs"))
@@ -98,20 +98,20 @@ fn chosen<'a>(bugs: &'a [Bug], only: &[String]) -> Result<Vec<&'a Bug>, String> 
     if only.is_empty() { Ok(bugs.iter().collect()) } else { only.iter().map(find).collect() }
 }
 
-fn measure(bug: &Bug, program: &Path, commit: &str, args: &BugsArgs) -> Result<Row, String> {
-    let size = Size { nodes: bug.nodes, mirror: bug.mirror, workload: None };
+fn measure(bug: &Bug, program: &Path, commit: &str, args: &BugsArgs) -> Result<BugMeasurement, String> {
+    let options = PlanOptions { nodes: bug.nodes, mirror: bug.mirror, workload: None };
     let mut counts = Vec::new();
     let mut checks = BTreeSet::new();
     let mut first = None;
     for range in 0..args.ranges {
-        let seeds = range * RANGE..range * RANGE + args.seeds;
+        let seeds = range * RANGE_STRIDE..range * RANGE_STRIDE + args.seeds;
         let mut tried = 0;
         let mut caught = None;
-        run_each(program, &size.arguments(), seeds, jobs(args.jobs), |result| {
+        run_each(program, &options.arguments(), seeds, jobs(args.jobs), |result| {
             tried += 1;
             caught = failed_check(&result);
             if caught.is_some() {
-                first.get_or_insert(range * RANGE + tried - 1);
+                first.get_or_insert(range * RANGE_STRIDE + tried - 1);
             }
             caught.is_none()
         })
@@ -123,11 +123,18 @@ fn measure(bug: &Bug, program: &Path, commit: &str, args: &BugsArgs) -> Result<R
     let faults_left = match first.filter(|_| args.shrink) {
         None => None,
         Some(seed) => {
-            let shrunk = shrink_with(program, &size.plan(seed), jobs(args.jobs), SHRINK_BUDGET, false)?;
+            let shrunk = shrink_with(program, &options.plan(seed), jobs(args.jobs), SHRINK_BUDGET, false)?;
             shrunk.map(|shrunk| shrunk.plan.faults.len())
         }
     };
-    Ok(Row { name: bug.name.clone(), counts, seeds: args.seeds, checks, faults_left, commit: commit.to_owned() })
+    Ok(BugMeasurement {
+        name: bug.name.clone(),
+        counts,
+        seeds: args.seeds,
+        checks,
+        faults_left,
+        commit: commit.to_owned(),
+    })
 }
 
 /// A patch, and the fields of its header.
@@ -169,10 +176,10 @@ mod tests {
     fn every_patch_has_its_header_and_is_found_by_its_name() {
         let bugs = Bug::all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("bugs")).unwrap();
         assert!(bugs.len() >= 30, "{}", bugs.len());
-        let only = |name: &str| chosen(&bugs, &[name.to_owned()]).map(|found| found[0].nodes);
+        let only = |name: &str| select_bugs(&bugs, &[name.to_owned()]).map(|found| found[0].nodes);
         assert_eq!(only("sync_left_out"), Ok(Some(1)));
         assert_eq!(only("sync_left_out.patch"), Ok(Some(1)));
         assert!(only("sync_left_in").unwrap_err().contains("sync_left_in"));
-        assert_eq!(chosen(&bugs, &[]).unwrap().len(), bugs.len());
+        assert_eq!(select_bugs(&bugs, &[]).unwrap().len(), bugs.len());
     }
 }

@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 
 /// A source file with the changes of the bugs that were added so far.
-pub struct Switched {
+pub struct SwitchedSource {
     functions: Vec<Function>,
     /// The lines after the last body.
     rest: String,
@@ -28,10 +28,10 @@ struct Function {
 }
 
 /// What one bug changes in one file.
-pub struct Change(Vec<Function>);
+pub struct SourceChange(Vec<Function>);
 
-impl Switched {
-    pub fn new(source: &str) -> Switched {
+impl SwitchedSource {
+    pub fn new(source: &str) -> SwitchedSource {
         let mut functions = Vec::new();
         let mut next = Function::default();
         // The line that ends the current function, from its signature on.
@@ -58,12 +58,13 @@ impl Switched {
             }
             is_in_body = end.is_some() && line.ends_with("{\n");
         }
-        Switched { functions, rest: next.head + &*next.body }
+        SwitchedSource { functions, rest: next.head + &*next.body }
     }
 
-    /// `None` if `patched` does more than change bodies and add functions between two others.
-    pub fn change(&self, bug: &str, patched: &str) -> Option<Change> {
-        let patched = Switched::new(patched);
+    /// Computes what a bug changes in this file. `None` if `patched` does more than change bodies and add functions
+    /// between two others.
+    pub fn change(&self, bug: &str, patched: &str) -> Option<SourceChange> {
+        let patched = SwitchedSource::new(patched);
         let mut new = patched.functions.iter();
         let changes = self.functions.iter().map(|old| {
             let mut change = Function::default();
@@ -74,15 +75,15 @@ impl Switched {
                 }
             };
             if same.body != old.body {
-                change.branches = format!("if {} {{\n{}}} else ", is_on(bug), same.body);
+                change.branches = format!("if {} {{\n{}}} else ", switch_condition(bug), same.body);
             }
             (!old.is_fixed || same.body == old.body).then_some(change)
         });
         let changes = changes.collect::<Option<_>>()?;
-        (new.next().is_none() && patched.rest == self.rest).then_some(Change(changes))
+        (new.next().is_none() && patched.rest == self.rest).then_some(SourceChange(changes))
     }
 
-    pub fn add(&mut self, Change(changes): Change) {
+    pub fn add(&mut self, SourceChange(changes): SourceChange) {
         for (function, change) in self.functions.iter_mut().zip(changes) {
             function.branches += &change.branches;
             function.added += &change.added;
@@ -102,7 +103,7 @@ impl Switched {
 }
 
 /// Gives the program a second name, under which it has this bug.
-pub fn on(program: &Path, bug: &str) -> Result<PathBuf, String> {
+pub fn link_with_bug(program: &Path, bug: &str) -> Result<PathBuf, String> {
     let named = program.with_file_name(bug);
     // An earlier build may have left the name.
     let _ = std::fs::remove_file(&named);
@@ -117,8 +118,8 @@ pub fn name_before(source: &str, line: usize) -> Option<&str> {
     names.last()
 }
 
-/// An expression that needs nothing from its crate.
-fn is_on(bug: &str) -> String {
+/// The source of an expression that is true if the bug is on. It uses only `std`, so it compiles in every crate.
+fn switch_condition(bug: &str) -> String {
     let is_named = format!("std::env::current_exe().is_ok_and(|program| program.ends_with({bug:?}))");
     format!("{{ static ON: std::sync::OnceLock<bool> = std::sync::OnceLock::new(); *ON.get_or_init(|| {is_named}) }}")
 }
@@ -150,12 +151,12 @@ impl A {
 
     #[test]
     fn two_bugs_share_a_function_and_one_of_them_adds_another() {
-        let mut file = Switched::new(SOURCE);
+        let mut file = SwitchedSource::new(SOURCE);
         assert_eq!(file.source(), SOURCE);
         let added = "    fn four() -> u8 {\n        4\n    }\n\n    fn all";
         file.add(file.change("a", &SOURCE.replace("        2\n", "        3\n")).unwrap());
         file.add(file.change("b", &SOURCE.replace("return 1", "return four()").replace("    fn all", added)).unwrap());
-        let source = file.source().replace(&is_on("a"), "A").replace(&is_on("b"), "B");
+        let source = file.source().replace(&switch_condition("a"), "A").replace(&switch_condition("b"), "B");
         let words = source.split_whitespace().collect::<Vec<_>>().join(" ");
         let one = "u8 { if A { if a > 1 { return 1; } 3 } else if B { if a > 1 { return four(); } 2 } \
                    else { if a > 1 { return 1; } 2 } } fn four() -> u8 { 4 } fn all()";
@@ -166,7 +167,7 @@ impl A {
     fn a_constant_a_signature_and_an_opaque_type_cannot_be_switched() {
         for (old, new) in [("= 1", "= 2"), ("a: u8", "mut a: u8"), ("0..3", "0..=3"), ("    }\n}\n", "    }\n}\n//\n")]
         {
-            assert!(Switched::new(SOURCE).change("a", &SOURCE.replace(old, new)).is_none(), "{old}");
+            assert!(SwitchedSource::new(SOURCE).change("a", &SOURCE.replace(old, new)).is_none(), "{old}");
         }
     }
 }

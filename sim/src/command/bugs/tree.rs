@@ -1,19 +1,19 @@
 //! A copy of the source tree with one patch applied, or with several behind a switch. Only files that differ are
 //! written, so that the next build is short.
 
-use super::switch::Switched;
+use super::switch::SwitchedSource;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub struct Tree {
+pub struct SourceTree {
     root: PathBuf,
     pub path: PathBuf,
 }
 
 /// A planted bug or a mutant: the files that it changes, with their new text.
-pub struct Variant {
+pub struct SourceVariant {
     pub name: String,
     pub files: BTreeMap<PathBuf, String>,
 }
@@ -24,10 +24,10 @@ pub fn root() -> Result<PathBuf, String> {
     Ok(String::from_utf8_lossy(&root).trim_end().into())
 }
 
-impl Tree {
+impl SourceTree {
     /// Creates the copy under `directory`, next to its own target directory. With a shared target directory, cargo
     /// would confuse the crates of both trees and could leave a patched crate in the normal build.
-    pub fn new(root: &Path, directory: &Path) -> Result<Tree, String> {
+    pub fn new(root: &Path, directory: &Path) -> Result<SourceTree, String> {
         let path = directory.join("tree");
         let target = directory.join("target");
         let is_new = !target.exists();
@@ -47,22 +47,22 @@ impl Tree {
         }
         // Makes the copy a git repository of its own; otherwise git would list the files of the surrounding one.
         git(&path, &["init", "--quiet"])?;
-        Ok(Tree { root: root.to_owned(), path })
+        Ok(SourceTree { root: root.to_owned(), path })
     }
 
     /// Copies the current tree and applies this patch.
-    pub fn with(&self, patch: &Path) -> Result<(), String> {
-        self.refresh(&self.patched(patch)?.files)
+    pub fn apply_patch(&self, patch: &Path) -> Result<(), String> {
+        self.refresh(&self.variant_from_patch(patch)?.files)
     }
 
     /// Copies the current tree and puts the variants behind a switch. Returns the names of those that allow this.
-    pub fn with_switch(&self, variants: &[Variant]) -> Result<BTreeSet<String>, String> {
+    pub fn apply_switched(&self, variants: &[SourceVariant]) -> Result<BTreeSet<String>, String> {
         let mut files = BTreeMap::new();
         let mut switched = BTreeSet::new();
         for variant in variants {
             let mut changes = Vec::new();
             for (file, patched) in &variant.files {
-                let original = Switched::new(&read(&self.root.join(file))?);
+                let original = SwitchedSource::new(&read(&self.root.join(file))?);
                 changes.push(original.change(&variant.name, patched).map(|change| (file.clone(), original, change)));
             }
             if let Some(changes) = changes.into_iter().collect::<Option<Vec<_>>>() {
@@ -76,8 +76,8 @@ impl Tree {
         Ok(switched)
     }
 
-    /// The variant has the name of the patch's file.
-    pub fn patched(&self, patch: &Path) -> Result<Variant, String> {
+    /// Applies a patch to temporary copies of its files. The variant is named after the patch's file.
+    pub fn variant_from_patch(&self, patch: &Path) -> Result<SourceVariant, String> {
         let scratch = tempfile::tempdir().map_err(|error| format!("a temporary directory: {error}"))?;
         let scratch = scratch.path();
         let text = read(patch)?;
@@ -91,7 +91,7 @@ impl Tree {
         run("git", scratch, &["apply".as_ref(), patch.as_os_str()])?;
         let files = files.into_iter().map(|file| Ok((file.into(), read(&scratch.join(file))?)));
         let name = patch.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        Ok(Variant { name, files: files.collect::<Result<_, String>>()? })
+        Ok(SourceVariant { name, files: files.collect::<Result<_, String>>()? })
     }
 
     /// Makes the copy equal to the current tree, except for the files in `changed`.
@@ -180,16 +180,16 @@ mod tests {
         write("other.patch", &patch("sound", "odd"));
         write("third.patch", &patch("unsound", "odd"));
         git(&root, &["init", "--quiet"]).unwrap();
-        let tree = Tree::new(&root, &directory.path().join("bugs")).unwrap();
+        let tree = SourceTree::new(&root, &directory.path().join("bugs")).unwrap();
         let there = |file: &str| std::fs::read_to_string(tree.path.join(file)).ok();
         for (name, text) in [("one.patch", "broken\n"), ("other.patch", "odd\n")] {
-            tree.with(&root.join(name)).unwrap();
+            tree.apply_patch(&root.join(name)).unwrap();
             assert_eq!((there("src/x"), there("y")), (Some(text.to_owned()), Some("there\n".to_owned())));
         }
         assert!(there(".cargo/config.toml").is_none());
         std::fs::remove_file(root.join("y")).unwrap();
-        assert!(tree.with(&root.join("third.patch")).is_err());
-        tree.with(&root.join("one.patch")).unwrap();
+        assert!(tree.apply_patch(&root.join("third.patch")).is_err());
+        tree.apply_patch(&root.join("one.patch")).unwrap();
         assert_eq!((there("src/x"), there("y")), (Some("broken\n".to_owned()), None));
         assert_eq!(std::fs::read_to_string(root.join("src/x")).unwrap(), "sound\n");
     }

@@ -1,12 +1,12 @@
 //! The mutants as `cargo mutants --list --json` prints them (<https://mutants.rs>).
 
-use crate::command::bugs::tree::{Variant, read};
+use crate::command::bugs::tree::{SourceVariant, read};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 #[derive(Deserialize)]
-pub struct Listed {
+pub struct ListedMutant {
     /// As printed, it has a line and a column. [`read_list`] replaces them, so that the name survives other edits.
     pub name: String,
     file: PathBuf,
@@ -28,8 +28,8 @@ struct Position {
     column: usize,
 }
 
-pub fn read_list(file: &Path) -> Result<Vec<Listed>, String> {
-    let mut list: Vec<Listed> =
+pub fn read_list(file: &Path) -> Result<Vec<ListedMutant>, String> {
+    let mut list: Vec<ListedMutant> =
         serde_json::from_str(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))?;
     let mut counts = BTreeMap::new();
     for mutant in &mut list {
@@ -42,13 +42,13 @@ pub fn read_list(file: &Path) -> Result<Vec<Listed>, String> {
     Ok(list)
 }
 
-impl Listed {
+impl ListedMutant {
     /// The source with this mutant, for a program of this `name`.
-    pub fn variant(&self, root: &Path, name: String) -> Result<Variant, String> {
+    pub fn variant(&self, root: &Path, name: String) -> Result<SourceVariant, String> {
         let mut source = read(&root.join(&self.file))?;
         let range = self.span.start.byte_in(&source)..self.span.end.byte_in(&source);
         source.replace_range(range, &format!(" {} ", self.replacement));
-        Ok(Variant { name, files: [(self.file.clone(), source)].into() })
+        Ok(SourceVariant { name, files: [(self.file.clone(), source)].into() })
     }
 }
 

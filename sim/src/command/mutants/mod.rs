@@ -5,11 +5,11 @@ mod listed;
 mod sample;
 
 use super::bugs::switch;
-use super::bugs::tree::{self, Tree, Variant};
+use super::bugs::tree::{self, SourceTree, SourceVariant};
 use super::{build, jobs, say};
 use crate::each::{failed_check, run_each};
 use clap::Args;
-use listed::{Listed, read_list};
+use listed::{ListedMutant, read_list};
 use rand::seq::SliceRandom as _;
 use sample::{Mutant, Sample};
 use seedlog_runtime::rng::keyed;
@@ -41,9 +41,9 @@ pub struct MutantsArgs {
 /// Returns whether each survivor has a verdict.
 pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
     let root = tree::root()?;
-    let tree = Tree::new(&root, &root.join("target/bugs"))?;
+    let tree = SourceTree::new(&root, &root.join("target/bugs"))?;
     let list = read_list(&args.list)?;
-    let file = file_of(&root, args.sample);
+    let file = sample_file(&root, args.sample);
     let mut sample = if file.exists() { Sample::read(&file)? } else { draw(args, &list, &root, &tree)? };
     sample.save(&file)?;
 
@@ -65,8 +65,8 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
             }
         }
 
-        let switched = tree.with_switch(&variants)?;
-        let program = build::build(&tree.path, build::How::Fast, build::CompilerOutput::IfItFails)?;
+        let switched = tree.apply_switched(&variants)?;
+        let program = build::build(&tree.path, build::BuildProfile::Fast, build::CompilerOutput::IfItFails)?;
         for nth in 0..sample.mutants.len() {
             if !is_open(&sample.mutants[nth]) {
                 continue;
@@ -74,19 +74,19 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
             if !switched.contains(&program_name(nth)) {
                 return Err(format!("the mutant {} can no longer share a build", sample.mutants[nth].name));
             }
-            sweep(&mut sample.mutants[nth], &switch::on(&program, &program_name(nth))?, &program, args)?;
+            sweep(&mut sample.mutants[nth], &switch::link_with_bug(&program, &program_name(nth))?, &program, args)?;
             sample.save(&file)?;
         }
     }
 
     say!("sample {}: {}", args.sample, sample.score());
-    if let open @ 1.. = sample.without_verdict() {
+    if let open @ 1.. = sample.unjudged_count() {
         say!("{open} survivors need a verdict: add `harmless` or `hole` with a reason in {}", file.display());
     }
-    Ok(sample.without_verdict() == 0)
+    Ok(sample.unjudged_count() == 0)
 }
 
-fn file_of(root: &Path, sample: u64) -> PathBuf {
+fn sample_file(root: &Path, sample: u64) -> PathBuf {
     root.join(format!("sim/bugs/mutants/sample-{sample}.toml"))
 }
 
@@ -95,21 +95,21 @@ fn program_name(nth: usize) -> String {
 }
 
 /// Takes the first mutants of a random order that compile, can share a build, and are in no other sample.
-fn draw(args: &MutantsArgs, list: &[Listed], root: &Path, tree: &Tree) -> Result<Sample, String> {
+fn draw(args: &MutantsArgs, list: &[ListedMutant], root: &Path, tree: &SourceTree) -> Result<Sample, String> {
     let mut used = BTreeSet::new();
     for file in std::fs::read_dir(root.join("sim/bugs/mutants")).into_iter().flatten().flatten() {
         if file.path().extension().is_some_and(|extension| extension == "toml") {
             used.extend(Sample::read(&file.path())?.mutants.into_iter().map(|mutant| mutant.name));
         }
     }
-    let mut candidates: Vec<&Listed> = list.iter().filter(|listed| !used.contains(&listed.name)).collect();
+    let mut candidates: Vec<&ListedMutant> = list.iter().filter(|listed| !used.contains(&listed.name)).collect();
     candidates.shuffle(&mut keyed(args.sample, &["mutants".into()]));
 
     let size = usize::from(args.size);
     let mut sample = Sample::default();
     for candidates in candidates.chunks(2 * size + 10) {
         let variants = candidates.iter().enumerate().map(|(nth, listed)| listed.variant(root, program_name(nth)));
-        let viable = viable(tree, variants.collect::<Result<_, _>>()?)?;
+        let viable = compilable_variants(tree, variants.collect::<Result<_, _>>()?)?;
         let chosen = candidates.iter().enumerate().filter(|(nth, _)| viable.contains(&program_name(*nth)));
         sample.mutants.extend(chosen.map(|(_, listed)| Mutant { name: listed.name.clone(), ..Mutant::default() }));
         if sample.mutants.len() >= size {
@@ -121,9 +121,9 @@ fn draw(args: &MutantsArgs, list: &[Listed], root: &Path, tree: &Tree) -> Result
 }
 
 /// Removes the variants with compiler errors until the others compile together. Returns their names.
-fn viable(tree: &Tree, mut variants: Vec<Variant>) -> Result<BTreeSet<String>, String> {
+fn compilable_variants(tree: &SourceTree, mut variants: Vec<SourceVariant>) -> Result<BTreeSet<String>, String> {
     loop {
-        let switched = tree.with_switch(&variants)?;
+        let switched = tree.apply_switched(&variants)?;
         say!("checking which of {} candidates compile", switched.len());
         let errors = build::errors(&tree.path)?;
         let Some(first) = errors.first() else { return Ok(switched) };
@@ -143,7 +143,7 @@ fn viable(tree: &Tree, mut variants: Vec<Variant>) -> Result<BTreeSet<String>, S
 fn sweep(mutant: &mut Mutant, mutated: &Path, original: &Path, args: &MutantsArgs) -> Result<(), String> {
     let first_seed = if args.holes { 0 } else { mutant.seeds };
     let failure = first_failure(mutated, first_seed..args.seeds, jobs(args.jobs))?;
-    if let Some(Failure { seed, check }) = &failure {
+    if let Some(SeedFailure { seed, check }) = &failure {
         if first_failure(original, *seed..seed + 1, 1)?.is_some() {
             return Err(format!("seed {seed} also fails without a mutant"));
         }
@@ -157,7 +157,7 @@ fn sweep(mutant: &mut Mutant, mutated: &Path, original: &Path, args: &MutantsArg
     }
 
     if args.holes {
-        mutant.closed_by = failure.map(|Failure { seed, check }| format!("{check}, at seed {seed}"));
+        mutant.closed_by = failure.map(|SeedFailure { seed, check }| format!("{check}, at seed {seed}"));
     } else {
         mutant.seeds = failure.as_ref().map_or(args.seeds, |failure| failure.seed + 1);
         mutant.caught_by = failure.map(|failure| failure.check);
@@ -165,16 +165,16 @@ fn sweep(mutant: &mut Mutant, mutated: &Path, original: &Path, args: &MutantsArg
     Ok(())
 }
 
-struct Failure {
+struct SeedFailure {
     seed: u64,
     check: String,
 }
 
-fn first_failure(program: &Path, seeds: Range<u64>, jobs: usize) -> Result<Option<Failure>, String> {
+fn first_failure(program: &Path, seeds: Range<u64>, jobs: usize) -> Result<Option<SeedFailure>, String> {
     let mut failure = None;
     let mut seed = seeds.start;
     run_each(program, &[], seeds, jobs, |result| {
-        failure = failed_check(&result).map(|check| Failure { seed, check });
+        failure = failed_check(&result).map(|check| SeedFailure { seed, check });
         seed += 1;
         failure.is_none()
     })

@@ -33,7 +33,7 @@ impl Sample {
         toml::from_str(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    /// An interruption leaves the old file or the new one.
+    /// Replaces the file atomically, so that an interrupted sweep can be resumed.
     pub fn save(&self, file: &Path) -> Result<(), String> {
         let temporary = file.with_extension("tmp");
         write(&temporary, &toml::to_string(self).expect("a sample is plain data"))?;
@@ -44,7 +44,7 @@ impl Sample {
         self.mutants.iter().filter(|mutant| mutant.caught_by.is_none())
     }
 
-    pub fn without_verdict(&self) -> usize {
+    pub fn unjudged_count(&self) -> usize {
         self.survivors().filter(|mutant| mutant.harmless.is_none() && mutant.hole.is_none()).count()
     }
 

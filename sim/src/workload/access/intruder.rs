@@ -1,11 +1,11 @@
 //! Clients that try calls without a permission, most often while a policy is replaced. One client has no permission,
 //! one may only read, and the tenant may use only one topic.
 
-use super::{GUEST, PATIENCE, TENANT, cluster, producer, users};
+use super::{GUEST, RESPONSE_TIMEOUT, TENANT, cluster, producer, users};
 use crate::client::address;
-use crate::histories::Place;
+use crate::histories::TopicPartition;
 use crate::history::Produce;
-use crate::plan::{NAMES, Plan};
+use crate::plan::{Plan, TOPIC_NAMES};
 use crate::policy::{PolicyDisk, READING_USER, rules_for_users};
 use crate::world::World;
 use futures_util::StreamExt as _;
@@ -31,7 +31,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING: [&str; 15] = [
+const READING_CALLS: [&str; 15] = [
     "KafkaDescribeProducers",
     "GetOffsets",
     "CommitOffsets",
@@ -48,7 +48,7 @@ const READING: [&str; 15] = [
     "KafkaMetadata",
     "KafkaBrokers",
 ];
-const CHANGING: [&str; 37] = [
+const PRIVILEGED_CALLS: [&str; 37] = [
     "SetUser",
     "ListUsers",
     "DeleteUser",
@@ -88,26 +88,30 @@ const CHANGING: [&str; 37] = [
     "Room",
 ];
 /// The tenant needs these calls for its own topic.
-const WITHOUT_A_TOPIC: [&str; 3] = ["GetServers", "KafkaBrokers", "RegisterProducer"];
-const OF_THE_TENANT: &str = NAMES[0];
+const CALLS_WITHOUT_A_TOPIC: [&str; 3] = ["GetServers", "KafkaBrokers", "RegisterProducer"];
+const TENANT_TOPIC: &str = TOPIC_NAMES[0];
 
 /// Nodes read their policy again within this time.
-const READ_AGAIN_MAX: Duration = Duration::from_millis(1_500);
+const POLICY_RELOAD_MAX: Duration = Duration::from_millis(1_500);
 
-/// `policies` are the disks with the policies of all nodes.
+/// Repeatedly replaces the policy files of all nodes, and tries forbidden calls while the nodes reload them.
 pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<PolicyDisk>) {
-    let mut calls = if client == GUEST { CHANGING.to_vec() } else { [&READING[..], &CHANGING, &["Backup"]].concat() };
+    let mut calls = if client == GUEST {
+        PRIVILEGED_CALLS.to_vec()
+    } else {
+        [&READING_CALLS[..], &PRIVILEGED_CALLS, &["Backup"]].concat()
+    };
     // No caller may learn whether a foreign topic exists.
     let mut topics: Vec<&str> = plan.topics().into_iter().map(|(topic, _)| topic).chain(["", "unknown"]).collect();
-    let own = (client == TENANT).then_some(OF_THE_TENANT);
-    calls.retain(|call| own.is_none() || !WITHOUT_A_TOPIC.contains(call));
+    let own = (client == TENANT).then_some(TENANT_TOPIC);
+    calls.retain(|call| own.is_none() || !CALLS_WITHOUT_A_TOPIC.contains(call));
     topics.retain(|topic| Some(*topic) != own);
     let mut rng = keyed(plan.seed, &["intruder".into(), u64::from(client).into()]);
     for number in 0.. {
         madsim::time::sleep(Duration::from_millis(rng.random_range(300..3_000))).await;
         let place = own.and_then(|own| world.lock().history.find((own, 0)));
         if let Some(place) = place
-            && !world.stopping()
+            && !world.is_stopping()
         {
             work_as_the_tenant(&plan, &world, place, rng.random_range(1..=plan.nodes)).await;
         }
@@ -115,16 +119,16 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
         for policy in &policies {
             policy.replace(number);
         }
-        world.fired("policy_replaced");
-        let until = madsim::time::Instant::now() + READ_AGAIN_MAX;
+        world.count("policy_replaced");
+        let until = madsim::time::Instant::now() + POLICY_RELOAD_MAX;
         while madsim::time::Instant::now() < until {
             let node = rng.random_range(1..=plan.nodes);
             let call = calls[rng.random_range(0..calls.len())];
             let topic = topics[rng.random_range(0..topics.len())];
-            let answer = clock::timeout(PATIENCE, try_to(call, topic, own, &address(plan.site, node))).await;
+            let answer = clock::timeout(RESPONSE_TIMEOUT, try_call(call, topic, own, &address(plan.site, node))).await;
             match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
                 Err(refused) if matches!(refused.code(), Code::PermissionDenied | Code::Unauthenticated) => {
-                    world.fired("intruder_refused")
+                    world.count("intruder_refused")
                 }
                 // The node does not serve, may not know all ACLs, or belongs to a release without the call.
                 Err(unreached) if is_unreached(&unreached) => madsim::time::sleep(Duration::from_millis(50)).await,
@@ -132,7 +136,7 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
                     let what = format!(
                         "node {node} answered {call} for {topic:?}, which client {client} may not call: {answer:?}"
                     );
-                    return world.complain("access", what);
+                    return world.fail("access", what);
                 }
             }
             madsim::time::sleep(Duration::from_millis(rng.random_range(1..60))).await;
@@ -140,24 +144,22 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
     }
 }
 
-/// No check may stand in the way of the tenant's own topic, and the id of another topic must not open that one.
-async fn work_as_the_tenant(plan: &Plan, world: &World, place: Place, node: u32) {
-    let (call, record) = producer::single(world, place, 0, Produce { client: TENANT, ..Produce::default() });
-    let client = cluster::find_at(TENANT, plan, place);
-    cluster::note(world, TENANT, call, client.produce(record).await);
-    if let Ok(record) = client.topic_id(Place::DEFAULT.topic_id).consume(0).await {
-        world.complain("access", format!("client {TENANT} named the id of `default`, and read {record:?}"));
+/// The tenant must be allowed to use its own topic, and must not reach another topic by naming its id.
+async fn work_as_the_tenant(plan: &Plan, world: &World, place: TopicPartition, node: u32) {
+    let (call, record) =
+        producer::prepare_single_record(world, place, 0, Produce { client: TENANT, ..Produce::default() });
+    let client = cluster::connect_to_partition(TENANT, plan, place);
+    cluster::record_delivery(world, TENANT, call, client.produce(record).await);
+    if let Ok(record) = client.topic_id(TopicPartition::DEFAULT.topic_id).consume(0).await {
+        world.fail("access", format!("client {TENANT} named the id of `default`, and read {record:?}"));
     }
 
     for call in ["Consume", "ConsumeStream", "Search", "GetServers", "DescribeTopic", "SetTopic"] {
-        match clock::timeout(PATIENCE, try_to(call, place.topic, None, &address(plan.site, node))).await {
+        match clock::timeout(RESPONSE_TIMEOUT, try_call(call, place.topic, None, &address(plan.site, node))).await {
             Ok(Err(refused)) if refused.code() == Code::PermissionDenied => {
-                world.complain(
-                    "access",
-                    format!("node {node} refused {call} for the topic of client {TENANT}: {refused}"),
-                );
+                world.fail("access", format!("node {node} refused {call} for the topic of client {TENANT}: {refused}"));
             }
-            Ok(Ok(())) => world.fired("tenant_served"),
+            Ok(Ok(())) => world.count("tenant_served"),
             _ => {}
         }
     }
@@ -168,10 +170,11 @@ fn is_unreached(status: &Status) -> bool {
     matches!(status.code(), Cancelled | DeadlineExceeded | Unavailable | Unimplemented | Unknown)
 }
 
-/// `own` is the topic whose name the caller may learn.
-async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<(), Status> {
+/// Makes the call at the address `at`. Succeeds if the node performs it or reveals anything. `own` is the only topic
+/// whose name the caller may learn.
+async fn try_call(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<(), Status> {
     if call.starts_with("Kafka") {
-        return super::kafka_intruder::try_to(call, topic, at).await;
+        return super::kafka_intruder::try_call(call, topic, at).await;
     }
 
     let channel = channel(at).expect("an address");
@@ -187,7 +190,7 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
     let consume = ConsumeRequest { topic: topic.clone(), partition, ..ConsumeRequest::default() };
     // The tenant's topic gives no permission for a group or a transactional id with its name.
     let mut groups = GroupServiceClient::new(channel.clone());
-    let group = OF_THE_TENANT.to_owned();
+    let group = TENANT_TOPIC.to_owned();
     match call {
         "GetOffsets" => groups.get_offsets(GetOffsetsRequest { group, ..Default::default() }).await.map(drop),
         "CommitOffsets" => groups.commit_offsets(CommitOffsetsRequest { group, ..Default::default() }).await.map(drop),
@@ -197,10 +200,10 @@ async fn try_to(call: &str, topic: &str, own: Option<&str>, at: &str) -> Result<
         "Produce" => log.produce(stolen()).await.map(drop),
         "ProduceStream" => {
             let requests = futures_util::stream::iter([stolen()]);
-            first(log.produce_stream(requests).await?.into_inner()).await
+            first_response(log.produce_stream(requests).await?.into_inner()).await
         }
         "Consume" => log.consume(consume).await.map(drop),
-        "ConsumeStream" => first(log.consume_stream(consume).await?.into_inner()).await,
+        "ConsumeStream" => first_response(log.consume_stream(consume).await?.into_inner()).await,
         "Search" => log.search(SearchRequest { topic, ..Default::default() }).await.map(drop),
         "GetServers" => match &log.get_servers(GetServersRequest {}).await?.into_inner().servers[..] {
             [only] if only.id.is_empty() && only.term == 0 => Err(Status::permission_denied("only the own address")),
@@ -252,6 +255,6 @@ async fn try_access_call(call: &str, mut admin: AdminClient<Channel>) -> Result<
 }
 
 /// The first response of a stream. A stream that ends without one is like a lost connection.
-async fn first<M>(mut answers: tonic::Streaming<M>) -> Result<(), Status> {
+async fn first_response<M>(mut answers: tonic::Streaming<M>) -> Result<(), Status> {
     answers.next().await.unwrap_or_else(|| Err(Status::unavailable("the stream ended"))).map(drop)
 }

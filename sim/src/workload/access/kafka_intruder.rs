@@ -1,7 +1,7 @@
-//! The requests of `workload/intruder.rs` in the Kafka protocol.
+//! The Kafka requests with which intruders (`intruder.rs`) and users test their permissions.
 
 use super::*;
-use crate::checks::access::Decision;
+use crate::checks::access::AccessDecision;
 use crate::client::kafka::*;
 use crate::policy::{READING_USER, rules_for_users};
 use seedlog_client::kafka::messages::{
@@ -15,30 +15,30 @@ use seedlog_state::access::Mechanism;
 use tonic::Status;
 
 /// Succeeds if the node at `at` did the call, or told anything about the topic. The errors are those of gRPC.
-pub async fn try_to(call: &str, topic: &str, at: &str) -> Result<(), Status> {
-    let name = if topic.is_empty() { Place::DEFAULT.topic } else { topic };
+pub async fn try_call(call: &str, topic: &str, at: &str) -> Result<(), Status> {
+    let name = if topic.is_empty() { TopicPartition::DEFAULT.topic } else { topic };
     let response = async { request(call, name.to_owned(), &mut Connection::open(&Dialer::default(), at).await?).await };
     match response.await.ok().and_then(decision) {
-        Some(Decision::Allowed) => Ok(()),
-        Some(Decision::Denied | Decision::LoginFailed) => Err(Status::permission_denied("")),
+        Some(AccessDecision::Allowed) => Ok(()),
+        Some(AccessDecision::Denied | AccessDecision::LoginFailed) => Err(Status::permission_denied("")),
         None => Err(Status::unavailable("")),
     }
 }
 
 /// `None` if the node only tells the client to try again.
-pub fn decision(code: ErrorCode) -> Option<Decision> {
+pub fn decision(code: ErrorCode) -> Option<AccessDecision> {
     match code {
         ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::GROUP_AUTHORIZATION_FAILED
         | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
-        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Some(Decision::Denied),
-        ErrorCode::SASL_AUTHENTICATION_FAILED => Some(Decision::LoginFailed),
+        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Some(AccessDecision::Denied),
+        ErrorCode::SASL_AUTHENTICATION_FAILED => Some(AccessDecision::LoginFailed),
         ErrorCode::NOT_LEADER_OR_FOLLOWER
         | ErrorCode::LEADER_NOT_AVAILABLE
         | ErrorCode::NOT_CONTROLLER
         | ErrorCode::NOT_COORDINATOR
         | ErrorCode::COORDINATOR_NOT_AVAILABLE => None,
-        _ => Some(Decision::Allowed),
+        _ => Some(AccessDecision::Allowed),
     }
 }
 

@@ -2,7 +2,7 @@
 //! stopped. At the end of a run, the last backup is restored, and must have the records of the log.
 
 use super::*;
-use crate::history::{Copied, Replica};
+use crate::history::{Replica, ReplicaRecord};
 use rand::Rng as _;
 use seedlog_backup::{BackupSummary, Error as BackupError, Target};
 use seedlog_runtime::blocking;
@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 const DIR: &str = "/backup";
 const RESTORED: &str = "/restored";
 /// After this time, the operator interrupts a backup.
-const BACKUP_MAX: Duration = Duration::from_secs(5);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub struct BackupMachine {
@@ -43,26 +43,27 @@ impl BackupMachine {
     /// Takes backups until the clients stop.
     pub async fn work(self, plan: Plan, world: World, settings: Backups) {
         let mut rng = keyed(plan.seed, &["backups".into(), u64::from(plan.site).into()]);
-        while !world.stopping() {
-            madsim::time::sleep(pause(settings.pause_ms_mean, &mut rng)).await;
+        while !world.is_stopping() {
+            madsim::time::sleep(draw_pause(settings.pause_ms_mean, &mut rng)).await;
             if rng.random_bool(0.4) {
                 let at = [CrashAt::Before, CrashAt::Inside, CrashAt::After][rng.random_range(0..3usize)];
                 self.disk.arm_crash(rng.random_range(0..16), at);
             }
 
             let acked = acked_ends(&world);
-            let mut backup = self.spawn(take(self.disk.clone(), Caller::of(&plan, rng.random_range(1..=plan.nodes))));
+            let mut backup =
+                self.spawn(take(self.disk.clone(), Caller::pinned_to(&plan, rng.random_range(1..=plan.nodes))));
             let ended = seedlog_runtime::select! {
                 taken = &mut backup => Some(taken.expect("the machine is up")),
                 () = self.down.notified() => None,
-                () = madsim::time::sleep(BACKUP_MAX) => None,
+                () = madsim::time::sleep(BACKUP_TIMEOUT) => None,
             };
             self.disk.disarm_crash();
             match ended {
-                Some(taken) => judge(&world, &acked, &taken),
+                Some(taken) => check_backup(&world, &acked, &taken),
                 None => {
                     world.event("the machine of the backups crashes");
-                    world.fired("backup_interrupted");
+                    world.count("backup_interrupted");
                     self.crash(rng.next_u64());
                 }
             }
@@ -80,15 +81,16 @@ impl BackupMachine {
         loop {
             let node = caller.node();
             let acked = acked_ends(world);
-            let taken = self.spawn(take(self.disk.clone(), Caller::of(plan, node))).await.expect("the machine is up");
-            judge(world, &acked, &taken);
-            if world.complained() {
+            let taken =
+                self.spawn(take(self.disk.clone(), Caller::pinned_to(plan, node))).await.expect("the machine is up");
+            check_backup(world, &acked, &taken);
+            if world.has_failed() {
                 return None;
             }
             if taken.is_ok_and(|taken| taken.is_confirmed) {
                 return Some(target(self.disk.clone()));
             }
-            caller.failed();
+            caller.fail_over();
             madsim::time::sleep(Duration::from_millis(100)).await;
         }
     }
@@ -100,9 +102,9 @@ impl BackupMachine {
         if let Err(error) =
             self.spawn(restore(target, self.disk.clone(), world.clone(), plan.seed)).await.expect("the machine is up")
         {
-            world.complain("backup", format!("the last backup cannot be restored: {error}"));
+            world.fail("backup", format!("the last backup cannot be restored: {error}"));
         }
-        world.fired("backup_restored");
+        world.count("backup_restored");
     }
 
     pub fn spawn<F: Future<Output: Send> + Send + 'static>(&self, future: F) -> JoinHandle<F::Output> {
@@ -118,33 +120,35 @@ async fn take(disk: SimDisk, mut caller: Caller) -> Result<BackupSummary, Backup
     seedlog_backup::take(&mut target(disk), caller.client(), |_, _| {}).await
 }
 
-fn acked_ends(world: &World) -> Vec<(Place, u64)> {
-    world.living().into_iter().map(|place| (place, world.lock().history[place].acked_next_offset())).collect()
+fn acked_ends(world: &World) -> Vec<(TopicPartition, u64)> {
+    world
+        .existing_partitions()
+        .into_iter()
+        .map(|place| (place, world.lock().history[place].acked_next_offset()))
+        .collect()
 }
 
-fn find(topics: &[TopicInfo], place: Place) -> Option<&PartitionState> {
+fn find(topics: &[TopicInfo], place: TopicPartition) -> Option<&PartitionState> {
     topics.iter().find(|topic| topic.id == place.topic_id)?.partitions.get(place.partition as usize)
 }
 
-/// `acked`: each partition had all records before this offset when the backup began.
-fn judge(world: &World, acked: &[(Place, u64)], taken: &Result<BackupSummary, BackupError>) {
+/// Checks the result of a backup. `acked` has the acknowledged end of each partition when the backup began, which a
+/// confirmed backup must reach.
+fn check_backup(world: &World, acked: &[(TopicPartition, u64)], taken: &Result<BackupSummary, BackupError>) {
     world.event(format!("the backup has new records: {:?}", taken.as_ref().map(|taken| taken.new_records)));
     match taken {
         Ok(taken) if taken.is_confirmed => {
             for (place, acked) in acked {
                 let end = find(&taken.topics, *place).map(|partition| partition.next_offset);
-                if end < Some(*acked) && world.lock().history.is_living(*place) {
-                    world.complain(
-                        "backup",
-                        format!("a backup of {place} ends at {end:?}, and {acked} was acked before"),
-                    );
+                if end < Some(*acked) && world.lock().history.certainly_exists(*place) {
+                    world.fail("backup", format!("a backup of {place} ends at {end:?}, and {acked} was acked before"));
                 }
             }
         }
         Ok(_) => {}
         // The next backup asks another node.
         Err(BackupError::Call(_) | BackupError::Behind { .. } | BackupError::NoCluster) => {}
-        Err(error) => world.complain("backup", format!("a backup failed: {error}")),
+        Err(error) => world.fail("backup", format!("a backup failed: {error}")),
     }
 }
 
@@ -169,17 +173,17 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
         let log = seedlog_log::open(disk, Path::new(RESTORED), seedlog_log::Config::default());
         let seedlog_log::OpenedLog { reader, writer, .. } = log.map_err(|error| error.to_string())?;
         compaction::copies::check_restored(&world, &reader, &writer.state().topics);
-        for place in world.living() {
+        for place in world.existing_partitions() {
             let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {
                 continue;
             };
-            let mut records: Vec<Copied> = Vec::new();
+            let mut records: Vec<ReplicaRecord> = Vec::new();
             while first_offset + (records.len() as u64) < end {
                 let location = writer.state().topics.location(id);
                 let from = first_offset + records.len() as u64;
                 let read = reader.values(location, from, end, 256, 1 << 20);
                 for record in read.map_err(|error| error.to_string())? {
-                    records.push(Copied::new(record));
+                    records.push(ReplicaRecord::new(record));
                 }
             }
             world.lock().history[place].replicas.push(Replica { owner: owner.to_owned(), first_offset, records });

@@ -60,8 +60,8 @@ impl Workload for Backups {
             clients.after_writers(restored::start_in_time(machine.clone(), plan.clone(), world.clone()));
         }
         clients.check_at_end(async move {
-            if clock::timeout(CONVERGE, machine.restore(&plan, &world)).await.is_err() {
-                world.complain("liveness", "after heal, a backup could not be taken and restored in time");
+            if clock::timeout(RECOVERY_TIMEOUT, machine.restore(&plan, &world)).await.is_err() {
+                world.fail("liveness", "after heal, a backup could not be taken and restored in time");
             }
         });
     }

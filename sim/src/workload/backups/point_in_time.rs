@@ -1,7 +1,7 @@
 //! Restores a backup up to a record or a time. Each partition must then end where it ended at that moment.
 
 use super::*;
-use crate::model::Committed;
+use crate::model::ModelRecord;
 use rand::seq::IteratorRandom as _;
 use seedlog_backup::{Error as BackupError, RestorePoint, Target};
 use seedlog_runtime::disk::{Disk, SimDisk};
@@ -17,10 +17,10 @@ pub async fn restore(target: &mut Target, world: &World, seed: u64) -> Result<()
     if let Some((place, last)) = transactions::copies::last_committed(world)
         && restore_until(target, world, &last, after(place, &last)).await?
     {
-        world.fired("restored_inside_a_transaction");
+        world.count("restored_inside_a_transaction");
     }
 
-    let place = world.busy().expect("all topics exist in the end");
+    let place = world.busy_partition().expect("all topics exist in the end");
     let chosen = {
         let model = &world.lock().model;
         let batch_ends = model.partition(place)?.live().filter(|it| it.batch_bytes > 0);
@@ -40,13 +40,13 @@ async fn restore_inside_a_pass(target: &mut Target, world: &World) -> Result<(),
         if let Some(last) = last
             && restore_until(target, world, &last, after(place, &last)).await?
         {
-            world.fired("restored_inside_a_pass");
+            world.count("restored_inside_a_pass");
         }
     }
     Ok(())
 }
 
-fn after(place: Place, last: &Committed) -> RestorePoint {
+fn after(place: TopicPartition, last: &ModelRecord) -> RestorePoint {
     RestorePoint::Offset {
         topic: place.topic.to_owned(),
         partition: Some(place.partition),
@@ -58,10 +58,10 @@ fn after(place: Place, last: &Committed) -> RestorePoint {
 async fn restore_until(
     target: &mut Target,
     world: &World,
-    last: &Committed,
+    last: &ModelRecord,
     until: RestorePoint,
 ) -> Result<bool, Failure> {
-    let is_restored = |it: &&Committed| match until {
+    let is_restored = |it: &&ModelRecord| match until {
         RestorePoint::Time(_) => it.record.append_time_ms <= last.record.append_time_ms,
         _ => it.appended_index <= last.appended_index,
     };
@@ -83,7 +83,7 @@ async fn restore_until(
     if let RestorePoint::Offset { .. } = until {
         transactions::copies::check_restored(world, &log.reader, log.writer.state(), last.appended_index);
     }
-    for place in world.living() {
+    for place in world.existing_partitions() {
         let restored =
             topics.info(place.topic_id).and_then(|topic| topic.partitions.get(place.partition as usize).copied());
         let restored = restored.unwrap_or_default();
@@ -104,6 +104,6 @@ async fn restore_until(
             }
         });
     }
-    world.fired("restored_to_a_point_in_time");
+    world.count("restored_to_a_point_in_time");
     Ok(true)
 }

@@ -1,5 +1,6 @@
-//! A cluster of one node that begins with a backup, while the first cluster continues. No history describes it, so it
-//! also takes the two billion records after which a sequence wraps.
+//! A cluster of one node that starts from a backup while the first cluster continues. It must not hand out the first
+//! cluster's producer ids. Because no history tracks its records, it also serves to test a producer whose sequence
+//! wraps after two billion records.
 
 use super::*;
 use crate::machine::{agent_config, name};
@@ -15,7 +16,7 @@ use seedlog_runtime::disk::{Disk, SimDisk};
 use std::sync::Arc;
 
 const SITE: u32 = 2;
-/// Each of the two clusters registers so many producers after the backup.
+/// The number of producers that each of the two clusters registers after the backup.
 const REGISTRATIONS: usize = 6;
 const WRAPPING: &str = "wrapping";
 
@@ -36,9 +37,9 @@ impl Drop for RestoredCluster {
 
 /// Starts and checks the restored cluster. It keeps running, because a mirror may use it as its source.
 pub(super) async fn start_in_time(backups: BackupMachine, source: Plan, world: World) {
-    match clock::timeout(CONVERGE, start(&backups, &source, &world)).await {
+    match clock::timeout(RECOVERY_TIMEOUT, start(&backups, &source, &world)).await {
         Ok(cluster) => world.lock().restored_cluster = cluster,
-        Err(_) => world.complain("backup", "a cluster from the backup did not serve in time"),
+        Err(_) => world.fail("backup", "a cluster from the backup did not serve in time"),
     }
 }
 
@@ -52,17 +53,17 @@ async fn start(backups: &BackupMachine, source: &Plan, world: &World) -> Option<
     NetSim::current().add_dns_record(&name(SITE, 1), config.rpc_addr.ip());
     let cluster = RestoredCluster { plan: plan.clone(), machine: node.id() };
     let agent = node.spawn_boxed(restore(target, config)).await.expect("the machine is up");
-    let agent = agent.map_err(|error| world.complain("backup", format!("the restored node fails: {error}"))).ok()?;
+    let agent = agent.map_err(|error| world.fail("backup", format!("the restored node fails: {error}"))).ok()?;
 
     let old = backups.spawn(register(source.clone())).await.expect("the machine is up");
     let new = backups.spawn(register(plan.clone())).await.expect("the machine is up");
     if let Some(id) = new.iter().find(|id| old.contains(id)) {
-        world.complain("exactly once", format!("a restored cluster gave the producer id {id} to a second client"));
+        world.fail("exactly once", format!("a restored cluster gave the producer id {id} to a second client"));
     }
-    world.fired("restored_cluster_served");
-    match node.spawn_boxed(wrap(agent, plan)).await.expect("the machine is up") {
-        Ok(()) => world.fired("sequence_wrapped"),
-        Err(error) => world.complain("exactly once", format!("a producer whose sequence wraps fails: {error}")),
+    world.count("restored_cluster_served");
+    match node.spawn_boxed(check_sequence_wrap(agent, plan)).await.expect("the machine is up") {
+        Ok(()) => world.count("sequence_wrapped"),
+        Err(error) => world.fail("exactly once", format!("a producer whose sequence wraps fails: {error}")),
     }
     Some(cluster)
 }
@@ -83,13 +84,13 @@ async fn register(plan: Plan) -> Vec<u64> {
     let mut caller = Caller::new(&plan, BACKUP);
     let mut ids = Vec::new();
     while ids.len() < REGISTRATIONS {
-        ids.push(caller.insist(|client| async move { client.register_producer().await }).await);
+        ids.push(caller.retry_until_ok(|client| async move { client.register_producer().await }).await);
     }
     ids
 }
 
 /// A producer writes across the last sequence, and a second run of it sends the same records and some more.
-async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
+async fn check_sequence_wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     let topics = agent.broker().topics();
     topics.create(WRAPPING, seedlog_state::settings::TopicChange::default()).await?;
     topics.confirm().await?;
@@ -97,7 +98,7 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
     let partition = topic.partition(0).ok_or("the new partition is missing")?;
     let id = topics.register_producer().await?;
     let before = ProducerSequence::SEQUENCE_MAX - (plan.seed % 4) as u32;
-    let batch = claiming(before)?.with_producer(Some(ProducerSequence { id, epoch: 0, sequence: 0 }));
+    let batch = batch_claiming(before)?.with_producer(Some(ProducerSequence { id, epoch: 0, sequence: 0 }));
     partition
         .produce(seedlog_state::entry::Append {
             partition: partition.id(),
@@ -107,7 +108,7 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
         })
         .await?;
 
-    let cluster = cluster::find(BACKUP, &plan).topic(WRAPPING);
+    let cluster = cluster::connect(BACKUP, &plan).topic(WRAPPING);
     for (count, batch_records_max) in [(6, 2), (9, 3)] {
         let resume = Some(Resume { producer_id: id, sequences: vec![before] });
         let producer = cluster.producer(ProducerOptions { resume, batch_records_max, ..ProducerOptions::default() });
@@ -125,7 +126,7 @@ async fn wrap(agent: Arc<Agent>, plan: Plan) -> Result<(), Failure> {
 }
 
 /// A batch whose header claims `count` records. A node would refuse it, but the log reads only the header.
-fn claiming(count: u32) -> Result<Batch, Failure> {
+fn batch_claiming(count: u32) -> Result<Batch, Failure> {
     const LAST_OFFSET_DELTA: usize = 23;
     const COUNT: usize = 57;
     let mut bytes = seedlog_api::encode(&[Record::default()], 0, Compression::None)?.bytes().to_vec();

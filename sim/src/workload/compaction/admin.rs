@@ -28,38 +28,38 @@ pub async fn create(plan: &Plan, compaction: Compaction) {
 pub async fn create_topic(mut caller: Caller, name: &str, settings: TopicChange) {
     let settings = &settings;
     let create = |client: Client| async move {
-        match topics::in_time(client.topic(name).create_topic(settings.clone())).await {
+        match topics::with_short_timeout(client.topic(name).create_topic(settings.clone())).await {
             Err(Error::Server(ApiError::TopicExists { .. })) => Ok(()),
             created => created.map(drop),
         }
     };
-    caller.insist(create).await;
+    caller.retry_until_ok(create).await;
 }
 
 /// Trims the partition or changes a setting while a pass is in progress.
-pub async fn disturb_passes(mut maker: Maker, compaction: Compaction) {
-    let mut caller = maker.caller();
+pub async fn disturb_passes(mut context: ClientContext, compaction: Compaction) {
+    let mut caller = context.caller();
     let mut quiet_until_ns = 0;
-    while (compaction.trims || compaction.changes_settings) && !maker.is_over() {
-        clock::sleep(pause(100, &mut maker.rng)).await;
-        let unfinished_ns = view(&maker.world, maker.place, |it| it.layout.unfinished_ns);
+    while (compaction.trims || compaction.changes_settings) && !context.is_over() {
+        clock::sleep(draw_pause(100, &mut context.rng)).await;
+        let unfinished_ns = view(&context.world, context.place, |it| it.layout.unfinished_ns);
         if now_ns() < quiet_until_ns || unfinished_ns.is_none_or(|at_ns| at_ns + STEP_NS_MAX < now_ns()) {
             continue;
         }
 
-        let result = if compaction.trims && (!compaction.changes_settings || maker.rng.random_bool(0.7)) {
-            let offsets = view(&maker.world, maker.place, |it| it.start()..=it.end());
-            caller.client().trim(maker.rng.random_range(offsets)).await.map(drop)
+        let result = if compaction.trims && (!compaction.changes_settings || context.rng.random_bool(0.7)) {
+            let offsets = view(&context.world, context.place, |it| it.start()..=it.end());
+            caller.client().trim(context.rng.random_range(offsets)).await.map(drop)
         } else {
-            let ratio = f64::from(maker.rng.random_range(1..100)) / 100.0;
+            let ratio = f64::from(context.rng.random_range(1..100)) / 100.0;
             let configs = vec![config("min.cleanable.dirty.ratio", ratio)];
             caller.client().set_topic(TopicChange { configs, ..TopicChange::default() }).await.map(drop)
         };
         match result {
-            Ok(()) => maker.world.fired("pass_disturbed"),
-            Err(_) => caller.failed(),
+            Ok(()) => context.world.count("pass_disturbed"),
+            Err(_) => caller.fail_over(),
         }
-        quiet_until_ns = now_ns() + pause(2_500, &mut maker.rng).as_nanos() as u64;
+        quiet_until_ns = now_ns() + draw_pause(2_500, &mut context.rng).as_nanos() as u64;
     }
 }
 

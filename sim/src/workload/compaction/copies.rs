@@ -7,7 +7,7 @@ use seedlog_state::topics::{PartitionState, Topics};
 use tokio::sync::Notify;
 
 /// Long enough for the source to overwrite and compact what a mirror is about to copy.
-const SUSPENDED: Duration = Duration::from_secs(4);
+const SUSPENSION: Duration = Duration::from_secs(4);
 
 /// A restored log must have exactly the records that the cluster had after the same entry.
 pub fn check_restored(world: &World, reader: &Reader, topics: &Topics) {
@@ -40,11 +40,11 @@ pub fn read_all(reader: &Reader, topics: &Topics, partition: &PartitionState) ->
     Ok(values)
 }
 
-/// Runs a mirror with `ends_at_end`, and suspends it once it knows the source's end. `there` is the destination.
-pub async fn mirror_once(mirror: Mirror, world: &World, there: &World) {
+/// Runs a mirror with `ends_at_end`, and suspends it once it knows the source's end.
+pub async fn mirror_once(mirror: Mirror, world: &World, destination: &World) {
     let sources = places(world);
     let ends: Vec<u64> = sources.iter().map(|place| view(world, *place, model::Partition::end)).collect();
-    let earlier_copies = places(there);
+    let earlier_copies = places(destination);
 
     let began = Notify::new();
     let mut running = std::pin::pin!(mirror.run(|event| {
@@ -55,7 +55,7 @@ pub async fn mirror_once(mirror: Mirror, world: &World, there: &World) {
     let ended = seedlog_runtime::select! {
         ended = &mut running => ended,
         () = began.notified() => {
-            clock::sleep(SUSPENDED).await;
+            clock::sleep(SUSPENSION).await;
             running.await
         }
     };
@@ -65,36 +65,36 @@ pub async fn mirror_once(mirror: Mirror, world: &World, there: &World) {
     }
 
     // The operator of a competing mirror may have replaced the copy.
-    let copies = places(there);
+    let copies = places(destination);
     if !earlier_copies.is_empty() && copies != earlier_copies {
         return;
     }
     for ((place, end), copy) in sources.into_iter().zip(ends).zip(copies) {
         world.verify("mirror", format_args!("a mirror has completed a single run"), |model| {
-            view(there, copy, |copy| model.partition(place)?.check_snapshot(copy, end))
+            view(destination, copy, |copy| model.partition(place)?.check_snapshot(copy, end))
         });
-        world.fired("mirrored_once");
+        world.count("mirrored_once");
     }
 }
 
 /// Waits until each copy ends where its source does, and compares their tables.
-pub async fn compare_mirrored(world: &World, there: &World) {
+pub async fn compare_mirrored(world: &World, destination: &World) {
     let end = |world, place| view(world, place, model::Partition::end);
     for place in places(world).into_iter().filter(|place| end(world, *place) > 0) {
         let copy = loop {
-            match places(there).get(place.partition as usize) {
-                Some(copy) if end(there, *copy) == end(world, place) => break *copy,
+            match places(destination).get(place.partition as usize) {
+                Some(copy) if end(destination, *copy) == end(world, place) => break *copy,
                 _ => clock::sleep(POLL_EVERY).await,
             }
         };
         world.verify("mirror", format_args!("the mirror has caught up"), |model| {
-            view(there, copy, |copy| model.partition(place)?.check_copy(copy))
+            view(destination, copy, |copy| model.partition(place)?.check_copy(copy))
         });
     }
 }
 
 /// Whether compaction has removed any tombstone. Otherwise no mirror can have missed one.
 pub fn has_removed_tombstones(world: &World) -> bool {
-    let is_removed = |it: &model::Committed| it.record.tombstone && it.removal.is_some();
+    let is_removed = |it: &model::ModelRecord| it.record.tombstone && it.removal.is_some();
     places(world).into_iter().any(|place| view(world, place, |it| it.records.values().any(is_removed)))
 }

@@ -1,23 +1,32 @@
-//! Fetches from a compacted partition.
+//! Reads a compacted partition, whose offsets have gaps, with Kafka's Fetch.
 
-use super::reader::Read;
+use super::reader::ReadPage;
 use super::*;
 use crate::client::kafka::*;
 use seedlog_client::kafka::messages::READ_COMMITTED;
 
 pub struct GapReader {
-    session: Session,
+    session: KafkaSession,
     topic_id: Option<Uuid>,
 }
 
 impl GapReader {
-    pub fn new(maker: &Maker) -> GapReader {
-        GapReader { session: Session { isolation_level: READ_COMMITTED, ..Session::new(maker) }, topic_id: None }
+    pub fn new(context: &ClientContext) -> GapReader {
+        GapReader {
+            session: KafkaSession { isolation_level: READ_COMMITTED, ..KafkaSession::new(context) },
+            topic_id: None,
+        }
     }
 
     /// The next records from `offset` on. `None` if the node gave no usable response.
-    pub(super) async fn fetch(&mut self, maker: &Maker, node: u32, offset: u64, bytes_max: u32) -> Option<Read> {
-        let Maker { client, place, world, .. } = maker;
+    pub(super) async fn fetch(
+        &mut self,
+        context: &ClientContext,
+        node: u32,
+        offset: u64,
+        bytes_max: u32,
+    ) -> Option<ReadPage> {
+        let ClientContext { client, place, world, .. } = context;
         if self.session.caller.node() != node {
             self.session.connection = None;
             self.session.caller.move_to(node);
@@ -39,18 +48,15 @@ impl GapReader {
             return None;
         }
         if fetched.error != ErrorCode::NONE {
-            expect_retriable(maker, "Fetch", fetched.error);
+            expect_retriable(context, "Fetch", fetched.error);
             return None;
         }
 
         // Several client libraries fail or hang on such a batch.
         if fetched.batches.0.iter().any(|(_, batch)| batch.count() == 0) {
-            world.complain(
-                "kafka",
-                format!("client {client} fetched offset {offset} of {place}, and got an empty batch"),
-            );
+            world.fail("kafka", format!("client {client} fetched offset {offset} of {place}, and got an empty batch"));
         }
         let next_offset = fetched_end(&fetched)?;
-        Some(Read { records: fetched_records(maker, fetched, offset), next_offset })
+        Some(ReadPage { records: fetched_records(context, fetched, offset), next_offset })
     }
 }

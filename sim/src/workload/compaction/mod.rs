@@ -94,7 +94,7 @@ impl Workload for Compaction {
         ];
         for (point, per_mille) in points {
             if rng.random_bool(0.5) {
-                plan.set_point(point, per_mille);
+                plan.set_buggify_point(point, per_mille);
             }
         }
 
@@ -162,11 +162,11 @@ async fn work(plan: Plan, world: World, compaction: Compaction) {
 
     let mut writing = Vec::new();
     for place in places(&world) {
-        let maker = |first_client| Maker::new(first_client + place.partition, place, &plan, &world);
-        writing.push(seedlog_runtime::spawn(writer::produce(maker(WRITERS), compaction)));
-        writing.push(seedlog_runtime::spawn(admin::disturb_passes(maker(CHANGELOG_ADMIN), compaction)));
+        let context = |first_client| ClientContext::new(first_client + place.partition, place, &plan, &world);
+        writing.push(seedlog_runtime::spawn(writer::produce(context(WRITERS), compaction)));
+        writing.push(seedlog_runtime::spawn(admin::disturb_passes(context(CHANGELOG_ADMIN), compaction)));
         if compaction.has_readers && place.partition < 2 {
-            drop(seedlog_runtime::spawn(reader::build_tables(maker(READERS))));
+            drop(seedlog_runtime::spawn(reader::build_tables(context(READERS))));
         }
     }
     for task in writing {
@@ -175,7 +175,7 @@ async fn work(plan: Plan, world: World, compaction: Compaction) {
 
     if compaction.has_retention() {
         let caller = Caller::new(&plan, CHANGELOG_ADMIN).at(places(&world)[0]);
-        crate::client::admin::keep_everything(caller).await;
+        crate::client::admin::remove_retention(caller).await;
     }
 }
 
@@ -189,41 +189,41 @@ pub async fn finish(plan: Plan, world: World) {
     for place in places(&world) {
         // Beyond the first two partitions, the nodes take turns.
         for node in (1..=plan.nodes).filter(|node| place.partition < 2 || place.partition % plan.nodes + 1 == *node) {
-            reads.push(reader::read_replica(Maker::new(READER + node, place, &plan, &world), node));
+            reads.push(reader::read_replica(ClientContext::new(READER + node, place, &plan, &world), node));
         }
     }
-    if clock::timeout(CONVERGE, join_all(reads)).await.is_err() {
-        world.complain("liveness", "after heal, the compacted topic could not be read to its end in time");
+    if clock::timeout(RECOVERY_TIMEOUT, join_all(reads)).await.is_err() {
+        world.fail("liveness", "after heal, the compacted topic could not be read to its end in time");
     }
 }
 
 /// Returns when the partition has no dirty records, or fewer than before.
-async fn wait_for_a_pass(world: &World, place: Place) {
+async fn wait_for_a_pass(world: &World, place: TopicPartition) {
     let dirty = || view(world, place, |it| it.layout.clean_end.max(it.start())..it.end());
     let before = dirty();
     let began = clock::now();
-    let mut wait_max = CONVERGE;
+    let mut wait_max = RECOVERY_TIMEOUT;
 
-    while !before.is_empty() && dirty().start == before.start && !world.complained() {
+    while !before.is_empty() && dirty().start == before.start && !world.has_failed() {
         // After a failed pass, the leader pauses ten times as long as the pass took.
         let problems = world.leader().map(|(_, leader)| leader.broker().status().compaction().problems);
         if problems.unwrap_or_default().values().any(|problem| *problem != CompactionProblem::TooManyKeys) {
-            wait_max = 10 * CONVERGE;
+            wait_max = 10 * RECOVERY_TIMEOUT;
         }
         if began.elapsed() > wait_max {
-            world.complain("small", format!("long after heal, no pass compacts offsets {before:?} of {place}"));
+            world.fail("small", format!("long after heal, no pass compacts offsets {before:?} of {place}"));
         }
         clock::sleep(POLL_EVERY).await;
     }
 }
 
 /// The partitions of the topic, if it exists now.
-pub fn places(world: &World) -> Vec<Place> {
+pub fn places(world: &World) -> Vec<TopicPartition> {
     let topic = world.lock().model.topic(CHANGELOG).now().clone().unwrap_or_default();
-    (0..topic.partitions).map(|partition| Place { topic: CHANGELOG, topic_id: topic.id, partition }).collect()
+    (0..topic.partitions).map(|partition| TopicPartition { topic: CHANGELOG, topic_id: topic.id, partition }).collect()
 }
 
 /// Looks at one of [`places`] in the model. The world is locked meanwhile.
-pub fn view<T>(world: &World, place: Place, look: impl FnOnce(&model::Partition) -> T) -> T {
+pub fn view<T>(world: &World, place: TopicPartition, look: impl FnOnce(&model::Partition) -> T) -> T {
     look(world.lock().model.partition(place).expect("the model keeps all partitions"))
 }

@@ -5,8 +5,8 @@ use crate::model::{Mismatch, Removal, Table};
 use crate::workload::compaction::gaps::GapReader;
 use seedlog_client::{Fetch, Start};
 
-struct Reader {
-    maker: Maker,
+struct TableBuilder {
+    context: ClientContext,
     caller: Caller,
     kafka: GapReader,
     /// Mean pause between two requests. With 0, the requests are large, too.
@@ -14,50 +14,51 @@ struct Reader {
 }
 
 /// The result of one request.
-pub(super) struct Read {
+pub(super) struct ReadPage {
     pub records: Vec<Record>,
     pub next_offset: u64,
 }
 
-impl Read {
-    fn of(records: Vec<Record>) -> Option<Read> {
-        Some(Read { next_offset: records.last()?.offset + 1, records })
+impl ReadPage {
+    fn of(records: Vec<Record>) -> Option<ReadPage> {
+        Some(ReadPage { next_offset: records.last()?.offset + 1, records })
     }
 }
 
-/// Builds one table after another, until the clients stop. Some take longer than tombstones stay.
-pub async fn build_tables(maker: Maker) {
-    let mut reader = Reader { caller: maker.caller(), kafka: GapReader::new(&maker), maker, pause_ms_mean: 0 };
-    while !reader.maker.is_over() {
-        clock::sleep(pause(600, &mut reader.maker.rng)).await;
-        reader.pause_ms_mean = [0, 40, 250][reader.maker.rng.random_range(0..3usize)];
+/// Builds one table after another until the clients stop. Some builds take longer than the retention of tombstones.
+pub async fn build_tables(context: ClientContext) {
+    let mut reader =
+        TableBuilder { caller: context.caller(), kafka: GapReader::new(&context), context, pause_ms_mean: 0 };
+    while !reader.context.is_over() {
+        clock::sleep(draw_pause(600, &mut reader.context.rng)).await;
+        reader.pause_ms_mean = [0, 40, 250][reader.context.rng.random_range(0..3usize)];
         reader.build_table().await;
     }
 }
 
 /// Builds a table from one node, once that has applied all compactions so far.
-pub async fn read_replica(maker: Maker, node: u32) {
-    let revision = view(&maker.world, maker.place, |it| it.layout.revision);
-    while maker.world.lock().model.applied_ns(node, revision).is_none() {
+pub async fn read_replica(context: ClientContext, node: u32) {
+    let revision = view(&context.world, context.place, |it| it.layout.revision);
+    while context.world.lock().model.applied_ns(node, revision).is_none() {
         clock::sleep(POLL_EVERY).await;
     }
 
-    let caller = Caller::of(&maker.plan, node).at(maker.place);
-    Reader { caller, kafka: GapReader::new(&maker), maker, pause_ms_mean: 0 }.build_table().await;
+    let caller = Caller::pinned_to(&context.plan, node).at(context.place);
+    TableBuilder { caller, kafka: GapReader::new(&context), context, pause_ms_mean: 0 }.build_table().await;
 }
 
-impl Reader {
+impl TableBuilder {
     /// Gives up if a trim overtakes the consumer, or if the topic is deleted.
     async fn build_table(&mut self) {
-        let Maker { client, place, .. } = self.maker;
-        let world = self.maker.world.clone();
+        let ClientContext { client, place, .. } = self.context;
+        let world = self.context.world.clone();
         let mut unread = view(&world, place, |it| it.start()..it.stable_end());
         let mut table = Table::default();
         // The counted time of the oldest state that a node may have served.
         let mut began_ms = u64::MAX;
 
         while !unread.is_empty() {
-            clock::sleep(pause(self.pause_ms_mean, &mut self.maker.rng)).await;
+            clock::sleep(draw_pause(self.pause_ms_mean, &mut self.context.rng)).await;
             if view(&world, place, |it| it.is_deleted || it.start() > unread.start) {
                 return;
             }
@@ -65,9 +66,9 @@ impl Reader {
             let connection = self.caller.client().clone();
             let called_ns = now_ns();
             let called_ms = self.counted_ms();
-            let Ok(Some(read)) = clock::timeout(PATIENCE, self.read(connection, unread.start)).await else {
-                self.caller.failed();
-                self.maker.back_off().await;
+            let Ok(Some(read)) = clock::timeout(RESPONSE_TIMEOUT, self.read(connection, unread.start)).await else {
+                self.caller.fail_over();
+                self.context.back_off().await;
                 continue;
             };
 
@@ -80,21 +81,22 @@ impl Reader {
         }
 
         world.verify("table", format_args!("client {client} built a table"), |model| {
-            let retention_ms = model.topic(CHANGELOG).now().as_ref().map_or(0, |it| it.number("delete.retention.ms"));
+            let retention_ms =
+                model.topic(CHANGELOG).now().as_ref().map_or(0, |it| it.numeric_config("delete.retention.ms"));
             model.partition(place)?.check_table(&table, unread.start, began_ms.saturating_add(retention_ms))
         });
-        world.fired("table_built");
+        world.count("table_built");
     }
 
     /// The counted time in the state of the current node.
     fn counted_ms(&self) -> u64 {
-        let agent = self.maker.world.agent(self.caller.node());
+        let agent = self.context.world.agent(self.caller.node());
         agent.map_or(0, |agent| agent.node().monitor().state().ages.counted_ms())
     }
 
     /// `None` if the node gave no usable response.
-    async fn read(&mut self, client: Client, offset: u64) -> Option<Read> {
-        let rng = &mut self.maker.rng;
+    async fn read(&mut self, client: Client, offset: u64) -> Option<ReadPage> {
+        let rng = &mut self.context.rng;
         let start = Start::Offset(offset);
         let fetch = if self.pause_ms_mean == 0 {
             Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO }
@@ -103,27 +105,27 @@ impl Reader {
         };
         let called_ns = now_ns();
         let result = match rng.random_range(0..6) {
-            0 | 1 => return self.kafka.fetch(&self.maker, self.caller.node(), offset, fetch.bytes_max).await,
-            2 => client.consume(offset).await.map(|record| Read::of(vec![record])),
-            3 => self.stream(&client, offset, fetch.records_max).await.map(Read::of),
+            0 | 1 => return self.kafka.fetch(&self.context, self.caller.node(), offset, fetch.bytes_max).await,
+            2 => client.consume(offset).await.map(|record| ReadPage::of(vec![record])),
+            3 => self.stream(&client, offset, fetch.records_max).await.map(ReadPage::of),
             _ => client
                 .fetch_page(fetch)
                 .await
-                .map(|page| Some(Read { records: page.records, next_offset: page.next_offset })),
+                .map(|page| Some(ReadPage { records: page.records, next_offset: page.next_offset })),
         };
         match result {
             Ok(read) => read,
             Err(Error::Server(ApiError::RecordRemoved { next, .. })) => {
-                Some(Read { records: Vec::new(), next_offset: next })
+                Some(ReadPage { records: Vec::new(), next_offset: next })
             }
             Err(error) => {
-                let Maker { client, place, ref world, .. } = self.maker;
-                sent_away(world, client, place, &error);
+                let ClientContext { client, place, ref world, .. } = self.context;
+                check_read_error(world, client, place, &error);
                 fetcher::check_trimmed(world, client, place, &error);
                 fetcher::check_failed_read(
                     world,
                     called_ns,
-                    fetcher::failed_read(client, place, offset, &error),
+                    fetcher::describe_failed_read(client, place, offset, &error),
                     &error,
                 );
                 None
@@ -133,7 +135,7 @@ impl Reader {
 
     /// Takes records from a stream, without waiting for new ones.
     async fn stream(&mut self, client: &Client, offset: u64, records_max: u32) -> Result<Vec<Record>, Error> {
-        let end = view(&self.maker.world, self.maker.place, |it| {
+        let end = view(&self.context.world, self.context.place, |it| {
             let readable = it.live().filter(|record| record.is_committed() && record.record.offset < it.stable_end());
             readable.last().map_or(0, |last| last.record.offset + 1)
         });
@@ -146,15 +148,15 @@ impl Reader {
         Ok(records)
     }
 
-    fn check(&self, offset: u64, read: &Read, called_ns: u64) {
-        let Maker { client, place, ref world, .. } = self.maker;
+    fn check(&self, offset: u64, read: &ReadPage, called_ns: u64) {
+        let ClientContext { client, place, ref world, .. } = self.context;
         let node = self.caller.node();
         let offsets = offset..read.next_offset;
         let count = read.records.len() as u64;
         world
             .event(format!("consumer {client} reads offsets {offsets:?} of {place}: {count} records from node {node}"));
         if offset + count < read.next_offset {
-            world.fired("gap_read");
+            world.count("gap_read");
         }
 
         let checked = {

@@ -4,27 +4,27 @@ use super::*;
 
 const KEYS_IN_USE: u32 = 6;
 
-pub async fn produce(mut maker: Maker, compaction: Compaction) {
-    let mut caller = maker.caller();
+pub async fn produce(mut context: ClientContext, compaction: Compaction) {
+    let mut caller = context.caller();
     let mut oldest_key = 0;
-    while !maker.is_over() {
-        clock::sleep(pause(compaction.pause_ms_mean, &mut maker.rng)).await;
-        let records = draw_batch(&mut maker, &mut oldest_key);
+    while !context.is_over() {
+        clock::sleep(draw_pause(compaction.pause_ms_mean, &mut context.rng)).await;
+        let records = draw_batch(&mut context, &mut oldest_key);
 
         // A new client has another codec.
-        let client = if maker.rng.random_bool(0.2) { caller.fresh() } else { caller.client().clone() };
-        match topics::in_time(client.produce(records.clone())).await {
-            Ok(produced) => check_acknowledged(&maker, &records, produced.first_offset),
+        let client = if context.rng.random_bool(0.2) { caller.fresh_client() } else { caller.client().clone() };
+        match topics::with_short_timeout(client.produce(records.clone())).await {
+            Ok(produced) => check_acknowledged(&context, &records, produced.first_offset),
             Err(Error::Server(refusal)) if records[0].key.is_none() && refusal.is_caused_by_the_records() => {
-                maker.world.fired("keyless_record_refused");
+                context.world.count("keyless_record_refused");
             }
-            Err(_) => caller.failed(),
+            Err(_) => caller.fail_over(),
         }
     }
 }
 
-fn draw_batch(maker: &mut Maker, oldest_key: &mut u32) -> Vec<Record> {
-    let rng = &mut maker.rng;
+fn draw_batch(context: &mut ClientContext, oldest_key: &mut u32) -> Vec<Record> {
+    let rng = &mut context.rng;
     if rng.random_bool(0.02) {
         return vec![Record::default()];
     }
@@ -38,7 +38,7 @@ fn draw_batch(maker: &mut Maker, oldest_key: &mut u32) -> Vec<Record> {
         let key = *oldest_key + rng.random_range(0..KEYS_IN_USE);
         records.push(draw_record(key, 0.15, rng));
     }
-    records.into_iter().map(|record| maker.vary(record)).collect()
+    records.into_iter().map(|record| context.vary(record)).collect()
 }
 
 fn draw_record(key: u32, tombstone_chance: f64, rng: &mut ChaCha12Rng) -> Record {
@@ -55,10 +55,14 @@ fn draw_record(key: u32, tombstone_chance: f64, rng: &mut ChaCha12Rng) -> Record
     }
 }
 
-fn check_acknowledged(Maker { client, place, world, .. }: &Maker, records: &[Record], first_offset: u64) {
+fn check_acknowledged(
+    ClientContext { client, place, world, .. }: &ClientContext,
+    records: &[Record],
+    first_offset: u64,
+) {
     for (offset, record) in (first_offset..).zip(records) {
         if record.key.is_none() {
-            world.complain("table", format!("offset {offset} of {place} was accepted without a key"));
+            world.fail("table", format!("offset {offset} of {place} was accepted without a key"));
         }
         world.verify("acked survives", format_args!("client {client} wrote offset {offset} of {place}"), |model| {
             model.partition(*place)?.check_record(&Record { offset, ..record.clone() })

@@ -36,13 +36,13 @@ impl Workload for Conditional {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         for client in APPENDERS..APPENDERS + self.appenders {
-            clients.write_to(plan.busy(), client, appender::append);
+            clients.write_to(plan.busy_partition(), client, appender::append);
         }
         for client in FENCERS..FENCERS + self.fencers {
-            clients.write_to(plan.busy(), client, fencer::fence);
+            clients.write_to(plan.busy_partition(), client, fencer::fence);
         }
         for client in REFUSED_WRITERS..REFUSED_WRITERS + self.refused_writers {
-            clients.write_to(plan.busy(), client, appender::be_refused);
+            clients.write_to(plan.busy_partition(), client, appender::send_refused_appends);
         }
     }
 }

@@ -46,7 +46,7 @@ impl Workload for ConsumerGroups {
         }
         if self.members > 0 {
             clients.spawn_reader(ADMIN, members::watch(plan.clone(), world.clone()));
-            clients.check_at_end(members::caught_up(plan, world, CONVERGE));
+            clients.check_at_end(members::wait_until_caught_up(plan, world, RECOVERY_TIMEOUT));
         }
     }
 }

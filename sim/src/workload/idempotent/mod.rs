@@ -40,7 +40,7 @@ impl Workload for Idempotent {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         for client in PRODUCERS..PRODUCERS + self.producers {
-            clients.write_to(plan.spread(client), client, producer::produce);
+            clients.write_to(plan.spread_partition(client), client, producer::produce);
         }
         for client in RESUMERS..RESUMERS + self.resumers {
             clients.write_to(plan.partition_of(client), client, resumer::resume);

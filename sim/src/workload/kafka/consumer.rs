@@ -11,52 +11,52 @@ const MAX_WAIT_MS: u64 = 3_000;
 const WOKEN_WITHIN_MS: u64 = 1_500;
 
 struct Consumer {
-    maker: Maker,
-    session: Session,
-    positions: Vec<Position>,
+    context: ClientContext,
+    session: KafkaSession,
+    positions: Vec<FetchPosition>,
     min_bytes: usize,
     max_bytes: usize,
     partition_max_bytes: usize,
 }
 
-struct Position {
-    place: Place,
+struct FetchPosition {
+    place: TopicPartition,
     topic_id: Uuid,
     next: u64,
     /// The responses in a row, on one connection, that left out the records of this partition.
     passed_over: usize,
 }
 
-pub async fn consume(mut maker: Maker) {
-    let mut session = Session::new(&maker);
+pub async fn consume(mut context: ClientContext) {
+    let mut session = KafkaSession::new(&context);
     let mut positions = Vec::new();
-    for partition in maker.plan.partitions() {
-        while !maker.plan.deletes(partition.0) {
-            let place = maker.world.lock().history.find(partition);
+    for partition in context.plan.partitions() {
+        while !context.plan.deletes(partition.0) {
+            let place = context.world.lock().history.find(partition);
             if let Some((place, topic_id)) = place.zip(session.topic_id(partition.0).await) {
-                positions.push(Position { place, topic_id, next: 0, passed_over: 0 });
+                positions.push(FetchPosition { place, topic_id, next: 0, passed_over: 0 });
                 break;
             }
-            maker.back_off().await;
+            context.back_off().await;
         }
     }
 
     let mut consumer = Consumer {
-        min_bytes: if maker.rng.random_bool(0.8) { 1 } else { 2_000 },
-        max_bytes: 1 << maker.rng.random_range(8..20),
-        partition_max_bytes: 1 << maker.rng.random_range(8..20),
-        maker,
+        min_bytes: if context.rng.random_bool(0.8) { 1 } else { 2_000 },
+        max_bytes: 1 << context.rng.random_range(8..20),
+        partition_max_bytes: 1 << context.rng.random_range(8..20),
+        context,
         session,
         positions,
     };
     loop {
         if consumer.poll().await.is_none() {
-            consumer.session.move_on();
+            consumer.session.switch_node();
             for position in &mut consumer.positions {
                 position.passed_over = 0;
             }
         }
-        consumer.maker.back_off().await;
+        consumer.context.back_off().await;
     }
 }
 
@@ -65,19 +65,19 @@ fn batch_lengths(fetched: &FetchedPartition) -> impl DoubleEndedIterator<Item = 
 }
 
 impl Consumer {
-    fn complain(&self, check: &'static str, what: String) {
-        let Consumer { maker, positions, session, .. } = self;
+    fn fail(&self, check: &'static str, what: String) {
+        let Consumer { context, positions, session, .. } = self;
         let request = format!(
             "client {} sent a Fetch for {} partitions to node {}",
-            maker.client,
+            context.client,
             positions.len(),
             session.caller.node()
         );
-        maker.world.complain(check, format!("{request}: {what}"));
+        context.world.fail(check, format!("{request}: {what}"));
     }
 
     fn request(&self) -> FetchRequest {
-        let asked = |position: &Position| FetchPartition {
+        let asked = |position: &FetchPosition| FetchPartition {
             partition: position.place.partition.cast_signed(),
             offset: position.next.cast_signed(),
             max_bytes: self.partition_max_bytes as i32,
@@ -103,14 +103,14 @@ impl Consumer {
         let node = self.session.caller.node();
         let was_connected = self.session.connection.is_some();
         let response = self.session.call(self.request()).await;
-        let is_undisturbed = was_connected && self.maker.world.is_undisturbed_since(node, called_ns);
+        let is_undisturbed = was_connected && self.context.world.is_undisturbed_since(node, called_ns);
         if is_undisturbed && self.min_bytes == 1 {
             self.check_delay(node, called_ns);
         }
 
         let fetched: Vec<_> = response?.topics.into_iter().flat_map(|topic| topic.partitions).collect();
         if fetched.iter().map(|it| it.partition).ne(self.positions.iter().map(|it| it.place.partition.cast_signed())) {
-            self.complain("kafka", "the response has other partitions".to_owned());
+            self.fail("kafka", "the response has other partitions".to_owned());
             return None;
         }
         self.check_sizes(&fetched);
@@ -120,12 +120,12 @@ impl Consumer {
 
         let has_records = fetched.iter().any(|it| !it.batches.0.is_empty());
         for (nth, fetched) in fetched.into_iter().enumerate() {
-            self.maker.place = self.positions[nth].place;
+            self.context.place = self.positions[nth].place;
             match fetched.error {
                 ErrorCode::NONE => self.take(nth, fetched, has_records),
                 ErrorCode::OFFSET_OUT_OF_RANGE => self.reset(nth).await?,
                 error => {
-                    expect_retriable(&self.maker, "Fetch", error);
+                    expect_retriable(&self.context, "Fetch", error);
                     return None;
                 }
             }
@@ -135,13 +135,13 @@ impl Consumer {
 
     /// A record of any partition must end the wait.
     fn check_delay(&self, node: u32, called_ns: u64) {
-        for (nth, &Position { place, next, .. }) in (1..).zip(&self.positions) {
-            let client = self.maker.client;
+        for (nth, &FetchPosition { place, next, .. }) in (1..).zip(&self.positions) {
+            let client = self.context.client;
             let count = self.positions.len();
             let request = format_args!(
                 "client {client} waited at node {node} for offset {next} of {place}, partition {nth} of the {count} in its Fetch"
             );
-            self.maker.world.verify("liveness", request, |model| {
+            self.context.world.verify("liveness", request, |model| {
                 let committed = model.partition(place)?.records.get(&next);
                 let Some(applied_ns) = committed.and_then(|it| model.applied_ns(node, it.appended_index)) else { return Ok(()) };
                 match (now_ns() - applied_ns.max(called_ns)) / 1_000_000 {
@@ -157,14 +157,14 @@ impl Consumer {
 
     /// A response with too few bytes comes only at the end of the wait, or if it cannot have more.
     fn check_wait(&self, called_ns: u64, fetched: &[FetchedPartition]) {
-        let is_at_end = |(fetched, position): (&FetchedPartition, &Position)| {
+        let is_at_end = |(fetched, position): (&FetchedPartition, &FetchPosition)| {
             let read = fetched.batches.0.last().map(|(offset, batch)| offset + i64::from(batch.count()));
             fetched.error == ErrorCode::NONE && read.unwrap_or(position.next.cast_signed()) == fetched.high_watermark
         };
         let bytes: usize = fetched.iter().flat_map(batch_lengths).sum();
         let waited_ms = (now_ns() - called_ns) / 1_000_000;
         if bytes < self.min_bytes && waited_ms < MAX_WAIT_MS / 2 && fetched.iter().zip(&self.positions).all(is_at_end) {
-            self.complain(
+            self.fail(
                 "kafka",
                 format!("it got {bytes} of at least {} bytes after only {waited_ms} ms", self.min_bytes),
             );
@@ -175,60 +175,54 @@ impl Consumer {
     fn check_sizes(&self, fetched: &[FetchedPartition]) {
         let lengths: Vec<usize> = fetched.iter().flat_map(batch_lengths).collect();
         if lengths.len() > 1 && lengths.iter().sum::<usize>() > self.max_bytes {
-            self.complain("kafka", format!("it got batches of {lengths:?} bytes, and the limit is {}", self.max_bytes));
+            self.fail("kafka", format!("it got batches of {lengths:?} bytes, and the limit is {}", self.max_bytes));
         }
         if fetched.iter().any(|it| batch_lengths(it).rev().skip(1).sum::<usize>() > self.partition_max_bytes) {
             let max = self.partition_max_bytes;
-            self.complain(
-                "kafka",
-                format!("it got batches of {lengths:?} bytes, and the limit for a partition is {max}"),
-            );
+            self.fail("kafka", format!("it got batches of {lengths:?} bytes, and the limit for a partition is {max}"));
         }
         if fetched.iter().filter(|it| !it.batches.0.is_empty()).count() > 1 {
-            self.maker.world.fired("kafka_fetch_of_several_partitions");
+            self.context.world.count("kafka_fetch_of_several_partitions");
         }
     }
 
     fn take(&mut self, nth: usize, fetched: FetchedPartition, has_records: bool) {
-        let Position { place, next, passed_over, .. } = self.positions[nth];
-        let world = &self.maker.world;
+        let FetchPosition { place, next, passed_over, .. } = self.positions[nth];
+        let world = &self.context.world;
         let range = fetched.log_start_offset.cast_unsigned()..fetched.high_watermark.cast_unsigned();
         let is_stable = fetched.last_stable_offset == fetched.high_watermark;
         let is_redirected = fetched.preferred_read_replica >= 0;
-        let records = fetched_records(&self.maker, fetched, next);
+        let records = fetched_records(&self.context, fetched, next);
         let end = next + records.len() as u64;
 
         // The node may lag, so any earlier range is right.
         let has_existed =
             world.lock().model.partition(place).is_ok_and(|it| it.offsets.since(0).rev().any(|had| *had == range));
         if !has_existed || !is_stable || end > range.end {
-            self.complain("kafka", format!("it got offsets {next}..{end} of {place} with the range {range:?}"));
+            self.fail("kafka", format!("it got offsets {next}..{end} of {place} with the range {range:?}"));
         }
         if let Some(first) = records.first().filter(|first| first.offset != next) {
-            self.complain("in order", format!("it asked for offset {next} of {place}, and got {}", first.offset));
+            self.fail("in order", format!("it asked for offset {next} of {place}, and got {}", first.offset));
         }
 
         let is_passed_over = records.is_empty() && next < range.end && !is_redirected;
         if is_passed_over && passed_over > 2 * self.positions.len() {
             let others = if has_records { "only other partitions" } else { "no records" };
-            self.complain(
+            self.fail(
                 "liveness",
                 format!("offset {next} of {place} exists, and {passed_over} responses in a row had {others}"),
             );
         }
-        fetcher::note(world, self.maker.client, place, records);
+        fetcher::record_read(world, self.context.client, place, records);
         self.positions[nth].next = end;
         self.positions[nth].passed_over = if is_passed_over { passed_over + 1 } else { 0 };
     }
 
     /// Continues at the start of the partition, as `auto.offset.reset=earliest` does.
     async fn reset(&mut self, nth: usize) -> Option<()> {
-        let Position { place, next, .. } = self.positions[nth];
-        if next >= self.maker.world.starts_at(place) {
-            self.complain(
-                "linearizable",
-                format!("offset {next} of {place} is not trimmed, and was called out of range"),
-            );
+        let FetchPosition { place, next, .. } = self.positions[nth];
+        if next >= self.context.world.start_offset(place) {
+            self.fail("linearizable", format!("offset {next} of {place} is not trimmed, and was called out of range"));
         }
 
         let query =
@@ -244,7 +238,7 @@ impl Consumer {
             .partitions
             .pop()
             .filter(|it| it.error == ErrorCode::NONE)?;
-        check_listed(&self.maker, place, called_ns, EARLIEST, &listed, created_ms);
+        check_listed(&self.context, place, called_ns, EARLIEST, &listed, created_ms);
         self.positions[nth].next = listed.offset.cast_unsigned();
         self.positions[nth].passed_over = 0;
         Some(())

@@ -45,15 +45,15 @@ impl Workload for Kafka {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         for client in PRODUCERS..PRODUCERS + self.producers {
-            clients.write_to(plan.lasting(plan.spread(client)), client, producer::produce);
+            clients.write_to(plan.lasting_partition(plan.spread_partition(client)), client, producer::produce);
         }
         for client in READERS..READERS + self.readers {
-            clients.read_from(plan.lasting(plan.spread(client)), client, reader::tail);
+            clients.read_from(plan.lasting_partition(plan.spread_partition(client)), client, reader::tail);
         }
         // These clients need the reference model.
         if cfg!(madsim) {
             for client in CONSUMERS..CONSUMERS + self.consumers {
-                clients.read_from(plan.lasting(plan.busy()), client, consumer::consume);
+                clients.read_from(plan.lasting_partition(plan.busy_partition()), client, consumer::consume);
             }
         }
     }

@@ -43,10 +43,14 @@ impl Workload for KafkaAdmin {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         if self.changes_settings {
-            clients.read_from(plan.lasting(plan.partition_of(SETTINGS_ADMIN)), SETTINGS_ADMIN, settings::work);
+            clients.read_from(
+                plan.lasting_partition(plan.partition_of(SETTINGS_ADMIN)),
+                SETTINGS_ADMIN,
+                settings::work,
+            );
         }
         if self.has_operator {
-            clients.write_to(plan.lasting(plan.busy()), OPERATOR, operator::work);
+            clients.write_to(plan.lasting_partition(plan.busy_partition()), OPERATOR, operator::work);
         }
     }
 }

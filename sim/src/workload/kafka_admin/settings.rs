@@ -16,49 +16,50 @@ const VALUE_MIN: i64 = 8 << 20;
 /// Above the record limit of a simulated node, and below its batch limit.
 const LARGE_RECORD_BYTES: usize = 17 << 10;
 
-struct Admin {
-    maker: Maker,
-    session: Session,
+struct SettingsAdmin {
+    context: ClientContext,
+    session: KafkaSession,
     group: String,
 }
 
-pub async fn work(maker: Maker) {
-    let mut admin = Admin { session: Session::new(&maker), group: format!("admin-{}", maker.client), maker };
-    while !admin.maker.is_over() {
-        if admin.maker.rng.random_bool(0.7) {
+pub async fn work(context: ClientContext) {
+    let mut admin =
+        SettingsAdmin { session: KafkaSession::new(&context), group: format!("admin-{}", context.client), context };
+    while !admin.context.is_over() {
+        if admin.context.rng.random_bool(0.7) {
             admin.change_setting().await;
-            admin.session.move_on();
+            admin.session.switch_node();
             admin.check_large_record().await;
             admin.check_settings().await;
         } else {
             admin.change_offset().await;
-            admin.session.move_on();
+            admin.session.switch_node();
             admin.check_offset().await;
         }
-        madsim::time::sleep(pause(150, &mut admin.maker.rng)).await;
+        madsim::time::sleep(draw_pause(150, &mut admin.context.rng)).await;
     }
 }
 
-impl Admin {
+impl SettingsAdmin {
     fn resource(&self) -> Resource {
-        Resource { kind: Resource::TOPIC, name: self.maker.place.topic.to_owned() }
+        Resource { kind: Resource::TOPIC, name: self.context.place.topic.to_owned() }
     }
 
-    fn complain(&self, what: String) {
-        let Maker { client, place, world, .. } = &self.maker;
-        world.complain("kafka", format!("client {client}, which administers {place}, {what}"));
+    fn fail(&self, what: String) {
+        let ClientContext { client, place, world, .. } = &self.context;
+        world.fail("kafka", format!("client {client}, which administers {place}, {what}"));
     }
 
     /// `error` is `None` if there was no response.
     fn succeeded(&self, request: &str, error: Option<ErrorCode>) -> bool {
         if let Some(error) = error.filter(|error| *error != ErrorCode::NONE) {
-            expect_retriable(&self.maker, request, error);
+            expect_retriable(&self.context, request, error);
         }
         error == Some(ErrorCode::NONE)
     }
 
     async fn change_setting(&mut self) {
-        let rng = &mut self.maker.rng;
+        let rng = &mut self.context.rng;
         let name = SETTINGS[rng.random_range(0..SETTINGS.len())];
         let value = rng.random_bool(0.6).then(|| rng.random_range(VALUE_MIN..2 * VALUE_MIN));
         let change = ConfigChange {
@@ -77,16 +78,18 @@ impl Admin {
 
     /// The setting must have had this value at some time since `called_ns`.
     fn check_setting(&self, name: &str, called_ns: u64, value: Option<String>) {
-        let Maker { client, place, world, .. } = &self.maker;
+        let ClientContext { client, place, world, .. } = &self.context;
         world.verify("kafka", format_args!("client {client} set or read {name} of {place}"), |model| {
-            model.topic(place.topic).explains(called_ns, value, |topic| topic.as_ref()?.configs.get(name).cloned())
+            model
+                .topic(place.topic)
+                .check_linearizable(called_ns, value, |topic| topic.as_ref()?.configs.get(name).cloned())
         });
     }
 
     /// Whether `max.message.bytes` has been raised all the time since `at_ns`.
     fn is_raised_since(&self, at_ns: u64) -> bool {
-        let model = &mut self.maker.world.lock().model;
-        let mut topics = model.topic(self.maker.place.topic).since(at_ns);
+        let model = &mut self.context.world.lock().model;
+        let mut topics = model.topic(self.context.place.topic).since(at_ns);
         topics.all(|topic| topic.as_ref().is_some_and(|topic| topic.configs.contains_key(MESSAGE_BYTES)))
     }
 
@@ -105,7 +108,7 @@ impl Admin {
                 described.configs.iter().find(|it| it.config.name == name && it.source == DescribedConfig::OF_TOPIC);
             self.check_setting(name, called_ns, own.and_then(|own| own.config.value.clone()));
         }
-        self.maker.world.fired("kafka_settings_read_back");
+        self.context.world.count("kafka_settings_read_back");
     }
 
     /// Once `max.message.bytes` is raised, no node may refuse a large record for its size. The write expects an offset
@@ -116,23 +119,27 @@ impl Admin {
             return;
         }
 
-        let options = Options { compression: Compression::Lz4, response_timeout: PATIENCE, ..Options::default() };
-        let client = bound(client_with(self.maker.plan.site, self.session.caller.node(), options), self.maker.place);
+        let options =
+            Options { compression: Compression::Lz4, response_timeout: RESPONSE_TIMEOUT, ..Options::default() };
+        let client = bind_to_partition(
+            connect_with_options(self.context.plan.site, self.session.caller.node(), options),
+            self.context.place,
+        );
         let record = Record { value: vec![0; LARGE_RECORD_BYTES].into(), ..Record::default() };
         let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
         if let Err(Error::Server(refusal)) = client.produce_if(vec![record], &conditions).await
             && refusal.is_caused_by_the_records()
             && self.is_raised_since(called_ns)
         {
-            self.complain(format!("has raised {MESSAGE_BYTES}, and is told: {refusal}"));
+            self.fail(format!("has raised {MESSAGE_BYTES}, and is told: {refusal}"));
         }
     }
 
     async fn change_offset(&mut self) {
-        let place = self.maker.place;
+        let place = self.context.place;
         let partition = place.partition.cast_signed();
         let group = self.group.clone();
-        let offset = [None, Some(EARLIEST), Some(0)][self.maker.rng.random_range(0..3)];
+        let offset = [None, Some(EARLIEST), Some(0)][self.context.rng.random_range(0..3)];
         let called_ns = now_ns();
         let error = match offset {
             Some(offset) => {
@@ -152,12 +159,12 @@ impl Admin {
             }
         };
         if self.succeeded("a change of an offset", error) {
-            check_committed(&self.maker.world, &self.group, place, called_ns, offset);
+            check_committed(&self.context.world, &self.group, place, called_ns, offset);
         }
     }
 
     async fn check_offset(&mut self) {
-        let place = self.maker.place;
+        let place = self.context.place;
         let topics = Some(by_topic(place, vec![place.partition.cast_signed()]));
         let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
         let called_ns = now_ns();
@@ -165,7 +172,7 @@ impl Admin {
         let found = &response.topics[0].partitions[0];
         let offset = Some(found.offset).filter(|offset| *offset != -1);
         if self.succeeded("OffsetFetch", Some(found.error)) {
-            check_committed(&self.maker.world, &self.group, place, called_ns, offset);
+            check_committed(&self.context.world, &self.group, place, called_ns, offset);
         }
     }
 }

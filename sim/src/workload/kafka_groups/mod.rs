@@ -43,10 +43,14 @@ impl Workload for KafkaGroups {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         for client in SOLE_MEMBERS..SOLE_MEMBERS + self.sole_members {
-            clients.write_to(plan.lasting(plan.spread(client)), client, move |maker| sole_member::work(maker, self));
+            clients.write_to(plan.lasting_partition(plan.spread_partition(client)), client, move |context| {
+                sole_member::work(context, self)
+            });
         }
         for client in SHORT_SESSIONS..SHORT_SESSIONS + self.short_sessions {
-            clients.read_from(plan.lasting(plan.busy()), client, move |maker| short_session::work(maker, self));
+            clients.read_from(plan.lasting_partition(plan.busy_partition()), client, move |context| {
+                short_session::work(context, self)
+            });
         }
     }
 }

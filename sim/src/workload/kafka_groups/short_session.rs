@@ -13,9 +13,9 @@ const SESSION_MS: u64 = 1_200;
 /// A healthy cluster removes a member within this time after the end of its session.
 const REMOVED_WITHIN_MS: u64 = 1_000;
 
-struct Member {
-    maker: Maker,
-    session: Session,
+struct ShortSessionMember {
+    context: ClientContext,
+    session: KafkaSession,
     id: String,
     /// `None` if the member must join.
     generation: Option<i32>,
@@ -23,14 +23,19 @@ struct Member {
     renewed_ns: u64,
 }
 
-pub async fn work(maker: Maker, settings: KafkaGroups) {
-    let mut member =
-        Member { session: Session::new(&maker), maker, id: String::new(), generation: None, renewed_ns: 0 };
+pub async fn work(context: ClientContext, settings: KafkaGroups) {
+    let mut member = ShortSessionMember {
+        session: KafkaSession::new(&context),
+        context,
+        id: String::new(),
+        generation: None,
+        renewed_ns: 0,
+    };
     loop {
-        let is_restless = settings.is_restless && !member.maker.is_over();
+        let is_restless = settings.is_restless && !member.context.is_over();
         let pause_ms_mean = if is_restless { SESSION_MS / 24 } else { SESSION_MS / 6 };
-        madsim::time::sleep(pause(pause_ms_mean, &mut member.maker.rng)).await;
-        let responded = match (member.generation, member.maker.rng.random_range(0..40)) {
+        madsim::time::sleep(draw_pause(pause_ms_mean, &mut member.context.rng)).await;
+        let responded = match (member.generation, member.context.rng.random_range(0..40)) {
             (None, _) => member.join().await,
             (Some(_), 0) => member.leave().await,
             (Some(_), 1) => member.fall_silent().await,
@@ -38,8 +43,8 @@ pub async fn work(maker: Maker, settings: KafkaGroups) {
             (Some(generation), _) => member.heartbeat(generation).await,
         };
         if responded.is_none() {
-            member.session.move_on();
-            member.session.find_coordinator(&member.maker, GROUP).await;
+            member.session.switch_node();
+            member.session.find_coordinator(&member.context, GROUP).await;
         }
     }
 }
@@ -49,17 +54,17 @@ fn assignment(id: &str, generation: i32) -> String {
 }
 
 /// Each method returns `None` if the member must look for the coordinator.
-impl Member {
+impl ShortSessionMember {
     fn name(&self) -> String {
-        format!("client {} of group {GROUP}, member {}", self.maker.client, self.id)
+        format!("client {} of group {GROUP}, member {}", self.context.client, self.id)
     }
 
-    fn complain(&self, what: String) {
-        self.maker.world.complain("groups", format!("{}, {what}", self.name()));
+    fn fail(&self, what: String) {
+        self.context.world.fail("groups", format!("{}, {what}", self.name()));
     }
 
     fn is_in_the_group(&self) -> bool {
-        let model = &mut self.maker.world.lock().model;
+        let model = &mut self.context.world.lock().model;
         model.group(GROUP).now().as_ref().is_some_and(|group| group.members.contains_key(&self.id))
     }
 
@@ -71,7 +76,7 @@ impl Member {
 
     /// Returns whether the request has succeeded.
     fn handle(&mut self, request: &str, called_ns: u64, error: ErrorCode) -> Option<bool> {
-        self.maker.world.event(format!("{}, gets {error:?} for {request}", self.name()));
+        self.context.world.event(format!("{}, gets {error:?} for {request}", self.name()));
         match error {
             ErrorCode::NONE => self.renewed_ns = called_ns,
             ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION => self.generation = None,
@@ -80,7 +85,7 @@ impl Member {
                 self.forget_id();
             }
             error => {
-                expect_retriable(&self.maker, request, error);
+                expect_retriable(&self.context, request, error);
                 return None;
             }
         }
@@ -91,11 +96,11 @@ impl Member {
     /// last heartbeat. A leader that regains its majority may commit a removal that it has proposed before.
     fn check_removal(&self) {
         let silent_ms = (now_ns() - self.renewed_ns) / 1_000_000;
-        let Some(led_ns) = self.maker.world.lock().health.led() else { return };
-        let proposed_ns = self.maker.world.lock().model.removal_proposed_ns(GROUP, &self.id);
+        let Some(led_ns) = self.context.world.lock().health.same_leader_since() else { return };
+        let proposed_ns = self.context.world.lock().model.removal_proposed_ns(GROUP, &self.id);
         let has_same_leader = led_ns < self.renewed_ns && proposed_ns.is_none_or(|proposed_ns| led_ns < proposed_ns);
         if has_same_leader && silent_ms < SESSION_MS * 3 / 4 {
-            self.complain(format!(
+            self.fail(format!(
                 "was removed {silent_ms} ms after a successful request; its session has {SESSION_MS} ms"
             ));
         }
@@ -133,9 +138,9 @@ impl Member {
                 && group.first_members.contains(&joined.leader_id)
                 && listed.eq(joined.members.iter().map(|member| &member.member_id))
         };
-        let is_committed = self.maker.world.lock().model.group(GROUP).since(0).flatten().rev().any(matches);
+        let is_committed = self.context.world.lock().model.group(GROUP).since(0).flatten().rev().any(matches);
         if !is_committed || !has_subscriptions {
-            self.complain(format!("got a generation that is not committed: {joined:?}"));
+            self.fail(format!("got a generation that is not committed: {joined:?}"));
         }
     }
 
@@ -158,7 +163,7 @@ impl Member {
         let synced = self.session.call(request).await?;
         if self.handle("SyncGroup", called_ns, synced.error)? {
             if synced.assignment != assignment(&self.id, generation) {
-                self.complain(format!("got the assignment {:?} in generation {generation}", synced.assignment));
+                self.fail(format!("got the assignment {:?} in generation {generation}", synced.assignment));
             }
             self.generation = Some(generation);
         }
@@ -171,8 +176,9 @@ impl Member {
         let was_member = self.is_in_the_group();
         let called_ns = now_ns();
         let error = self.session.call(request).await?.error;
-        if self.handle("Heartbeat", called_ns, error)? && !was_member && self.maker.world.is_healthy_since(called_ns) {
-            self.complain("was removed, and its heartbeat still succeeds".to_owned());
+        if self.handle("Heartbeat", called_ns, error)? && !was_member && self.context.world.is_healthy_since(called_ns)
+        {
+            self.fail("was removed, and its heartbeat still succeeds".to_owned());
         }
         Some(())
     }
@@ -183,20 +189,20 @@ impl Member {
             self.session.call(LeaveGroupRequest { group: GROUP.to_owned(), member_id: self.id.clone(), members }).await;
         let errors = left.iter().flat_map(|left| left.members.iter().map(|member| member.error).chain([left.error]));
         if errors.eq([ErrorCode::NONE; 2]) && self.is_in_the_group() {
-            self.complain("has left, and is still a member".to_owned());
+            self.fail("has left, and is still a member".to_owned());
         }
         self.forget_id();
         left.map(drop)
     }
 
     async fn fall_silent(&mut self) -> Option<()> {
-        self.maker.world.event(format!("{}, falls silent", self.name()));
+        self.context.world.event(format!("{}, falls silent", self.name()));
         let silent_ns = now_ns();
         madsim::time::sleep(Duration::from_millis(SESSION_MS + REMOVED_WITHIN_MS)).await;
         if !self.is_in_the_group() {
-            self.maker.world.fired("silent_member_removed");
-        } else if self.maker.world.is_healthy_since(silent_ns) {
-            self.complain(format!("is still a member {REMOVED_WITHIN_MS} ms after the end of its session"));
+            self.context.world.count("silent_member_removed");
+        } else if self.context.world.is_healthy_since(silent_ns) {
+            self.fail(format!("is still a member {REMOVED_WITHIN_MS} ms after the end of its session"));
         }
         self.forget_id();
         Some(())

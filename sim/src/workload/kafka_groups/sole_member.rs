@@ -16,9 +16,9 @@ struct Identity {
     generation: i32,
 }
 
-struct Member {
-    maker: Maker,
-    session: Session,
+struct SoleMember {
+    context: ClientContext,
+    session: KafkaSession,
     group: String,
     instance_id: Option<String>,
     now: Identity,
@@ -26,51 +26,60 @@ struct Member {
     sent: i64,
 }
 
-pub async fn work(maker: Maker, settings: KafkaGroups) {
-    let session = Session::new(&maker);
+pub async fn work(context: ClientContext, settings: KafkaGroups) {
+    let session = KafkaSession::new(&context);
     let (group, instance_id, now) = Default::default();
-    let mut member = Member { maker, session, group, instance_id, now, sent: -1 };
+    let mut member = SoleMember { context, session, group, instance_id, now, sent: -1 };
     for number in 0.. {
-        if member.maker.is_over() {
+        if member.context.is_over() {
             return;
         }
-        member.group = format!("{}-{number}", member.maker.client);
-        member.instance_id = member.maker.rng.random_bool(0.5).then(|| "static".to_owned());
+        member.group = format!("{}-{number}", member.context.client);
+        member.instance_id = member.context.rng.random_bool(0.5).then(|| "static".to_owned());
         member.now = Identity::default();
         member.sent = -1;
-        member.live(settings).await;
-        madsim::time::sleep(pause(300, &mut member.maker.rng)).await;
+        member.run_membership(settings).await;
+        madsim::time::sleep(draw_pause(300, &mut member.context.rng)).await;
     }
 }
 
-impl Member {
+impl SoleMember {
     /// Returns after a join with an unknown outcome.
-    async fn live(&mut self, settings: KafkaGroups) -> Option<()> {
+    async fn run_membership(&mut self, settings: KafkaGroups) -> Option<()> {
         let pause_ms_mean = if settings.is_restless { 15 } else { 200 };
         self.join().await?;
-        let mut term = self.maker.world.term();
-        while !self.maker.is_over() {
-            madsim::time::sleep(pause(pause_ms_mean, &mut self.maker.rng)).await;
-            match self.maker.rng.random_range(0..12) {
+        let mut term = self.context.world.term();
+        while !self.context.is_over() {
+            madsim::time::sleep(draw_pause(pause_ms_mean, &mut self.context.rng)).await;
+            match self.context.rng.random_range(0..12) {
                 0 => self.join_again().await?,
                 7.. if settings.is_restless => self.join_again().await?,
                 1..=2 => self.fetch().await,
                 3..=5 => {
                     self.sent += 1;
                     let called_ns = now_ns();
-                    if self.commit(self.now.clone(), self.sent).await.is_some_and(|code| self.passes("a commit", code))
+                    if self
+                        .commit(self.now.clone(), self.sent)
+                        .await
+                        .is_some_and(|code| self.check_success("a commit", code))
                     {
-                        check_committed(&self.maker.world, &self.group, self.maker.place, called_ns, Some(self.sent));
+                        check_committed(
+                            &self.context.world,
+                            &self.group,
+                            self.context.place,
+                            called_ns,
+                            Some(self.sent),
+                        );
                     }
                 }
                 _ => {
                     let Identity { id: member_id, generation } = self.now.clone();
-                    let new_term = self.maker.world.term();
+                    let new_term = self.context.world.term();
                     let group = self.group.clone();
                     let instance_id = self.instance_id.clone();
                     let beat = self.session.call(HeartbeatRequest { group, generation, member_id, instance_id }).await;
-                    if beat.is_some_and(|it| self.passes("a heartbeat", it.error)) && new_term > term {
-                        self.maker.world.fired("generation_outlived_a_leader");
+                    if beat.is_some_and(|it| self.check_success("a heartbeat", it.error)) && new_term > term {
+                        self.context.world.count("generation_outlived_a_leader");
                         term = new_term;
                     }
                 }
@@ -79,16 +88,16 @@ impl Member {
         Some(())
     }
 
-    fn complain(&self, what: String) {
-        let Member { maker, group, now, .. } = self;
-        maker.world.complain("groups", format!("client {}, which is {now:?} of group {group}, {what}", maker.client));
+    fn fail(&self, what: String) {
+        let SoleMember { context, group, now, .. } = self;
+        context.world.fail("groups", format!("client {}, which is {now:?} of group {group}, {what}", context.client));
     }
 
-    fn passes(&mut self, request: &str, code: ErrorCode) -> bool {
+    fn check_success(&mut self, request: &str, code: ErrorCode) -> bool {
         match code {
             ErrorCode::NONE => return true,
-            code if code.is_retriable() => self.session.move_on(),
-            code => self.complain(format!("got {code:?} for {request}")),
+            code if code.is_retriable() => self.session.switch_node(),
+            code => self.fail(format!("got {code:?} for {request}")),
         }
         false
     }
@@ -110,9 +119,9 @@ impl Member {
                 joined => break joined,
             }
         };
-        // A leader that loses its office forgets the ids that it has offered.
+        // A leader that steps down forgets the member ids that it has offered.
         if joined.error != ErrorCode::NONE || began.elapsed() > JOIN_TAKES_MAX {
-            self.session.move_on();
+            self.session.switch_node();
             return None;
         }
         self.now = Identity { id: joined.member_id.clone(), generation: joined.generation };
@@ -127,11 +136,11 @@ impl Member {
             protocol: Some(joined.protocol),
         };
         let synced = self.session.call(request).await.filter(|synced| synced.error == ErrorCode::NONE)?;
-        let world = &self.maker.world;
-        world.event(format!("client {} is {:?} of group {}", self.maker.client, self.now, self.group));
+        let world = &self.context.world;
+        world.event(format!("client {} is {:?} of group {}", self.context.client, self.now, self.group));
         let group = world.lock().model.group(&self.group).now().clone().unwrap_or_default();
         if synced.assignment != assignment || group.members.get(&self.now.id) != Some(&assignment.into_bytes()) {
-            self.complain(format!("got the assignment {:?}, which no node has applied", synced.assignment));
+            self.fail(format!("got the assignment {:?}, which no node has applied", synced.assignment));
         }
         Some(())
     }
@@ -139,26 +148,26 @@ impl Member {
     /// Asks for the next generation, or starts again as a static member. Then commits with the earlier identity.
     async fn join_again(&mut self) -> Option<()> {
         let earlier = self.now.clone();
-        let restarts = self.instance_id.is_some() && self.maker.rng.random_bool(0.5);
+        let restarts = self.instance_id.is_some() && self.context.rng.random_bool(0.5);
         if restarts {
             self.now.id.clear();
         }
         self.join().await?;
         if self.now.generation != earlier.generation + i32::from(!restarts) {
-            self.complain(format!("was {earlier:?} before"));
+            self.fail(format!("was {earlier:?} before"));
         }
 
         match self.commit(earlier.clone(), i64::MAX / 2).await? {
-            ErrorCode::FENCED_INSTANCE_ID if restarts => self.maker.world.fired("static_member_replaced"),
-            ErrorCode::ILLEGAL_GENERATION if !restarts => self.maker.world.fired("old_generation_refused"),
+            ErrorCode::FENCED_INSTANCE_ID if restarts => self.context.world.count("static_member_replaced"),
+            ErrorCode::ILLEGAL_GENERATION if !restarts => self.context.world.count("old_generation_refused"),
             code if code.is_retriable() => {}
-            code => self.complain(format!("got {code:?} for a commit as {earlier:?}")),
+            code => self.fail(format!("got {code:?} for a commit as {earlier:?}")),
         }
         Some(())
     }
 
     async fn commit(&mut self, Identity { id: member_id, generation }: Identity, offset: i64) -> Option<ErrorCode> {
-        let place = self.maker.place;
+        let place = self.context.place;
         let group = self.group.clone();
         let instance_id = self.instance_id.clone();
         let topics = by_topic(place, vec![offset_to_commit(place, offset)]);
@@ -168,29 +177,29 @@ impl Member {
 
     /// Any node must know the last acknowledged commit.
     async fn fetch(&mut self) {
-        self.session.move_on();
-        let topics = Some(by_topic(self.maker.place, vec![self.maker.place.partition as i32]));
+        self.session.switch_node();
+        let topics = Some(by_topic(self.context.place, vec![self.context.place.partition as i32]));
         let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
         let called_ns = now_ns();
         let Some(response) = self.session.call(request).await else {
             return;
         };
-        if self.passes("an OffsetFetch", response.error)
+        if self.check_success("an OffsetFetch", response.error)
             && let found = &response.topics[0].partitions[0]
-            && self.passes("an OffsetFetch", found.error)
+            && self.check_success("an OffsetFetch", found.error)
         {
             let offset = Some(found.offset).filter(|offset| *offset != -1);
-            check_committed(&self.maker.world, &self.group, self.maker.place, called_ns, offset);
-            let sent = offset_to_commit(self.maker.place, found.offset);
+            check_committed(&self.context.world, &self.group, self.context.place, called_ns, offset);
+            let sent = offset_to_commit(self.context.place, found.offset);
             if offset.is_some() && (found.leader_epoch != sent.leader_epoch || found.metadata != sent.metadata) {
-                self.complain(format!("committed {sent:?}, and reads back {found:?}"));
+                self.fail(format!("committed {sent:?}, and reads back {found:?}"));
             }
         }
     }
 }
 
 /// The leader epoch and the metadata follow from the offset, so that a reader can check them.
-fn offset_to_commit(place: Place, offset: i64) -> OffsetToCommit {
+fn offset_to_commit(place: TopicPartition, offset: i64) -> OffsetToCommit {
     OffsetToCommit {
         partition: place.partition.cast_signed(),
         offset,

@@ -8,29 +8,29 @@ use seedlog_runtime::clock;
 const FAR_BEHIND: u64 = 1_000;
 const TAIL_RECORDS_MAX: u32 = 1_024;
 
-pub async fn begin(maker: Maker) {
-    let Maker { client: number, place, mut rng, plan, world, .. } = maker;
-    let mut caller = Caller::new(&plan, number).at(place).with_tail(TAIL_RECORDS_MAX);
+pub async fn open_tails(context: ClientContext) {
+    let ClientContext { client: number, place, mut rng, plan, world, .. } = context;
+    let mut caller = Caller::new(&plan, number).at(place).with_tail_records_max(TAIL_RECORDS_MAX);
     let mut last_time_ms = 0;
     loop {
-        madsim::time::sleep(pause(1_000, &mut rng)).await;
+        madsim::time::sleep(draw_pause(1_000, &mut rng)).await;
         let start = match rng.random_range(0..3) {
             0 => Start::Latest,
             // Sometimes the log has not reached this time yet.
             1 => Start::Time(last_time_ms + rng.random_range(-500..=3_000)),
             _ => Start::Earliest,
         };
-        let before = Before::now(&world, place);
+        let before = StateBeforeTail::now(&world, place);
         let acked = before.acked;
         let read = async {
-            let mut records = caller.fresh().consume_stream(start).await.ok()?;
+            let mut records = caller.fresh_client().consume_stream(start).await.ok()?;
             let end = world.applied_end(place);
             let first = records.next().await?.ok()?;
             if start == Start::Latest && first.offset > end {
                 let what = format!("a tail was opened when the log had {end} records, and began at {}", first.offset);
-                world.complain("linearizable", what);
+                world.fail("linearizable", what);
             }
-            began(&world, number, place, start, &first, before);
+            check_first_record(&world, number, place, start, &first, before);
             let mut read = vec![first];
             // Reads what the log had at the beginning, which need not take long.
             while read.len() as u64 <= FAR_BEHIND && read.last().is_some_and(|last| last.offset + 1 < acked) {
@@ -38,57 +38,70 @@ pub async fn begin(maker: Maker) {
             }
             Some(read)
         };
-        let Ok(Some(read)) = clock::timeout(PATIENCE, read).await else {
-            caller.failed();
+        let Ok(Some(read)) = clock::timeout(RESPONSE_TIMEOUT, read).await else {
+            caller.fail_over();
             continue;
         };
         if read.len() as u64 > FAR_BEHIND {
-            world.fired("tail_far_behind");
+            world.count("tail_far_behind");
         }
-        last_time_ms = fetcher::note(&world, number, place, read).last().copied().unwrap_or_default();
+        last_time_ms = fetcher::record_read(&world, number, place, read).last().copied().unwrap_or_default();
     }
 }
 
 /// What clients knew before the tail began.
 #[derive(Clone, Copy)]
-struct Before {
+struct StateBeforeTail {
     called_ns: u64,
     /// The log had all records before this offset.
     acked: u64,
 }
 
-impl Before {
-    fn now(world: &World, place: Place) -> Before {
+impl StateBeforeTail {
+    fn now(world: &World, place: TopicPartition) -> StateBeforeTail {
         let history = &world.lock().history[place];
-        Before { called_ns: now_ns(), acked: history.acked_next_offset() }
+        StateBeforeTail { called_ns: now_ns(), acked: history.acked_next_offset() }
     }
 }
 
 /// Checks the first record of a tail.
-fn began(world: &World, number: u32, place: Place, start: Start, first: &Record, before: Before) {
-    let Before { called_ns, acked } = before;
+fn check_first_record(
+    world: &World,
+    number: u32,
+    place: TopicPartition,
+    start: Start,
+    first: &Record,
+    before: StateBeforeTail,
+) {
+    let StateBeforeTail { called_ns, acked } = before;
     let offset = first.offset;
     match start {
         Start::Time(time_ms) => {
-            said(world, number, place, called_ns, Said::Since { time_ms, found: Some(offset), next: 0 });
-            world.fired("tail_from_a_time");
+            record_response(
+                world,
+                number,
+                place,
+                called_ns,
+                PartitionFact::Since { time_ms, found: Some(offset), next: 0 },
+            );
+            world.count("tail_from_a_time");
         }
         Start::Latest => {
             if offset < acked {
                 let what = format!("a tail at the end of the log began at {offset}, and the log had {acked} records");
-                world.complain("linearizable", what);
+                world.fail("linearizable", what);
             }
-            world.fired("tail_from_the_end");
+            world.count("tail_from_the_end");
         }
         _ => {
-            let starts_at = world.starts_at(place);
+            let starts_at = world.start_offset(place);
             // A node that lags may still have trimmed records.
             if offset > starts_at {
                 let what = format!("a tail of the whole log began at {offset}, and the log began at {starts_at}");
-                world.complain("linearizable", what);
+                world.fail("linearizable", what);
             }
             if offset > 0 {
-                world.fired("tail_of_a_trimmed_log");
+                world.count("tail_of_a_trimmed_log");
             }
         }
     }

@@ -61,22 +61,22 @@ impl Workload for Native {
         let plan = clients.plan().clone();
         for client in PRODUCERS..PRODUCERS + self.producers {
             if client.is_multiple_of(2) {
-                clients.write_to(plan.spread(client), client, producer::unary);
+                clients.write_to(plan.spread_partition(client), client, producer::unary);
             } else {
-                clients.write_to(plan.spread(client), client, producer::pipelined);
+                clients.write_to(plan.spread_partition(client), client, producer::pipelined);
             }
         }
         for client in CONSUMERS..CONSUMERS + self.consumers {
-            clients.read_from(plan.spread(client), client, consumer::tail);
+            clients.read_from(plan.spread_partition(client), client, consumer::tail);
         }
         for client in FETCHERS..FETCHERS + self.fetchers {
-            clients.read_from(plan.spread(client), client, fetcher::ask);
+            clients.read_from(plan.spread_partition(client), client, fetcher::send_random_reads);
         }
         for client in LATE_TAILS..LATE_TAILS + self.late_tails {
-            clients.read_from(plan.spread(client), client, late_tail::begin);
+            clients.read_from(plan.spread_partition(client), client, late_tail::open_tails);
         }
         for client in SLOW_TAILS..SLOW_TAILS + self.slow_tails {
-            clients.write_to(plan.busy(), client, slow_tail::fall_behind);
+            clients.write_to(plan.busy_partition(), client, slow_tail::fall_behind);
         }
     }
 }

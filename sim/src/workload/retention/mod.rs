@@ -7,7 +7,7 @@ mod trimming_writer;
 
 use super::native::Native;
 use crate::client::*;
-use crate::plan::{Fault, Planned, Target};
+use crate::plan::{Fault, FaultTarget, PlannedFault};
 
 // The numbers of the clients.
 const TRIMMING_WRITERS: u32 = 840;
@@ -56,12 +56,12 @@ impl Workload for Trimming {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         let world = clients.world().clone();
-        clients.spawn_writer(TRIMMER, operator::trims(plan.clone(), world.clone(), self));
+        clients.spawn_writer(TRIMMER, operator::trim_repeatedly(plan.clone(), world.clone(), self));
         for (topic, _) in plan.topics() {
-            clients.write_to((topic, 0), ADMIN, move |maker| operator::retention(maker, self));
+            clients.write_to((topic, 0), ADMIN, move |context| operator::vary_retention(context, self));
         }
         for client in TRIMMING_WRITERS..TRIMMING_WRITERS + self.trimming_writers {
-            clients.write_to(plan.busy(), client, trimming_writer::work);
+            clients.write_to(plan.busy_partition(), client, trimming_writer::work);
         }
     }
 }
@@ -69,5 +69,5 @@ impl Workload for Trimming {
 /// The leader applies the retention, and the time of its wall clock must not matter.
 fn move_leader_clock_ahead(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let fault = Fault::LongSkew { by_ms: 30 * 86_400_000, for_ms: Some(rng.random_range(1_000..5_000)) };
-    plan.faults.push(Planned { at_ms: rng.random_range(500..plan.trouble_ms), node: Target::Leader, fault });
+    plan.faults.push(PlannedFault { at_ms: rng.random_range(500..plan.trouble_ms), node: FaultTarget::Leader, fault });
 }

@@ -1,7 +1,7 @@
 //! A client that searches all kinds of topic in small steps at changing nodes, and reads them from a time.
 
 use super::*;
-use crate::checks::search::{Searched, check_step};
+use crate::checks::search::{SearchedPartition, check_step};
 use crate::histories::{CHANGELOG, COMPACTED_OUTPUTS, OUTPUTS, SCRATCH_TOPIC};
 use crate::model::{Model, Partition, Topic};
 use rand::seq::IndexedRandom as _;
@@ -20,25 +20,25 @@ struct Searcher {
 }
 
 /// A topic just before a request.
-struct Before {
+struct TopicBeforeRequest {
     /// The first partition.
-    place: Place,
+    place: TopicPartition,
     called_ns: u64,
     stable_ends: Vec<u64>,
     shows_append_time: bool,
 }
 
 pub async fn work(client: u32, plan: Plan, world: World) {
-    let mut names = vec![plan.busy().0, CHANGELOG, OUTPUTS, COMPACTED_OUTPUTS, SCRATCH_TOPIC];
+    let mut names = vec![plan.busy_partition().0, CHANGELOG, OUTPUTS, COMPACTED_OUTPUTS, SCRATCH_TOPIC];
     names.extend(plan.topics().into_iter().map(|(name, _)| name));
     let rng = keyed(plan.seed, &["searcher".into(), u64::from(client).into()]);
     let mut searcher = Searcher { client, nodes: plan.nodes, world, rng, caller: Caller::new(&plan, client) };
 
-    while !searcher.world.stopping() {
-        madsim::time::sleep(pause(100, &mut searcher.rng)).await;
+    while !searcher.world.is_stopping() {
+        madsim::time::sleep(draw_pause(100, &mut searcher.rng)).await;
         let name = names[searcher.rng.random_range(0..names.len())];
         let Some(topic) = searcher.world.lock().model.topic(name).now().clone() else { continue };
-        let place = Place { topic: name, topic_id: topic.id, partition: 0 };
+        let place = TopicPartition { topic: name, topic_id: topic.id, partition: 0 };
         if searcher.rng.random_bool(0.75) {
             searcher.search(place).await;
         } else {
@@ -48,24 +48,24 @@ pub async fn work(client: u32, plan: Plan, world: World) {
 }
 
 impl Searcher {
-    async fn search(&mut self, place: Place) {
-        let mut request = self.draw_request(&Before::now(&self.world, place));
+    async fn search(&mut self, place: TopicPartition) {
+        let mut request = self.draw_request(&TopicBeforeRequest::now(&self.world, place));
         let mut previous_node = None;
         for _ in 0..STEPS_MAX {
-            let before = Before::now(&self.world, place);
-            match topics::in_time(self.connect(place).search(request.clone())).await {
+            let before = TopicBeforeRequest::now(&self.world, place);
+            match topics::with_short_timeout(self.connect(place).search(request.clone())).await {
                 Ok(response) => {
                     self.check(&before, &request, &response);
                     let node = self.caller.node();
                     if previous_node.replace(node).is_some_and(|previous| previous != node) {
-                        self.world.fired("search_continued_at_another_node");
+                        self.world.count("search_continued_at_another_node");
                     }
                     if response.remaining.is_empty() {
-                        return self.world.fired("search_finished");
+                        return self.world.count("search_finished");
                     }
                     request.ranges = response.remaining;
                 }
-                Err(error) => self.failed(&before, &error),
+                Err(error) => self.check_error(&before, &error),
             }
             if is_deleted(&self.world, place) {
                 return;
@@ -74,12 +74,12 @@ impl Searcher {
             // The steps grow, so that most searches finish. Without a pause, the next node is more likely to lag.
             request.max_records += self.rng.random_range(0..=2 * request.max_records);
             let pause_ms_mean = [0, 0, 20, 200][self.rng.random_range(0..4usize)];
-            madsim::time::sleep(pause(pause_ms_mean, &mut self.rng)).await;
+            madsim::time::sleep(draw_pause(pause_ms_mean, &mut self.rng)).await;
         }
     }
 
-    async fn read_from_a_time(&mut self, place: Place) {
-        let before = Before::now(&self.world, place);
+    async fn read_from_a_time(&mut self, place: TopicPartition) {
+        let before = TopicBeforeRequest::now(&self.world, place);
         // The batches of the last release do not say that they show their append time.
         if before.shows_append_time && self.world.lock().has_old_release() {
             return;
@@ -90,23 +90,24 @@ impl Searcher {
         let time_ms = self.draw_time_near(&example);
 
         let fetch = Fetch { start: Start::Time(time_ms), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-        let records = match topics::in_time(self.connect(place).partition(place.partition).fetch(fetch)).await {
-            Ok(records) => records,
-            Err(error) if error.out_of_range().is_some() => Vec::new(),
-            Err(error) => return self.failed(&before, &error),
-        };
+        let records =
+            match topics::with_short_timeout(self.connect(place).partition(place.partition).fetch(fetch)).await {
+                Ok(records) => records,
+                Err(error) if error.out_of_range().is_some() => Vec::new(),
+                Err(error) => return self.check_error(&before, &error),
+            };
         self.world.verify("search", format_args!("client {} read {place} from time {time_ms}", self.client), |model| {
             before.compare(model, |topic| topic[place.partition as usize].check_start(time_ms, records.first()))
         });
     }
 
     /// A client of the whole topic at any node.
-    fn connect(&mut self, place: Place) -> Client {
+    fn connect(&mut self, place: TopicPartition) -> Client {
         self.caller.move_to(self.rng.random_range(1..=self.nodes));
         self.caller.client().topic(place.topic).topic_id(place.topic_id)
     }
 
-    fn check(&self, before: &Before, request: &SearchRequest, response: &SearchResponse) {
+    fn check(&self, before: &TopicBeforeRequest, request: &SearchRequest, response: &SearchResponse) {
         let Searcher { client, world, .. } = self;
         let SearchResponse { records, remaining, .. } = response;
         let source = format!("{}#{} at node {}", before.place.topic, before.place.topic_id, self.caller.node());
@@ -116,17 +117,17 @@ impl Searcher {
         });
 
         if records.is_empty() && !remaining.is_empty() {
-            world.fired("search_step_without_records");
+            world.count("search_step_without_records");
         }
         for range in request.ranges.iter().filter(|range| range.reached_ms.is_some()) {
-            if range.first_offset < world.starts_at(before.place.with(range.partition)) {
-                world.fired("search_overtaken_by_a_trim");
+            if range.first_offset < world.start_offset(before.place.with(range.partition)) {
+                world.count("search_overtaken_by_a_trim");
             }
         }
     }
 
-    /// Complains about an error that no fault explains. In particular, a trim must not end a search.
-    fn failed(&self, before: &Before, error: &Error) {
+    /// Fails the run after an error that no fault explains. In particular, a trim must not end a search.
+    fn check_error(&self, before: &TopicBeforeRequest, error: &Error) {
         use ApiError::{Internal, Malformed, OffsetOutOfRange, TopicDeleted, UnknownPartition, UnknownTopic};
         let Searcher { client, world, .. } = self;
         let is_wrong = match refusal(error) {
@@ -141,14 +142,14 @@ impl Searcher {
         let what =
             format!("client {client} cannot search {} at node {}: {error}", before.place.topic, self.caller.node());
         if is_wrong {
-            world.complain("search", what);
+            world.fail("search", what);
         } else {
             world.event(what);
         }
     }
 
     /// The conditions come from records of the topic, so that most searches find something.
-    fn draw_request(&mut self, before: &Before) -> SearchRequest {
+    fn draw_request(&mut self, before: &TopicBeforeRequest) -> SearchRequest {
         let mut examples = [(); 3].map(|()| self.draw_record(before));
         examples.sort_by_key(Record::timestamp_ms);
         let [older, wanted, newer] = examples;
@@ -168,7 +169,7 @@ impl Searcher {
     }
 
     /// Some of the offsets are trimmed, and some do not exist yet.
-    fn draw_ranges(&mut self, before: &Before) -> Vec<SearchRange> {
+    fn draw_ranges(&mut self, before: &TopicBeforeRequest) -> Vec<SearchRange> {
         let mut ranges = Vec::new();
         for (partition, end) in (0..).zip(&before.stable_ends) {
             let first_offset = self.rng.random_range(0..end + 3);
@@ -198,7 +199,7 @@ impl Searcher {
 
     /// A record as readers would see it. It may be aborted, removed or just trimmed. An empty partition gives an empty
     /// record.
-    fn draw_record(&mut self, before: &Before) -> Record {
+    fn draw_record(&mut self, before: &TopicBeforeRequest) -> Record {
         let model = &self.world.lock().model;
         let topic = before.searched(model);
         let number = self.rng.random_range(0..topic.len());
@@ -211,20 +212,24 @@ impl Searcher {
     }
 }
 
-impl Before {
-    fn now(world: &World, place: Place) -> Before {
+impl TopicBeforeRequest {
+    fn now(world: &World, place: TopicPartition) -> TopicBeforeRequest {
         let model = &mut world.lock().model;
         let stable_ends = partitions(model, place).map(Partition::stable_end).collect();
         let shows_append_time = model.topic(place.topic).now().as_ref().is_some_and(Topic::shows_append_time);
-        Before { place, called_ns: now_ns(), stable_ends, shows_append_time }
+        TopicBeforeRequest { place, called_ns: now_ns(), stable_ends, shows_append_time }
     }
 
     /// The topic may have more partitions by now.
-    fn searched<'a>(&self, model: &'a Model) -> Vec<Searched<'a>> {
+    fn searched<'a>(&self, model: &'a Model) -> Vec<SearchedPartition<'a>> {
         let known_ends = self.stable_ends.iter().copied().chain(std::iter::repeat(0));
         partitions(model, self.place)
             .zip(known_ends)
-            .map(|(partition, known_end)| Searched { partition, known_end, shows_append_time: self.shows_append_time })
+            .map(|(partition, known_end)| SearchedPartition {
+                partition,
+                known_end,
+                shows_append_time: self.shows_append_time,
+            })
             .collect()
     }
 
@@ -232,7 +237,7 @@ impl Before {
     fn compare(
         &self,
         model: &mut Model,
-        check: impl FnOnce(&[Searched<'_>]) -> Result<(), String>,
+        check: impl FnOnce(&[SearchedPartition<'_>]) -> Result<(), String>,
     ) -> Result<(), String> {
         let is_same = |it: &Topic| it.id == self.place.topic_id && it.shows_append_time() == self.shows_append_time;
         let is_unchanged =
@@ -242,10 +247,10 @@ impl Before {
 }
 
 /// All partitions of the topic of `place`.
-fn partitions(model: &Model, place: Place) -> impl Iterator<Item = &Partition> {
+fn partitions(model: &Model, place: TopicPartition) -> impl Iterator<Item = &Partition> {
     (0..).map_while(move |number| model.partition(place.with(number)).ok())
 }
 
-fn is_deleted(world: &World, place: Place) -> bool {
+fn is_deleted(world: &World, place: TopicPartition) -> bool {
     compaction::view(world, place, |partition| partition.is_deleted)
 }

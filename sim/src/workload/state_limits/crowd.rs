@@ -12,48 +12,48 @@ use seedlog_client::kafka::messages::{
     SyncGroupRequest,
 };
 
-/// So many groups without members can fill the limit for all groups.
+/// The number of groups without members that together can reach the size limit for all groups.
 const FILLERS: usize = 4;
 
-struct Crowd {
-    maker: Maker,
+struct GroupFiller {
+    context: ClientContext,
     caller: Caller,
-    session: Session,
+    session: KafkaSession,
 }
 
 /// A topic with more partitions than the whole cluster may have must never be created.
-pub async fn exceed_topics(mut maker: Maker) {
-    let mut caller = Caller::new(&maker.plan, maker.client);
-    let partitions = maker.plan.partitions().len() as u32;
+pub async fn exceed_topics(mut context: ClientContext) {
+    let mut caller = Caller::new(&context.plan, context.client);
+    let partitions = context.plan.partitions().len() as u32;
     let settings = TopicChange { partitions: Some(partitions), ..TopicChange::default() };
-    while !maker.is_over() {
-        madsim::time::sleep(pause(400, &mut maker.rng)).await;
+    while !context.is_over() {
+        madsim::time::sleep(draw_pause(400, &mut context.rng)).await;
         match caller.client().topic("excess").create_topic(settings.clone()).await {
-            Ok(_) => maker.world.complain("limits", "a topic was created beyond the limit of partitions"),
+            Ok(_) => context.world.fail("limits", "a topic was created beyond the limit of partitions"),
             Err(Error::Server(ApiError::TopicRefused { what })) => {
-                maker.world.fired(if what.contains("topics") { "too_many_topics" } else { "too_many_partitions" });
+                context.world.count(if what.contains("topics") { "too_many_topics" } else { "too_many_partitions" });
             }
-            Err(_) => caller.failed(),
+            Err(_) => caller.fail_over(),
         }
     }
 }
 
-pub async fn fill_groups(maker: Maker) {
-    let mut crowd = Crowd { caller: maker.caller(), session: Session::new(&maker), maker };
+pub async fn fill_groups(context: ClientContext) {
+    let mut crowd = GroupFiller { caller: context.caller(), session: KafkaSession::new(&context), context };
     for number in 0.. {
-        if crowd.maker.is_over() {
+        if crowd.context.is_over() {
             return;
         }
         if crowd.round(&format!("crowd-member-{number}")).await.is_none() {
-            crowd.caller.failed();
-            crowd.session.move_on();
+            crowd.caller.fail_over();
+            crowd.session.switch_node();
         }
-        crowd.maker.back_off().await;
+        crowd.context.back_off().await;
     }
 }
 
 /// Each method returns `None` if a node gave no usable response.
-impl Crowd {
+impl GroupFiller {
     async fn round(&mut self, group: &str) -> Option<()> {
         for unused in self.caller.client().list_groups().await.ok()?.iter().filter(|it| it.members.is_empty()) {
             self.caller.client().delete_group(&unused.name, None).await.ok()?;
@@ -69,7 +69,7 @@ impl Crowd {
     }
 
     async fn join(&mut self, group: &str) -> Option<JoinGroupResponse> {
-        let subscription = Subscription { topics: vec![self.maker.place.topic.to_owned()], ..Default::default() };
+        let subscription = Subscription { topics: vec![self.context.place.topic.to_owned()], ..Default::default() };
         let mut request = JoinGroupRequest {
             group: group.to_owned(),
             session_timeout_ms: 5_000,
@@ -84,7 +84,7 @@ impl Crowd {
             joined = self.session.call(request).await?;
         }
         if joined.error == ErrorCode::GROUP_MAX_SIZE_REACHED {
-            self.maker.world.fired("kafka_member_refused");
+            self.context.world.count("kafka_member_refused");
         }
         (joined.error == ErrorCode::NONE).then_some(joined)
     }
@@ -120,7 +120,7 @@ impl Crowd {
             Err(_) => return None,
         };
         self.check_refusal(&group, called_ns, metadata_bytes, &what);
-        self.maker.world.fired(match () {
+        self.context.world.count(match () {
             () if what.starts_with("the cluster has") => "too_many_groups",
             () if what.starts_with("the members and offsets") => "large_group_refused",
             () if filler == FILLERS => "new_group_refused",
@@ -129,9 +129,9 @@ impl Crowd {
         Some(false)
     }
 
-    /// The limit that a refusal names must be near.
+    /// Fails the run if the groups are far from the limit that the refusal names.
     fn check_refusal(&self, group: &str, called_ns: u64, metadata_bytes: usize, what: &str) {
-        let world = &self.maker.world;
+        let world = &self.context.world;
         if !world.is_healthy_since(called_ns) {
             return;
         }
@@ -142,18 +142,18 @@ impl Crowd {
             () if what.starts_with("the cluster has") => groups.get(group).is_none(),
             () if what.starts_with("the members and offsets") => metadata_bytes > Limits::GROUP_BYTES / 5,
             // Groups may have expired since.
-            () if self.maker.plan.config.group_retention_ms < self.maker.plan.trouble_ms => true,
+            () if self.context.plan.config.group_retention_ms < self.context.plan.trouble_ms => true,
             () => groups.bytes() + metadata_bytes > Limits::GROUP_BYTES / 2,
         };
         if !is_right {
             let used = format!("{} groups have {} bytes", groups.len(), groups.bytes());
-            world.complain("limits", format!("{used}, and group {group} cannot commit {metadata_bytes} bytes: {what}"));
+            world.fail("limits", format!("{used}, and group {group} cannot commit {metadata_bytes} bytes: {what}"));
         }
     }
 
     async fn use_admission(&mut self, group: &str, member: &JoinGroupResponse) -> Option<()> {
-        let world = self.maker.world.clone();
-        let assignment = vec![0; 10 + self.maker.place.topic.len() + 4 * self.maker.partitions() as usize];
+        let world = self.context.world.clone();
+        let assignment = vec![0; 10 + self.context.place.topic.len() + 4 * self.context.partitions() as usize];
         let sync = SyncGroupRequest {
             group: group.to_owned(),
             generation: member.generation,
@@ -166,15 +166,15 @@ impl Crowd {
         match self.session.call(sync).await?.error {
             ErrorCode::NONE => {}
             ErrorCode::GROUP_MAX_SIZE_REACHED => {
-                world.complain("limits", format!("group {group} was admitted, and has no space for its assignment"));
+                world.fail("limits", format!("group {group} was admitted, and has no space for its assignment"));
             }
             _ => return None,
         }
 
         let partitions =
-            (0..self.maker.partitions()).map(|partition| PartitionOffset { partition, ..Default::default() });
+            (0..self.context.partitions()).map(|partition| PartitionOffset { partition, ..Default::default() });
         let offsets = TopicOffsets {
-            topic: self.maker.place.topic.to_owned(),
+            topic: self.context.place.topic.to_owned(),
             topic_id: None,
             partitions: partitions.collect(),
             mirror_claim: None,
@@ -189,9 +189,9 @@ impl Crowd {
             forward_only: false,
         };
         match self.caller.client().commit_offsets(commit.clone()).await {
-            Ok(()) => world.fired("admitted_group_committed"),
+            Ok(()) => world.count("admitted_group_committed"),
             Err(Error::Server(ApiError::GroupRefused { what, .. })) => {
-                world.complain("limits", format!("group {group} was admitted, and cannot commit: {what}"));
+                world.fail("limits", format!("group {group} was admitted, and cannot commit: {what}"));
             }
             Err(_) => return None,
         }

@@ -57,7 +57,7 @@ impl Workload for StateLimits {
             clients.write_to((plan.topic_of_groups(), 0), GROUP_FILLER, crowd::fill_groups);
         }
         if self.exceeds_topics && plan.limits.exact_topics {
-            clients.write_to(plan.lasting(plan.busy()), TOPIC_CREATOR, crowd::exceed_topics);
+            clients.write_to(plan.lasting_partition(plan.busy_partition()), TOPIC_CREATOR, crowd::exceed_topics);
         }
     }
 }

@@ -42,7 +42,9 @@ impl Workload for TopicChurn {
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         let world = clients.world().clone();
-        let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy().0) else { return };
+        let Some((other, _)) = plan.topics().into_iter().rfind(|(topic, _)| *topic != plan.busy_partition().0) else {
+            return;
+        };
         if self.has_client_by_name {
             clients.spawn_writer(BY_NAME, by_name::work(plan.clone(), world.clone()));
         }
@@ -50,7 +52,8 @@ impl Workload for TopicChurn {
             clients.read_from((other, 0), BY_ID, by_id::fetch);
         }
         if self.has_copier {
-            let (read, write) = resumer::copier(clients.post((other, 0), COPIER), clients.post(plan.busy(), COPIER));
+            let (read, write) =
+                resumer::copier(clients.post((other, 0), COPIER), clients.post(plan.busy_partition(), COPIER));
             clients.spawn_reader(COPIER, read);
             clients.spawn_writer(COPIER, write);
         }

@@ -1,12 +1,12 @@
 //! The outputs in a restored backup, and in the destination of a mirror.
 
 use super::*;
-use crate::model::{Committed, Fate};
+use crate::model::{CommitStatus, ModelRecord};
 use crate::workload::compaction::copies::read_all;
 use seedlog_state::State;
 
 /// The last record of the last transaction that has committed. It was still open when this record was appended.
-pub fn last_committed(world: &World) -> Option<(Place, Committed)> {
+pub fn last_committed(world: &World) -> Option<(TopicPartition, ModelRecord)> {
     let place = place_of(world, OUTPUTS)?;
     let last = view(world, place, |it| it.live().filter(|it| it.is_committed()).last().cloned())?;
     Some((place, last))
@@ -16,7 +16,7 @@ pub fn last_committed(world: &World) -> Option<(Place, Committed)> {
 /// others. Their producers may still be alive, and must not be able to commit what is left of them.
 pub fn check_restored(world: &World, reader: &seedlog_log::Reader, state: &State, index: u64) {
     if let Some((name, _)) = state.transactions.iter().next() {
-        world.complain("atomic", format!("a log that is restored up to entry {index} still knows {name}"));
+        world.fail("atomic", format!("a log that is restored up to entry {index} still knows {name}"));
     }
 
     for place in outputs(world).into_iter().flatten() {
@@ -26,8 +26,8 @@ pub fn check_restored(world: &World, reader: &seedlog_log::Reader, state: &State
 
         world.verify("atomic", format_args!("a restore of {place} up to entry {index}"), |model| {
             let read = read.map_err(|error| error.to_string())?;
-            let is_kept = |it: &&Committed| {
-                matches!(it.fate, Fate::Committed { index: ended } if ended <= index)
+            let is_kept = |it: &&ModelRecord| {
+                matches!(it.fate, CommitStatus::Committed { index: ended } if ended <= index)
                     && it.removal.is_none_or(|removal| removal.index > index)
             };
             let appended = model.partition(place)?.records.range(restored.first_offset..).map(|(_, it)| it);
@@ -39,13 +39,13 @@ pub fn check_restored(world: &World, reader: &seedlog_log::Reader, state: &State
 }
 
 /// The mirror has caught up. It must have copied all committed records that the source still has, and no others.
-pub fn compare_mirrored(world: &World, there: &World) {
+pub fn compare_mirrored(world: &World, destination: &World) {
     for place in outputs(world).into_iter().flatten() {
-        let Some(copy) = place_of(there, place.topic) else {
-            return world.complain("mirror", format!("the mirror has caught up, and there is no copy of {place}"));
+        let Some(copy) = place_of(destination, place.topic) else {
+            return world.fail("mirror", format!("the mirror has caught up, and there is no copy of {place}"));
         };
         world.verify("mirror", format_args!("the mirror has caught up"), |model| {
-            view(there, copy, |copy| model.partition(place)?.check_committed_copy(copy))
+            view(destination, copy, |copy| model.partition(place)?.check_committed_copy(copy))
         });
     }
 }

@@ -10,18 +10,18 @@ use futures_util::future::BoxFuture;
 /// How long the client lets a delayed request work before it continues.
 const EFFECT_MAX: Duration = Duration::from_millis(300);
 
-pub struct Link {
-    pub maker: Maker,
-    pub session: Session,
+pub struct DelayingConnection {
+    pub context: ClientContext,
+    pub session: KafkaSession,
     pub late_per_mille: u32,
     /// Each of these sends a request on an abandoned connection.
     delayed: Vec<BoxFuture<'static, ()>>,
 }
 
-impl Link {
-    pub fn new(maker: Maker) -> Link {
-        let late_per_mille = maker.plan.workloads.get::<Transactions>().map_or(0, |it| it.late_per_mille);
-        Link { late_per_mille, session: new_session(&maker), maker, delayed: Vec::new() }
+impl DelayingConnection {
+    pub fn new(context: ClientContext) -> DelayingConnection {
+        let late_per_mille = context.plan.workloads.get::<Transactions>().map_or(0, |it| it.late_per_mille);
+        DelayingConnection { late_per_mille, session: new_session(&context), context, delayed: Vec::new() }
     }
 
     /// `None` if the client has left the connection without a response.
@@ -35,18 +35,18 @@ impl Link {
 
         let connection = match self.session.connection.take() {
             Some(connection) => Some(connection),
-            None => clock::timeout(PATIENCE, self.session.connect()).await.ok().and_then(Result::ok),
+            None => clock::timeout(RESPONSE_TIMEOUT, self.session.connect()).await.ok().and_then(Result::ok),
         };
-        self.session.move_on();
+        self.session.switch_node();
 
         let mut connection = connection?;
-        let client = self.maker.client;
-        let world = self.maker.world.clone();
+        let client = self.context.client;
+        let world = self.context.world.clone();
         world.event(format!("client {client} gives up a delayed {:?}", R::API));
         let arrival = async move {
             world.event(format!("client {client} has a delayed {:?} that arrives now", R::API));
-            if let Ok(Ok(_)) = clock::timeout(PATIENCE, connection.call(&request)).await {
-                world.fired("transaction_request_arrived_late");
+            if let Ok(Ok(_)) = clock::timeout(RESPONSE_TIMEOUT, connection.call(&request)).await {
+                world.count("transaction_request_arrived_late");
             }
         };
         self.delayed.push(arrival.boxed());
@@ -58,13 +58,13 @@ impl Link {
         let per_mille = self.late_per_mille;
         let is_numbered = matches!(api, Api::InitProducerId | Api::TxnOffsetCommit | Api::EndTxn);
         let per_mille = if is_numbered { 2 * per_mille } else { per_mille / 4 };
-        !self.maker.world.stopping() && self.maker.rng.random_range(0..1_000) < per_mille
+        !self.context.world.is_stopping() && self.context.rng.random_range(0..1_000) < per_mille
     }
 
     /// Lets each delayed request arrive with this probability.
     pub async fn deliver_delayed(&mut self, probability: f64) {
         for arrival in std::mem::take(&mut self.delayed) {
-            if !self.maker.world.stopping() && self.maker.rng.random_bool(probability) {
+            if !self.context.world.is_stopping() && self.context.rng.random_bool(probability) {
                 _ = clock::timeout(EFFECT_MAX, seedlog_runtime::spawn(arrival)).await;
             } else {
                 self.delayed.push(arrival);

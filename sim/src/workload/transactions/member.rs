@@ -7,7 +7,7 @@
 use super::membership::{Membership, fetch_stable_offset};
 use super::producer::Transaction;
 use super::*;
-use crate::checks::transactions::Inputs;
+use crate::checks::transactions::InputRange;
 use std::collections::BTreeMap;
 
 /// A producer with this timeout stalls now and then.
@@ -15,8 +15,8 @@ const SHORT_TIMEOUT_MS: u32 = 1_000;
 /// A zombie or a stalled producer continues after this time at the latest.
 const ABSENCE_MAX: Duration = Duration::from_secs(3);
 
-struct Member {
-    producer: Producer,
+struct CopyingMember {
+    producer: TransactionalProducer,
     membership: Membership,
     has_epoch: bool,
     /// Whether the last transaction of this epoch has committed.
@@ -27,15 +27,21 @@ struct Member {
     turn: usize,
 }
 
-pub async fn work(maker: Maker) {
-    let name = format!("copier-{}", maker.client);
-    let membership = Membership::new(&maker);
-    let producer = Producer::new(maker, name, SHORT_TIMEOUT_MS);
-    let mut member =
-        Member { producer, membership, has_epoch: false, has_committed: false, positions: BTreeMap::new(), turn: 0 };
+pub async fn work(context: ClientContext) {
+    let name = format!("copier-{}", context.client);
+    let membership = Membership::new(&context);
+    let producer = TransactionalProducer::new(context, name, SHORT_TIMEOUT_MS);
+    let mut member = CopyingMember {
+        producer,
+        membership,
+        has_epoch: false,
+        has_committed: false,
+        positions: BTreeMap::new(),
+        turn: 0,
+    };
 
-    while !member.producer.maker().is_over() {
-        member.producer.maker().back_off().await;
+    while !member.producer.context().is_over() {
+        member.producer.context().back_off().await;
         if let Some(inputs) = member.poll().await
             && let Err(failure) = member.copy(inputs).await
         {
@@ -44,22 +50,22 @@ pub async fn work(maker: Maker) {
     }
 }
 
-impl Member {
+impl CopyingMember {
     /// The inputs of the next transaction. `None` if the member is not ready for one.
-    async fn poll(&mut self) -> Option<Inputs> {
+    async fn poll(&mut self) -> Option<InputRange> {
         if !self.has_epoch {
             self.producer.init(None).await.ok()?;
             self.has_epoch = true;
             self.has_committed = false;
         }
 
-        let maker = self.producer.maker();
+        let context = self.producer.context();
         if self.membership.partitions.is_some() {
-            self.membership.heartbeat(maker).await;
+            self.membership.heartbeat(context).await;
         }
         if self.membership.partitions.is_none() {
             self.positions.clear();
-            self.membership.join(maker).await?;
+            self.membership.join(context).await?;
         }
 
         self.turn += 1;
@@ -67,18 +73,18 @@ impl Member {
         let partition = partitions[self.turn.checked_rem(partitions.len())?];
         let first = match self.positions.remove(&partition) {
             Some(first) => first,
-            None => fetch_stable_offset(&mut self.membership.session, maker, partition).await?,
+            None => fetch_stable_offset(&mut self.membership.session, context, partition).await?,
         };
-        Some(Inputs { partition, numbers: first..first + maker.rng.random_range(1..=3) })
+        Some(InputRange { partition, numbers: first..first + context.rng.random_range(1..=3) })
     }
 
-    async fn copy(&mut self, inputs: Inputs) -> Result<(), Failure> {
-        if !self.has_committed && self.producer.maker().rng.random_bool(0.5) {
+    async fn copy(&mut self, inputs: InputRange) -> Result<(), TransactionFailure> {
+        if !self.has_committed && self.producer.context().rng.random_bool(0.5) {
             self.producer.send_end(TransactionEnding::Abort).await?;
         }
 
         let mut transaction = self.producer.prepare(Some((self.membership.identity.clone(), inputs.clone())));
-        let rng = &mut self.producer.maker().rng;
+        let rng = &mut self.producer.context().rng;
         let mishap = rng.random_range(0..100);
         // After the first batch, the second one, or the offsets.
         let steps = 2 * rng.random_range(1..=transaction.steps_left() / 2);
@@ -110,55 +116,58 @@ impl Member {
     /// Waits until the transaction has expired. The consumer stays in the group meanwhile.
     async fn stall(&mut self) {
         let name = self.producer.name.clone();
-        let maker = self.producer.maker();
-        maker.world.event(format!("client {} stalls in a transaction", maker.client));
+        let context = self.producer.context();
+        context.world.event(format!("client {} stalls in a transaction", context.client));
 
         let began = clock::now();
         let is_open = |world: &World| world.lock().model.open_transactions.now().contains_key(&name);
-        while is_open(&maker.world) && began.elapsed() < ABSENCE_MAX && !maker.is_over() {
+        while is_open(&context.world) && began.elapsed() < ABSENCE_MAX && !context.is_over() {
             clock::sleep(6 * POLL_EVERY).await;
-            self.membership.heartbeat(maker).await;
+            self.membership.heartbeat(context).await;
         }
     }
 
     /// Replaces the process. The old one may wake up, and try to complete its transaction.
     async fn die(&mut self, transaction: Transaction) {
         let old_name = self.producer.name.clone();
-        let Maker { client, place, plan, world, rng, .. } = self.producer.maker();
+        let ClientContext { client, place, plan, world, rng, .. } = self.producer.context();
         world.event(format!("client {client} dies in transaction {}", transaction.number));
 
-        let maker = Maker::new(*client + 1, *place, plan, world);
-        let name = if rng.random_bool(0.4) { old_name } else { format!("copier-{}", maker.client) };
+        let context = ClientContext::new(*client + 1, *place, plan, world);
+        let name = if rng.random_bool(0.4) { old_name } else { format!("copier-{}", context.client) };
         let timeout_ms = if rng.random_bool(0.5) { SHORT_TIMEOUT_MS } else { TIMEOUT_MS };
         let wakes_up = rng.random_bool(0.8);
-        let zombie = std::mem::replace(&mut self.producer, Producer::new(maker, name, timeout_ms));
+        let zombie = std::mem::replace(&mut self.producer, TransactionalProducer::new(context, name, timeout_ms));
         if wakes_up {
-            drop(seedlog_runtime::spawn(haunt(zombie, transaction, self.membership.identity.generation)));
+            drop(seedlog_runtime::spawn(resume_as_zombie(zombie, transaction, self.membership.identity.generation)));
         }
 
         self.has_epoch = false;
         self.membership.leave().await;
     }
 
-    async fn recover(&mut self, failure: Failure) {
+    async fn recover(&mut self, failure: TransactionFailure) {
         self.has_committed = false;
-        if failure == Failure::NotAMember {
+        if failure == TransactionFailure::NotAMember {
             self.membership.partitions = None;
         }
-        if failure == Failure::EpochLost || self.producer.send_end(TransactionEnding::Abort).await.is_err() {
+        if failure == TransactionFailure::EpochLost || self.producer.send_end(TransactionEnding::Abort).await.is_err() {
             self.has_epoch = self.producer.init(Some(self.producer.epoch)).await.is_ok();
         }
     }
 }
 
-async fn complete(producer: &mut Producer, mut transaction: Transaction) -> Result<(), Failure> {
+async fn complete(
+    producer: &mut TransactionalProducer,
+    mut transaction: Transaction,
+) -> Result<(), TransactionFailure> {
     producer.advance(&mut transaction, usize::MAX).await?;
     producer.end(&transaction, TransactionEnding::Commit).await
 }
 
 /// Continues a transaction some time after the zombie's `generation` has ended.
-async fn haunt(mut zombie: Producer, transaction: Transaction, generation: i32) {
-    let world = zombie.maker().world.clone();
+async fn resume_as_zombie(mut zombie: TransactionalProducer, transaction: Transaction, generation: i32) {
+    let world = zombie.context().world.clone();
     let is_current = || {
         let model = &mut world.lock().model;
         model.group(GROUP).now().as_ref().is_some_and(|group| group.generation.cast_signed() == generation)
@@ -167,14 +176,16 @@ async fn haunt(mut zombie: Producer, transaction: Transaction, generation: i32) 
     while is_current() && began.elapsed() < ABSENCE_MAX {
         clock::sleep(POLL_EVERY).await;
     }
-    clock::sleep(pause(300, &mut zombie.maker().rng)).await;
-    if world.stopping() {
+    clock::sleep(draw_pause(300, &mut zombie.context().rng)).await;
+    if world.is_stopping() {
         return;
     }
 
     match complete(&mut zombie, transaction).await {
         Ok(()) => {}
-        Err(Failure::EpochLost) => world.fired("zombie_fenced"),
-        Err(Failure::NotAMember | Failure::OffsetsUnanswered) => _ = zombie.send_end(TransactionEnding::Abort).await,
+        Err(TransactionFailure::EpochLost) => world.count("zombie_fenced"),
+        Err(TransactionFailure::NotAMember | TransactionFailure::OffsetsUnanswered) => {
+            _ = zombie.send_end(TransactionEnding::Abort).await
+        }
     }
 }

@@ -11,25 +11,25 @@ const SESSION_MS: i32 = 3_000;
 const REBALANCE_MS: i32 = 1_500;
 
 #[derive(Debug, Clone, Default)]
-pub struct Identity {
+pub struct MemberIdentity {
     pub member_id: String,
     pub generation: i32,
 }
 
 pub struct Membership {
-    pub session: Session,
-    pub identity: Identity,
+    pub session: KafkaSession,
+    pub identity: MemberIdentity,
     /// `None` if the member must join.
     pub partitions: Option<Vec<u32>>,
 }
 
 /// Each method returns `None` if its request has failed.
 impl Membership {
-    pub fn new(maker: &Maker) -> Membership {
-        Membership { session: new_session(maker), identity: Identity::default(), partitions: None }
+    pub fn new(context: &ClientContext) -> Membership {
+        Membership { session: new_session(context), identity: MemberIdentity::default(), partitions: None }
     }
 
-    pub async fn join(&mut self, maker: &Maker) -> Option<()> {
+    pub async fn join(&mut self, context: &ClientContext) -> Option<()> {
         let subscription = Subscription { topics: vec![INPUTS.to_owned()], ..Subscription::default() };
         let mut request = JoinGroupRequest {
             group: GROUP.to_owned(),
@@ -46,8 +46,8 @@ impl Membership {
             request.member_id = joined.member_id;
             joined = self.session.call(request).await?;
         }
-        self.handle(maker, "JoinGroup", joined.error)?;
-        self.identity = Identity { member_id: joined.member_id.clone(), generation: joined.generation };
+        self.handle(context, "JoinGroup", joined.error)?;
+        self.identity = MemberIdentity { member_id: joined.member_id.clone(), generation: joined.generation };
 
         let request = SyncGroupRequest {
             group: GROUP.to_owned(),
@@ -59,39 +59,39 @@ impl Membership {
             protocol: Some(joined.protocol),
         };
         let synced = self.session.call(request).await?;
-        self.handle(maker, "SyncGroup", synced.error)?;
+        self.handle(context, "SyncGroup", synced.error)?;
 
         let topics = consumer::decode::<Assignment>(&synced.assignment)?.topics;
         self.partitions = Some(topics.into_iter().flat_map(|it| it.partitions).map(i32::cast_unsigned).collect());
         Some(())
     }
 
-    pub async fn heartbeat(&mut self, maker: &Maker) -> Option<()> {
-        let Identity { member_id, generation } = self.identity.clone();
+    pub async fn heartbeat(&mut self, context: &ClientContext) -> Option<()> {
+        let MemberIdentity { member_id, generation } = self.identity.clone();
         let request = HeartbeatRequest { group: GROUP.to_owned(), generation, member_id, instance_id: None };
         let response = self.session.call(request).await?;
-        self.handle(maker, "Heartbeat", response.error)
+        self.handle(context, "Heartbeat", response.error)
     }
 
     /// The group need not wait for the session of this member, whatever the response is.
     pub async fn leave(&mut self) {
-        let Identity { member_id, .. } = std::mem::take(&mut self.identity);
+        let MemberIdentity { member_id, .. } = std::mem::take(&mut self.identity);
         self.partitions = None;
         let members = vec![LeavingMember { member_id: member_id.clone(), instance_id: None }];
         self.session.call(LeaveGroupRequest { group: GROUP.to_owned(), member_id, members }).await;
     }
 
-    fn handle(&mut self, maker: &Maker, request: &str, error: ErrorCode) -> Option<()> {
+    fn handle(&mut self, context: &ClientContext, request: &str, error: ErrorCode) -> Option<()> {
         match error {
             ErrorCode::NONE => return Some(()),
             ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION => self.partitions = None,
             ErrorCode::UNKNOWN_MEMBER_ID => {
-                self.identity = Identity::default();
+                self.identity = MemberIdentity::default();
                 self.partitions = None;
             }
             error => {
-                expect_retriable(maker, request, error);
-                self.session.move_on();
+                expect_retriable(context, request, error);
+                self.session.switch_node();
             }
         }
         None
@@ -112,8 +112,8 @@ fn assign(joined: &JoinGroupResponse) -> Vec<MemberAssignment> {
 }
 
 /// The next input of a partition. `None` while an open transaction has sent an offset for it, or after an error.
-pub async fn fetch_stable_offset(session: &mut Session, maker: &Maker, partition: u32) -> Option<u64> {
-    let Maker { client, world, .. } = maker;
+pub async fn fetch_stable_offset(session: &mut KafkaSession, context: &ClientContext, partition: u32) -> Option<u64> {
+    let ClientContext { client, world, .. } = context;
     let place = place_of(world, INPUTS)?.with(partition);
     let topics = Some(by_topic(place, vec![partition.cast_signed()]));
     let called_ns = now_ns();
@@ -124,12 +124,12 @@ pub async fn fetch_stable_offset(session: &mut Session, maker: &Maker, partition
     let offset = match error {
         ErrorCode::NONE => Some(found?.offset),
         ErrorCode::UNSTABLE_OFFSET_COMMIT => {
-            world.fired("unstable_offset_refused");
+            world.count("unstable_offset_refused");
             None
         }
         error => {
-            expect_retriable(maker, "OffsetFetch", error);
-            session.move_on();
+            expect_retriable(context, "OffsetFetch", error);
+            session.switch_node();
             return None;
         }
     };
@@ -139,7 +139,7 @@ pub async fn fetch_stable_offset(session: &mut Session, maker: &Maker, partition
         format_args!("client {client} asked for the stable offset of group {GROUP} in {place}"),
         |model| {
             let stable = |group: &Option<model::Group>| group.as_ref().map_or(Some(-1), |it| it.stable_offset(place));
-            model.group(GROUP).explains(called_ns, offset, stable)
+            model.group(GROUP).check_linearizable(called_ns, offset, stable)
         },
     );
     offset.map(|offset| offset.max(0).cast_unsigned())

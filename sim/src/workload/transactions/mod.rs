@@ -22,8 +22,8 @@ use crate::histories::{CHANGELOG, COMPACTED_OUTPUTS, INPUTS, OUTPUTS};
 use crate::model::{self, Mismatch};
 use crate::workload::compaction::view;
 use futures_util::future::join;
-use producer::{Failure, Producer};
-use reader::{Protocol, Reader};
+use producer::{TransactionFailure, TransactionalProducer};
+use reader::{OutputReader, Protocol};
 use seedlog_state::transactions::TransactionEnding;
 
 // The numbers of the clients. Each process of a member has its own.
@@ -89,9 +89,9 @@ impl Workload for Transactions {
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
         plan.exclude_last_release();
-        plan.set_point("eager_compaction", 1_000);
+        plan.set_buggify_point("eager_compaction", 1_000);
         if rng.random_bool(0.3) {
-            plan.set_point("small_compaction", 300);
+            plan.set_buggify_point("small_compaction", 300);
         }
 
         let members = pick(&[0, 2], rng);
@@ -136,24 +136,24 @@ impl Workload for Transactions {
 async fn work(plan: Plan, world: World, transactions: Transactions) {
     operator::create_topics(&plan, transactions).await;
     let [plain, compacted] = outputs(&world).expect("the topics were just created");
-    let maker = |client, place| Maker::new(client, place, &plan, &world);
+    let context = |client, place| ClientContext::new(client, place, &plan, &world);
 
     let mut writing = Vec::new();
     for client in (COPYING_MEMBERS..).step_by(100).take(transactions.members as usize) {
-        writing.push(seedlog_runtime::spawn(member::work(maker(client, plain))));
+        writing.push(seedlog_runtime::spawn(member::work(context(client, plain))));
     }
     for client in STEADY_PRODUCERS..STEADY_PRODUCERS + transactions.producers {
-        writing.push(seedlog_runtime::spawn(steady::work(maker(client, plain))));
+        writing.push(seedlog_runtime::spawn(steady::work(context(client, plain))));
     }
     if transactions.has_checkpointer {
-        writing.push(seedlog_runtime::spawn(checkpointer::work(maker(CHECKPOINTER, plain))));
+        writing.push(seedlog_runtime::spawn(checkpointer::work(context(CHECKPOINTER, plain))));
     }
     if transactions.has_operator {
-        writing.push(seedlog_runtime::spawn(operator::work(maker(OPERATOR, plain), transactions)));
+        writing.push(seedlog_runtime::spawn(operator::work(context(OPERATOR, plain), transactions)));
     }
     if transactions.has_readers {
         for (client, place) in (READERS..).zip([plain, compacted]) {
-            drop(seedlog_runtime::spawn(Reader::new(maker(client, place)).follow()));
+            drop(seedlog_runtime::spawn(OutputReader::new(context(client, place)).follow()));
         }
     }
     for task in writing {
@@ -161,7 +161,7 @@ async fn work(plan: Plan, world: World, transactions: Transactions) {
     }
 
     if transactions.retention_age_ms > 0 {
-        crate::client::admin::keep_everything(Caller::new(&plan, OPERATOR).at(plain)).await;
+        crate::client::admin::remove_retention(Caller::new(&plan, OPERATOR).at(plain)).await;
     }
 }
 
@@ -169,50 +169,55 @@ async fn work(plan: Plan, world: World, transactions: Transactions) {
 /// the readers of each node reach the end of the outputs, where the last transaction is aborted.
 async fn finish(plan: Plan, world: World) {
     let Some(outputs) = outputs(&world) else { return };
-    let maker = |client, place| Maker::new(client, place, &plan, &world);
+    let context = |client, place| ClientContext::new(client, place, &plan, &world);
 
     let all_ended = async {
         while !world.lock().model.open_transactions.now().is_empty() {
             clock::sleep(POLL_EVERY).await;
         }
     };
-    in_time(&world, CONVERGE, "a transaction stays open", all_ended).await;
+    with_short_timeout(&world, RECOVERY_TIMEOUT, "a transaction stays open", all_ended).await;
 
     let last_transactions = async {
-        let mut producer = Producer::new(maker(LAST_PRODUCER, outputs[0]), "last".to_owned(), TIMEOUT_MS);
+        let mut producer =
+            TransactionalProducer::new(context(LAST_PRODUCER, outputs[0]), "last".to_owned(), TIMEOUT_MS);
         for ending in [TransactionEnding::Commit, TransactionEnding::Abort] {
             while wake_readers(&mut producer, ending).await.is_err() {}
         }
     };
     // After a failed pass, the leader pauses ten times as long as the pass took. Ranges may be scarce until then.
-    let wait_max = if plan.limits.ranges > 0 { 10 * CONVERGE } else { CONVERGE };
-    in_time(&world, wait_max, "no new transaction succeeds", last_transactions).await;
+    let wait_max = if plan.limits.ranges > 0 { 10 * RECOVERY_TIMEOUT } else { RECOVERY_TIMEOUT };
+    with_short_timeout(&world, wait_max, "no new transaction succeeds", last_transactions).await;
 
     let mut reads = Vec::new();
     for node in 1..=plan.nodes {
         let protocols = if node % 2 == 1 { Protocol::ALL } else { [Protocol::Grpc, Protocol::Kafka] };
         for (place, protocol) in outputs.into_iter().zip(protocols) {
-            reads.push(Reader::at(maker(READER + node, place), node).read_to_the_end(protocol));
+            reads.push(OutputReader::at(context(READER + node, place), node).read_to_the_end(protocol));
         }
     }
-    in_time(&world, CONVERGE, "a reader does not reach the end of an output", join_all(reads)).await;
+    with_short_timeout(&world, RECOVERY_TIMEOUT, "a reader does not reach the end of an output", join_all(reads)).await;
 }
 
-async fn in_time(world: &World, wait_max: Duration, failure: &str, step: impl Future) {
-    if !world.complained() && clock::timeout(wait_max, step).await.is_err() {
-        world.complain("live", format!("long after heal, {failure}"));
+async fn with_short_timeout(world: &World, wait_max: Duration, failure: &str, step: impl Future) {
+    if !world.has_failed() && clock::timeout(wait_max, step).await.is_err() {
+        world.fail("live", format!("long after heal, {failure}"));
     }
 }
 
 /// Ends a transaction while readers wait for its first record, and nothing else happens in their partition.
-async fn wake_readers(producer: &mut Producer, ending: TransactionEnding) -> Result<(), Failure> {
+async fn wake_readers(
+    producer: &mut TransactionalProducer,
+    ending: TransactionEnding,
+) -> Result<(), TransactionFailure> {
     producer.init(None).await?;
     let mut transaction = producer.prepare(None);
     producer.advance(&mut transaction, usize::MAX).await?;
 
-    let Maker { place, plan, world, .. } = producer.maker();
+    let ClientContext { place, plan, world, .. } = producer.context();
     let offset = view(world, *place, model::Partition::stable_end);
-    let wait = |protocol| Reader::new(Maker::new(READERS, *place, plan, world)).expect_waking(protocol, offset);
+    let wait =
+        |protocol| OutputReader::new(ClientContext::new(READERS, *place, plan, world)).expect_waking(protocol, offset);
     let waiting = join_all(Protocol::ALL.map(wait));
     let ended = async {
         clock::sleep(Duration::from_millis(300)).await;
@@ -222,17 +227,17 @@ async fn wake_readers(producer: &mut Producer, ending: TransactionEnding) -> Res
 }
 
 /// The first partition of a topic, if it exists.
-fn place_of(world: &World, topic: &'static str) -> Option<Place> {
+fn place_of(world: &World, topic: &'static str) -> Option<TopicPartition> {
     let topic_id = world.lock().model.topic(topic).now().as_ref()?.id;
-    Some(Place { topic, topic_id, partition: 0 })
+    Some(TopicPartition { topic, topic_id, partition: 0 })
 }
 
 /// The plain and the compacted output.
-fn outputs(world: &World) -> Option<[Place; 2]> {
+fn outputs(world: &World) -> Option<[TopicPartition; 2]> {
     Some([place_of(world, OUTPUTS)?, place_of(world, COMPACTED_OUTPUTS).or_else(|| place_of(world, CHANGELOG))?])
 }
 
 /// A session with the newest versions. Only these have the generation of a commit, and `require_stable`.
-fn new_session(maker: &Maker) -> Session {
-    Session { is_old: false, ..Session::new(maker) }
+fn new_session(context: &ClientContext) -> KafkaSession {
+    KafkaSession { uses_old_versions: false, ..KafkaSession::new(context) }
 }

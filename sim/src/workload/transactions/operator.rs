@@ -31,24 +31,24 @@ async fn create_compacted_output(plan: &Plan) {
     create_topic(Caller::new(plan, OPERATOR), COMPACTED_OUTPUTS, settings).await;
 }
 
-pub async fn work(mut maker: Maker, transactions: Transactions) {
-    let mut session = new_session(&maker);
-    while !maker.is_over() {
-        clock::sleep(pause(200, &mut maker.rng)).await;
-        match maker.rng.random_range(0..10) {
-            0..2 => _ = clock::timeout(PATIENCE, list_and_abort(&mut maker)).await,
-            2 if transactions.trims => trim(&mut maker).await,
+pub async fn work(mut context: ClientContext, transactions: Transactions) {
+    let mut session = new_session(&context);
+    while !context.is_over() {
+        clock::sleep(draw_pause(200, &mut context.rng)).await;
+        match context.rng.random_range(0..10) {
+            0..2 => _ = clock::timeout(RESPONSE_TIMEOUT, list_and_abort(&mut context)).await,
+            2 if transactions.trims => trim(&mut context).await,
             _ => {
-                let partition = maker.rng.random_range(0..INPUT_PARTITIONS);
-                fetch_stable_offset(&mut session, &maker, partition).await;
+                let partition = context.rng.random_range(0..INPUT_PARTITIONS);
+                fetch_stable_offset(&mut session, &context, partition).await;
             }
         }
     }
 }
 
 /// Lists the open transactions, and sometimes aborts the first one. It may have ended by then.
-async fn list_and_abort(maker: &mut Maker) -> Option<()> {
-    let Maker { client, plan, world, rng, .. } = maker;
+async fn list_and_abort(context: &mut ClientContext) -> Option<()> {
+    let ClientContext { client, plan, world, rng, .. } = context;
     let node = rng.random_range(1..=plan.nodes);
     let mut admin = AdminClient::new(channel(&address(plan.site, node)).expect("an address"));
 
@@ -56,30 +56,31 @@ async fn list_and_abort(maker: &mut Maker) -> Option<()> {
     let listed = admin.list_transactions(ListTransactionsRequest::default()).await.ok()?.into_inner().transactions;
     let mut listed: BTreeMap<String, u64> = listed.into_iter().map(|it| (it.transactional_id, it.index)).collect();
     world.verify("status", format_args!("client {client} listed the transactions at node {node}"), |model| {
-        model.open_transactions.explains(called_ns, listed.clone(), Clone::clone)
+        model.open_transactions.check_linearizable(called_ns, listed.clone(), Clone::clone)
     });
 
     let (name, index) = listed.pop_first().filter(|_| rng.random_bool(0.3))?;
     admin.abort_transaction(AbortTransactionRequest { transactional_id: name.clone(), index }).await.ok()?;
     if world.lock().model.open_transactions.now().get(&name) == Some(&index) {
-        world.complain("atomic", format!("client {client} has aborted the transaction of {name}, which is still open"));
+        world.fail("atomic", format!("client {client} has aborted the transaction of {name}, which is still open"));
     }
-    world.fired("transaction_aborted_by_an_operator");
+    world.count("transaction_aborted_by_an_operator");
     Some(())
 }
 
 /// Half of the trims ask for the end of the partition, which a node must refuse behind an open transaction.
-async fn trim(maker: &mut Maker) {
-    let place = outputs(&maker.world).expect("the topics stay")[maker.rng.random_range(0..2usize)];
-    let offsets = view(&maker.world, place, |it| it.start()..=it.end());
-    let offset = if maker.rng.random_bool(0.5) { *offsets.end() } else { maker.rng.random_range(offsets) };
+async fn trim(context: &mut ClientContext) {
+    let place = outputs(&context.world).expect("the topics stay")[context.rng.random_range(0..2usize)];
+    let offsets = view(&context.world, place, |it| it.start()..=it.end());
+    let offset = if context.rng.random_bool(0.5) { *offsets.end() } else { context.rng.random_range(offsets) };
 
-    let client = Caller::of(&maker.plan, maker.rng.random_range(1..=maker.plan.nodes)).at(place).fresh();
-    match topics::in_time(client.trim(offset)).await {
+    let client =
+        Caller::pinned_to(&context.plan, context.rng.random_range(1..=context.plan.nodes)).at(place).fresh_client();
+    match topics::with_short_timeout(client.trim(offset)).await {
         Ok(first) if first < offset => {
-            maker.world.complain("retention", format!("a trim up to offset {offset} of {place} succeeded at {first}"));
+            context.world.fail("retention", format!("a trim up to offset {offset} of {place} succeeded at {first}"));
         }
-        Err(Error::Server(ApiError::TopicRefused { .. })) => maker.world.fired("trim_stopped_by_a_transaction"),
+        Err(Error::Server(ApiError::TopicRefused { .. })) => context.world.count("trim_stopped_by_a_transaction"),
         _ => {}
     }
 }

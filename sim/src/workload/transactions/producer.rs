@@ -1,10 +1,10 @@
 //! A transactional producer. As Kafka's clients do, it adds each partition just before its first batch, leaves a
 //! connection after an unanswered request, and raises its epoch after it has given up a batch.
 
-use super::link::Link;
-use super::membership::Identity;
+use super::link::DelayingConnection;
+use super::membership::MemberIdentity;
 use super::*;
-use crate::checks::transactions::Inputs;
+use crate::checks::transactions::InputRange;
 use crate::model::PART_HEADER;
 use seedlog_client::kafka::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, ProduceOptions,
@@ -18,34 +18,34 @@ const TRIES_MAX: u32 = 8;
 /// With so many keys, a later commit seldom hides that compaction has lost a value.
 const KEYS: u32 = 24;
 
-pub struct Producer {
-    pub link: Link,
+pub struct TransactionalProducer {
+    pub link: DelayingConnection,
     /// The transactional id.
     pub name: String,
     pub timeout_ms: u32,
     pub epoch: ProducerEpoch,
-    sequences: BTreeMap<Place, u32>,
-    /// Whether [`Producer::rewind`] has changed a sequence in this epoch.
+    sequences: BTreeMap<TopicPartition, u32>,
+    /// Whether [`TransactionalProducer::rewind`] has changed a sequence in this epoch.
     has_rewound: bool,
 }
 
 pub struct Transaction {
     /// Its number in the ledger.
     pub number: usize,
-    steps: VecDeque<Step>,
+    steps: VecDeque<TransactionStep>,
     /// The producer's sequences before the transaction.
-    first_sequences: BTreeMap<Place, u32>,
+    first_sequences: BTreeMap<TopicPartition, u32>,
 }
 
-enum Step {
-    AddPartition(Place),
-    Write(Place, Vec<Record>),
+enum TransactionStep {
+    AddPartition(TopicPartition),
+    Write(TopicPartition, Vec<Record>),
     AddGroup,
-    SendOffset(Identity, TxnOffset),
+    SendOffset(MemberIdentity, TxnOffset),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub enum TransactionFailure {
     /// The producer is fenced, or has given up a request. It needs a new epoch.
     EpochLost,
     /// The producer has given up its offsets, and must abort.
@@ -60,26 +60,33 @@ impl Transaction {
     }
 }
 
-impl Producer {
-    /// The producer needs [`Producer::init`] first.
-    pub fn new(maker: Maker, name: String, timeout_ms: u32) -> Producer {
+impl TransactionalProducer {
+    /// The producer needs [`TransactionalProducer::init`] first.
+    pub fn new(context: ClientContext, name: String, timeout_ms: u32) -> TransactionalProducer {
         let epoch = ProducerEpoch { id: 0, epoch: 0 };
-        Producer { link: Link::new(maker), name, timeout_ms, epoch, sequences: BTreeMap::new(), has_rewound: false }
+        TransactionalProducer {
+            link: DelayingConnection::new(context),
+            name,
+            timeout_ms,
+            epoch,
+            sequences: BTreeMap::new(),
+            has_rewound: false,
+        }
     }
 
-    pub fn maker(&mut self) -> &mut Maker {
-        &mut self.link.maker
+    pub fn context(&mut self) -> &mut ClientContext {
+        &mut self.link.context
     }
 
     /// Begins a new epoch. With `named`, only if no other producer has taken the id since (KIP-360).
-    pub async fn init(&mut self, named: Option<ProducerEpoch>) -> Result<(), Failure> {
+    pub async fn init(&mut self, named: Option<ProducerEpoch>) -> Result<(), TransactionFailure> {
         let request = InitProducerIdRequest {
             transactional_id: Some(self.name.clone()),
             transaction_timeout_ms: self.timeout_ms.cast_signed(),
             producer_id: named.map_or(-1, |it| it.id.cast_signed()),
             producer_epoch: named.map_or(-1, |it| it.epoch.cast_signed()),
         };
-        let response = self.insist(request, TRIES_MAX, |it| it.error).await?;
+        let response = self.call_with_retries(request, TRIES_MAX, |it| it.error).await?;
 
         self.epoch =
             ProducerEpoch { id: response.producer_id.cast_unsigned(), epoch: response.producer_epoch.cast_unsigned() };
@@ -89,58 +96,62 @@ impl Producer {
     }
 
     /// Plans a transaction that writes to both outputs. With `copied`, it also commits the offset after these inputs.
-    pub fn prepare(&mut self, copied: Option<(Identity, Inputs)>) -> Transaction {
+    pub fn prepare(&mut self, copied: Option<(MemberIdentity, InputRange)>) -> Transaction {
         self.prepare_for(2, copied)
     }
 
     /// Plans a transaction that writes to one output or to both.
     pub fn prepare_for_any_outputs(&mut self) -> Transaction {
-        let output_count = pick(&[1, 1, 2], &mut self.maker().rng);
+        let output_count = pick(&[1, 1, 2], &mut self.context().rng);
         self.prepare_for(output_count, None)
     }
 
-    fn prepare_for(&mut self, output_count: usize, copied: Option<(Identity, Inputs)>) -> Transaction {
+    fn prepare_for(&mut self, output_count: usize, copied: Option<(MemberIdentity, InputRange)>) -> Transaction {
         let first_sequences = self.sequences.clone();
-        let maker = self.maker();
-        let mut places = outputs(&maker.world).expect("the topics stay");
-        places.rotate_left(maker.rng.random_range(0..2));
+        let context = self.context();
+        let mut places = outputs(&context.world).expect("the topics stay");
+        places.rotate_left(context.rng.random_range(0..2));
 
         let inputs = copied.as_ref().map(|(_, inputs)| inputs.clone());
-        let number = maker.world.lock().ledger.begin(inputs);
+        let number = context.world.lock().ledger.begin(inputs);
         let mut steps = VecDeque::new();
         for place in places.into_iter().take(output_count) {
-            let count = pick(&[1, 1, 2, 3], &mut maker.rng);
-            let records = (0..count).map(|_| draw_record(maker, place, number)).collect();
-            steps.extend([Step::AddPartition(place), Step::Write(place, records)]);
+            let count = pick(&[1, 1, 2, 3], &mut context.rng);
+            let records = (0..count).map(|_| draw_record(context, place, number)).collect();
+            steps.extend([TransactionStep::AddPartition(place), TransactionStep::Write(place, records)]);
         }
-        if let Some((identity, Inputs { partition, numbers })) = copied {
+        if let Some((identity, InputRange { partition, numbers })) = copied {
             let offset = TxnOffset {
                 partition: partition.cast_signed(),
                 offset: numbers.end.cast_signed(),
-                metadata: Some(maker.world.lock().ledger.add_part(number)),
+                metadata: Some(context.world.lock().ledger.add_part(number)),
                 ..TxnOffset::default()
             };
-            steps.extend([Step::AddGroup, Step::SendOffset(identity, offset)]);
+            steps.extend([TransactionStep::AddGroup, TransactionStep::SendOffset(identity, offset)]);
         }
         Transaction { number, steps, first_sequences }
     }
 
     /// Makes up to `count` further steps of the transaction.
-    pub async fn advance(&mut self, transaction: &mut Transaction, count: usize) -> Result<(), Failure> {
+    pub async fn advance(&mut self, transaction: &mut Transaction, count: usize) -> Result<(), TransactionFailure> {
         for _ in 0..count {
             match transaction.steps.pop_front() {
                 None => break,
-                Some(Step::AddPartition(place)) => self.add_partition(place).await?,
-                Some(Step::Write(place, records)) => self.write(place, &records).await?,
-                Some(Step::AddGroup) => self.add_group().await?,
-                Some(Step::SendOffset(identity, offset)) => self.send_offset(identity, offset).await?,
+                Some(TransactionStep::AddPartition(place)) => self.add_partition(place).await?,
+                Some(TransactionStep::Write(place, records)) => self.write(place, &records).await?,
+                Some(TransactionStep::AddGroup) => self.add_group().await?,
+                Some(TransactionStep::SendOffset(identity, offset)) => self.send_offset(identity, offset).await?,
             }
         }
         Ok(())
     }
 
-    pub async fn end(&mut self, transaction: &Transaction, ending: TransactionEnding) -> Result<(), Failure> {
-        let Maker { client, world, .. } = self.maker();
+    pub async fn end(
+        &mut self,
+        transaction: &Transaction,
+        ending: TransactionEnding,
+    ) -> Result<(), TransactionFailure> {
+        let ClientContext { client, world, .. } = self.context();
         let world = world.clone();
         world.event(format!("client {client} is at the end of transaction {}: {ending:?}", transaction.number));
         if ending == TransactionEnding::Abort {
@@ -149,7 +160,7 @@ impl Producer {
 
         world.lock().ledger.ask_for_commit(transaction.number);
         self.send_end(ending).await?;
-        let checked = world.lock().ledger.commit_acknowledged(transaction.number);
+        let checked = world.lock().ledger.check_acknowledged_commit(transaction.number);
         world.check(checked);
         Ok(())
     }
@@ -157,60 +168,60 @@ impl Producer {
     /// Gives the sequences of an aborted transaction to the next one. librdkafka does this if it has not received the
     /// responses to the batches.
     pub fn rewind(&mut self, aborted: Transaction) {
-        let Maker { client, world, .. } = self.maker();
+        let ClientContext { client, world, .. } = self.context();
         world.event(format!("client {client} will reuse the sequences of transaction {}", aborted.number));
         self.sequences = aborted.first_sequences;
         self.has_rewound = true;
     }
 
     /// Clients also abort a transaction of which no node knows, unless their last one has committed.
-    pub async fn send_end(&mut self, ending: TransactionEnding) -> Result<(), Failure> {
+    pub async fn send_end(&mut self, ending: TransactionEnding) -> Result<(), TransactionFailure> {
         let request = EndTxnRequest {
             transactional_id: self.name.clone(),
             producer_id: self.epoch.id.cast_signed(),
             producer_epoch: self.epoch.epoch.cast_signed(),
             committed: ending == TransactionEnding::Commit,
         };
-        self.insist(request, TRIES_MAX, |it| it.error).await.map(drop)
+        self.call_with_retries(request, TRIES_MAX, |it| it.error).await.map(drop)
     }
 
-    async fn add_partition(&mut self, place: Place) -> Result<(), Failure> {
+    async fn add_partition(&mut self, place: TopicPartition) -> Result<(), TransactionFailure> {
         let request = AddPartitionsToTxnRequest {
             transactional_id: self.name.clone(),
             producer_id: self.epoch.id.cast_signed(),
             producer_epoch: self.epoch.epoch.cast_signed(),
             topics: by_topic(place, vec![place.partition.cast_signed()]),
         };
-        self.insist(request, TRIES_MAX, |it| it.topics[0].partitions[0].error).await.map(drop)
+        self.call_with_retries(request, TRIES_MAX, |it| it.topics[0].partitions[0].error).await.map(drop)
     }
 
-    async fn write(&mut self, place: Place, records: &[Record]) -> Result<(), Failure> {
+    async fn write(&mut self, place: TopicPartition, records: &[Record]) -> Result<(), TransactionFailure> {
         let ProducerEpoch { id, epoch } = self.epoch;
         let next = self.sequences.entry(place).or_default();
         let sequence = std::mem::replace(next, *next + records.len() as u32);
-        let batch = requests::draw_batch(records, &mut self.maker().rng);
+        let batch = requests::draw_batch(records, &mut self.context().rng);
         let batch = batch.in_transaction(ProducerSequence { id, epoch, sequence }).bytes().clone();
 
         let request = ProduceRequest {
             options: ProduceOptions { transactional_id: Some(self.name.clone()), ..ProduceOptions::default() },
             topics: by_topic(place, vec![ProducePartition { partition: place.partition.cast_signed(), batch }]),
         };
-        self.insist(request, TRIES_MAX, |it| it.topics[0].partitions[0].error).await?;
+        self.call_with_retries(request, TRIES_MAX, |it| it.topics[0].partitions[0].error).await?;
         self.link.deliver_delayed(0.5).await;
         Ok(())
     }
 
-    async fn add_group(&mut self) -> Result<(), Failure> {
+    async fn add_group(&mut self) -> Result<(), TransactionFailure> {
         let request = AddOffsetsToTxnRequest {
             transactional_id: self.name.clone(),
             producer_id: self.epoch.id.cast_signed(),
             producer_epoch: self.epoch.epoch.cast_signed(),
             group: GROUP.to_owned(),
         };
-        self.insist(request, TRIES_MAX, |it| it.error).await.map(drop)
+        self.call_with_retries(request, TRIES_MAX, |it| it.error).await.map(drop)
     }
 
-    async fn send_offset(&mut self, identity: Identity, offset: TxnOffset) -> Result<(), Failure> {
+    async fn send_offset(&mut self, identity: MemberIdentity, offset: TxnOffset) -> Result<(), TransactionFailure> {
         let request = TxnOffsetCommitRequest {
             transactional_id: self.name.clone(),
             group: GROUP.to_owned(),
@@ -221,17 +232,17 @@ impl Producer {
             instance_id: None,
             topics: vec![ByTopic { name: INPUTS.to_owned(), partitions: vec![offset] }],
         };
-        let tries = if self.maker().rng.random_bool(0.7) { 1 } else { TRIES_MAX };
-        self.insist(request, tries, |it| it.topics[0].partitions[0].error).await.map(drop)
+        let tries = if self.context().rng.random_bool(0.7) { 1 } else { TRIES_MAX };
+        self.call_with_retries(request, tries, |it| it.topics[0].partitions[0].error).await.map(drop)
     }
 
     /// Sends a request until it gets a final response, but at most `tries` times.
-    async fn insist<R>(
+    async fn call_with_retries<R>(
         &mut self,
         request: R,
         tries: u32,
         error_of: fn(&R::Response) -> ErrorCode,
-    ) -> Result<R::Response, Failure>
+    ) -> Result<R::Response, TransactionFailure>
     where
         R: Request<Response: Send> + Clone + Send + Sync + 'static,
     {
@@ -243,35 +254,39 @@ impl Producer {
                 }
                 self.handle(R::API, error)?;
             }
-            self.maker().back_off().await;
+            self.context().back_off().await;
         }
-        Err(if R::API == Api::TxnOffsetCommit { Failure::OffsetsUnanswered } else { Failure::EpochLost })
+        Err(if R::API == Api::TxnOffsetCommit {
+            TransactionFailure::OffsetsUnanswered
+        } else {
+            TransactionFailure::EpochLost
+        })
     }
 
-    /// Succeeds if the client tries again.
-    fn handle(&mut self, api: Api, error: ErrorCode) -> Result<(), Failure> {
-        let Link { maker, session, .. } = &mut self.link;
-        let Maker { client, world, .. } = &*maker;
+    /// Reacts to an error code. Returns `Ok` if the request should be sent again.
+    fn handle(&mut self, api: Api, error: ErrorCode) -> Result<(), TransactionFailure> {
+        let DelayingConnection { context, session, .. } = &mut self.link;
+        let ClientContext { client, world, .. } = &*context;
         let failure = match error {
             ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_ID_MAPPING => {
-                Failure::EpochLost
+                TransactionFailure::EpochLost
             }
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if self.has_rewound => {
-                world.fired("aborted_sequence_refused");
-                Failure::EpochLost
+                world.count("aborted_sequence_refused");
+                TransactionFailure::EpochLost
             }
             ErrorCode::ILLEGAL_GENERATION | ErrorCode::UNKNOWN_MEMBER_ID if api == Api::TxnOffsetCommit => {
-                world.fired("transaction_of_a_former_member_refused");
-                Failure::NotAMember
+                world.count("transaction_of_a_former_member_refused");
+                TransactionFailure::NotAMember
             }
-            // The connection has learnt the right number now.
+            // The request was out of turn. The connection knows the right turn now, so the client retries on it.
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
-                world.fired("transaction_request_out_of_turn");
+                world.count("transaction_request_out_of_turn");
                 return Ok(());
             }
             _ => {
-                expect_retriable(maker, &format!("{api:?} as {}", self.name), error);
-                session.move_on();
+                expect_retriable(context, &format!("{api:?} as {}", self.name), error);
+                session.switch_node();
                 return Ok(());
             }
         };
@@ -281,17 +296,17 @@ impl Producer {
 }
 
 /// A further record of the transaction with this number.
-fn draw_record(maker: &mut Maker, place: Place, number: usize) -> Record {
-    let part = maker.world.lock().ledger.add_part(number);
-    let rng = &mut maker.rng;
+fn draw_record(context: &mut ClientContext, place: TopicPartition, number: usize) -> Record {
+    let part = context.world.lock().ledger.add_part(number);
+    let rng = &mut context.rng;
     // Half of the records compete for a key that any producer has just written.
     let distance = rng.random_range(0..8);
-    let recent_key = view(&maker.world, place, |it| it.records.values().nth_back(distance)?.record.key.clone());
+    let recent_key = view(&context.world, place, |it| it.records.values().nth_back(distance)?.record.key.clone());
     let key = recent_key
         .filter(|_| rng.random_bool(0.5))
         .unwrap_or_else(|| format!("key {}", rng.random_range(0..KEYS)).into());
     let tombstone = rng.random_bool(0.2);
     let value = if tombstone { String::new() } else { part.repeat(rng.random_range(0..8)) };
     let headers = vec![Header { name: PART_HEADER.into(), value: part.into() }];
-    maker.vary(Record { key: Some(key), value: value.into(), tombstone, headers, ..Record::default() })
+    context.vary(Record { key: Some(key), value: value.into(), tombstone, headers, ..Record::default() })
 }

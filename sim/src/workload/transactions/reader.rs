@@ -1,13 +1,13 @@
 //! Consumers of the committed records of an output, with Kafka's `read_committed` and with gRPC.
 
 use super::*;
-use crate::model::{Fate, Removal};
+use crate::model::{CommitStatus, Removal};
 use seedlog_client::kafka::messages::READ_COMMITTED;
 use seedlog_client::{Fetch, Start};
 
 /// A reader that must be woken waits for almost as long as it would wait for any response.
 const LONG_WAIT: Duration = Duration::from_millis(3_500);
-/// It must have its response this long after its node has applied the end of the transaction.
+/// A waiting reader must get its response within this time after its node has applied the end of the transaction.
 const WOKEN_WITHIN_NS: u64 = 2_000_000_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -20,36 +20,36 @@ impl Protocol {
     pub const ALL: [Protocol; 2] = [Protocol::Kafka, Protocol::Grpc];
 }
 
-pub struct Reader {
-    maker: Maker,
-    session: Session,
+pub struct OutputReader {
+    context: ClientContext,
+    session: KafkaSession,
     topic_id: Option<Uuid>,
 }
 
 /// The result of one request. Without progress, `next_offset` is the offset of the request.
-struct Read {
+struct ReadPage {
     records: Vec<Record>,
     next_offset: u64,
 }
 
-impl Reader {
-    pub fn new(maker: Maker) -> Reader {
-        Reader { session: Session::new(&maker), maker, topic_id: None }
+impl OutputReader {
+    pub fn new(context: ClientContext) -> OutputReader {
+        OutputReader { session: KafkaSession::new(&context), context, topic_id: None }
     }
 
     /// A reader that always asks `node`.
-    pub fn at(maker: Maker, node: u32) -> Reader {
-        let mut reader = Reader::new(maker);
-        reader.session.caller = Caller::of(&reader.maker.plan, node).at(reader.maker.place);
+    pub fn at(context: ClientContext, node: u32) -> OutputReader {
+        let mut reader = OutputReader::new(context);
+        reader.session.caller = Caller::pinned_to(&reader.context.plan, node).at(reader.context.place);
         reader
     }
 
-    /// Follows the end until the clients stop. Now and then it goes back, and meets the work of passes.
+    /// Follows the end until the clients stop. Now and then it goes back, to read what has been compacted since.
     pub async fn follow(mut self) {
         let mut offset = 0;
-        while !self.maker.is_over() {
-            let rng = &mut self.maker.rng;
-            clock::sleep(pause(120, rng)).await;
+        while !self.context.is_over() {
+            let rng = &mut self.context.rng;
+            clock::sleep(draw_pause(120, rng)).await;
             if rng.random_bool(0.1) {
                 offset = rng.random_range(0..=offset);
             }
@@ -59,17 +59,17 @@ impl Reader {
                 self.read_uncommitted(offset).await;
             }
 
-            offset = offset.max(self.maker.world.starts_at(self.maker.place));
+            offset = offset.max(self.context.world.start_offset(self.context.place));
             offset = self.read(protocol, offset, bytes_max, Duration::from_millis(500)).await.unwrap_or(offset);
         }
     }
 
     pub async fn read_to_the_end(mut self, protocol: Protocol) {
-        let mut unread = view(&self.maker.world, self.maker.place, |it| it.start()..it.end());
-        while !unread.is_empty() && !self.maker.world.complained() {
+        let mut unread = view(&self.context.world, self.context.place, |it| it.start()..it.end());
+        while !unread.is_empty() && !self.context.world.has_failed() {
             match self.read(protocol, unread.start, 1 << 20, Duration::from_millis(500)).await {
                 Some(next_offset) => unread.start = next_offset,
-                None => self.maker.back_off().await,
+                None => self.context.back_off().await,
             }
         }
     }
@@ -79,27 +79,27 @@ impl Reader {
         let called_ns = now_ns();
         let Some(_) = self.read(protocol, offset, 1 << 20, LONG_WAIT).await else { return };
 
-        let Maker { client, place, world, .. } = &self.maker;
+        let ClientContext { client, place, world, .. } = &self.context;
         let node = self.session.caller.node();
-        let Some(Fate::Committed { index } | Fate::Aborted { index }) =
+        let Some(CommitStatus::Committed { index } | CommitStatus::Aborted { index }) =
             view(world, *place, |it| it.records.get(&offset).map(|it| it.fate))
         else {
             return;
         };
         let Some(applied_ns) = world.lock().model.applied_ns(node, index) else { return };
         if now_ns() - applied_ns <= WOKEN_WITHIN_NS {
-            world.fired("woken_by_the_end_of_a_transaction");
+            world.count("woken_by_the_end_of_a_transaction");
         } else if world.is_healthy_since(called_ns) {
             let what =
                 format!("entry {index} did not wake client {client} at offset {offset} of {place} ({protocol:?})");
-            world.complain("live", what);
+            world.fail("live", what);
         }
     }
 
     /// Makes one request, and checks its response. Returns the next offset, or `None` without a usable response.
     async fn read(&mut self, protocol: Protocol, offset: u64, bytes_max: u32, wait: Duration) -> Option<u64> {
-        let Maker { client, place, .. } = self.maker;
-        let world = self.maker.world.clone();
+        let ClientContext { client, place, .. } = self.context;
+        let world = self.context.world.clone();
         let node = self.session.caller.node();
         let partition = world.agent(node).and_then(|agent| crate::world::partition(&agent, place));
         let known_end = partition.and_then(|it| it.readable_offsets().ok()).map_or(0, |offsets| offsets.end);
@@ -109,8 +109,8 @@ impl Reader {
             Protocol::Kafka => self.fetch(offset, bytes_max, wait).await,
             Protocol::Grpc => self.consume(offset, bytes_max, wait).await,
         };
-        let Some(Read { records, next_offset }) = read else {
-            self.session.move_on();
+        let Some(ReadPage { records, next_offset }) = read else {
+            self.session.switch_node();
             return None;
         };
 
@@ -131,8 +131,8 @@ impl Reader {
         Some(next_offset)
     }
 
-    async fn fetch(&mut self, offset: u64, bytes_max: u32, wait: Duration) -> Option<Read> {
-        let Maker { place, ref world, .. } = self.maker;
+    async fn fetch(&mut self, offset: u64, bytes_max: u32, wait: Duration) -> Option<ReadPage> {
+        let ClientContext { place, ref world, .. } = self.context;
         if self.topic_id.is_none() {
             self.topic_id = self.session.topic_id(place.topic).await;
         }
@@ -147,30 +147,30 @@ impl Reader {
             ..FetchRequest::default()
         };
         let fetched = self.session.call(request).await?.topics.pop()?.partitions.pop()?;
-        if offset < world.starts_at(place) || fetched.preferred_read_replica != -1 {
+        if offset < world.start_offset(place) || fetched.preferred_read_replica != -1 {
             return None;
         }
         if fetched.error != ErrorCode::NONE {
-            expect_retriable(&self.maker, "Fetch", fetched.error);
+            expect_retriable(&self.context, "Fetch", fetched.error);
             return None;
         }
 
         let next_offset = fetched_end(&fetched).unwrap_or(offset);
         if fetched.batches.0.iter().any(|(_, batch)| batch.is_control()) {
-            world.fired("marker_read");
+            world.count("marker_read");
         }
-        Some(Read { records: fetched_records(&self.maker, fetched, offset), next_offset })
+        Some(ReadPage { records: fetched_records(&self.context, fetched, offset), next_offset })
     }
 
     /// A consumer with `read_uncommitted` may skip only records that are aborted or removed.
     async fn read_uncommitted(&mut self, offset: u64) -> Option<()> {
-        let Maker { client, place, ref world, .. } = self.maker;
+        let ClientContext { client, place, ref world, .. } = self.context;
         let asked = FetchPartition { offset: offset.cast_signed(), max_bytes: 2 << 10, ..FetchPartition::default() };
         let fetched = self.session.fetch(place.topic, self.topic_id?, asked, 0).await?;
         let offsets = offset..fetched_end(&fetched)?;
-        let records = fetched_records(&self.maker, fetched, offset);
+        let records = fetched_records(&self.context, fetched, offset);
         if offsets.end > view(world, place, model::Partition::stable_end) {
-            world.fired("uncommitted_record_read");
+            world.count("uncommitted_record_read");
         }
         world.verify(
             "atomic",
@@ -188,15 +188,16 @@ impl Reader {
         Some(())
     }
 
-    async fn consume(&mut self, offset: u64, bytes_max: u32, wait: Duration) -> Option<Read> {
-        let Maker { client, place, ref world, .. } = self.maker;
-        let connection = bound(client_of(self.maker.plan.site, self.session.caller.node(), 1), place);
+    async fn consume(&mut self, offset: u64, bytes_max: u32, wait: Duration) -> Option<ReadPage> {
+        let ClientContext { client, place, ref world, .. } = self.context;
+        let connection =
+            bind_to_partition(connect_to_node(self.context.plan.site, self.session.caller.node(), 1), place);
         match connection.fetch_page(Fetch { start: Start::Offset(offset), records_max: 256, bytes_max, wait }).await {
-            Ok(page) => Some(Read { records: page.records, next_offset: page.next_offset }),
+            Ok(page) => Some(ReadPage { records: page.records, next_offset: page.next_offset }),
             Err(error) => {
-                sent_away(world, client, place, &error);
+                check_read_error(world, client, place, &error);
                 let is_at_the_end = error.out_of_range().is_some_and(|valid| valid.start <= offset);
-                is_at_the_end.then_some(Read { records: Vec::new(), next_offset: offset })
+                is_at_the_end.then_some(ReadPage { records: Vec::new(), next_offset: offset })
             }
         }
     }

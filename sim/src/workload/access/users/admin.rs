@@ -10,7 +10,7 @@ const BINDINGS_MAX: usize = 12;
 
 /// A Kafka request changes the password of one mechanism, and a gRPC call those of both.
 #[derive(Debug)]
-enum Change {
+enum AccessChange {
     SetPassword(Login),
     DeleteUser { user: &'static str, mechanism: Option<Mechanism> },
     CreateAcl { binding: Binding, is_kafka: bool },
@@ -19,61 +19,61 @@ enum Change {
 
 pub(super) async fn work(plan: Plan, world: World, passwords: Passwords) {
     let mut rng = keyed(plan.seed, &["users".into(), "admin".into()]);
-    while !world.stopping() {
-        let change = Change::draw(world.lock().model.access.now(), &mut rng);
-        if let Change::SetPassword(login) = &change {
+    while !world.is_stopping() {
+        let change = AccessChange::draw(world.lock().model.access.now(), &mut rng);
+        if let AccessChange::SetPassword(login) = &change {
             passwords.lock().push(login.clone());
         }
 
         let node = rng.random_range(1..=plan.nodes);
         let called_ns = now_ns();
-        if let Ok(Some(())) = clock::timeout(REQUEST_MAX, change.send(&address(plan.site, node))).await {
+        if let Ok(Some(())) = clock::timeout(REQUEST_TIMEOUT, change.send(&address(plan.site, node))).await {
             let event = format!("client {ADMIN} is told by node {node} that {change:?} is done");
             world.event(&event);
-            world.fired("access_changed");
+            world.count("access_changed");
             world.verify("access", format_args!("{event}"), |model| {
-                model.access.explains(called_ns, true, |state| change.is_in(state))
+                model.access.check_linearizable(called_ns, true, |state| change.is_in(state))
             });
         }
 
         if rng.random_bool(0.2) {
             let node = rng.random_range(1..=plan.nodes);
-            _ = clock::timeout(REQUEST_MAX, check_lists(&plan, &world, node)).await;
+            _ = clock::timeout(REQUEST_TIMEOUT, check_lists(&plan, &world, node)).await;
         }
-        madsim::time::sleep(pause(150, &mut rng)).await;
+        madsim::time::sleep(draw_pause(150, &mut rng)).await;
     }
 }
 
 async fn check_lists(plan: &Plan, world: &World, node: u32) {
-    let admin = client_with(plan.site, node, Options::default());
+    let admin = connect_with_options(plan.site, node, Options::default());
     let called_ns = now_ns();
     let Ok(users) = admin.list_users().await else { return };
     let users = users.into_iter().map(|user| user.name).collect();
     world.verify("access", format_args!("node {node} listed the users"), |model| {
-        model.access.explains(called_ns, users, Access::users)
+        model.access.check_linearizable(called_ns, users, AccessState::users)
     });
 
     let Ok(acls) = admin.list_acls(None).await else { return };
     world.verify("access", format_args!("node {node} listed the ACLs"), |model| {
-        model.access.explains(called_ns, acls, |state| state.bindings.iter().map(to_message).collect())
+        model.access.check_linearizable(called_ns, acls, |state| state.bindings.iter().map(to_message).collect())
     });
-    world.fired("access_listed");
+    world.count("access_listed");
 }
 
-impl Change {
-    fn draw(state: &Access, rng: &mut ChaCha12Rng) -> Change {
+impl AccessChange {
+    fn draw(state: &AccessState, rng: &mut ChaCha12Rng) -> AccessChange {
         let user = pick(&NAMES, rng);
         let is_kafka = rng.random_bool(0.4);
         let mechanism = is_kafka.then(|| pick(&Mechanism::ALL, rng));
         if !state.users().contains(user) || rng.random_bool(0.25) {
-            return Change::SetPassword(Login { user, password: draw_password(rng), mechanism });
+            return AccessChange::SetPassword(Login { user, password: draw_password(rng), mechanism });
         }
         if rng.random_bool(0.15) {
-            return Change::DeleteUser { user, mechanism };
+            return AccessChange::DeleteUser { user, mechanism };
         }
         match state.bindings.iter().nth(rng.random_range(0..BINDINGS_MAX)) {
-            Some(binding) => Change::DeleteAcl { binding: binding.clone(), is_kafka },
-            None => Change::CreateAcl { binding: draw_binding(user, rng), is_kafka },
+            Some(binding) => AccessChange::DeleteAcl { binding: binding.clone(), is_kafka },
+            None => AccessChange::CreateAcl { binding: draw_binding(user, rng), is_kafka },
         }
     }
 
@@ -82,14 +82,14 @@ impl Change {
         use kafka_requests::{create_acl, delete_acl, delete_key, set_key};
         let connect = || async { Connection::open(&Dialer::default(), at).await.ok() };
         let response = match self {
-            Change::SetPassword(Login { user, password, mechanism: Some(mechanism) }) => {
+            AccessChange::SetPassword(Login { user, password, mechanism: Some(mechanism) }) => {
                 set_key(&mut connect().await?, user, *mechanism, password).await
             }
-            Change::DeleteUser { user, mechanism: Some(mechanism) } => {
+            AccessChange::DeleteUser { user, mechanism: Some(mechanism) } => {
                 delete_key(&mut connect().await?, user, *mechanism).await
             }
-            Change::CreateAcl { binding, is_kafka: true } => create_acl(&mut connect().await?, binding).await,
-            Change::DeleteAcl { binding, is_kafka: true } => delete_acl(&mut connect().await?, binding).await,
+            AccessChange::CreateAcl { binding, is_kafka: true } => create_acl(&mut connect().await?, binding).await,
+            AccessChange::DeleteAcl { binding, is_kafka: true } => delete_acl(&mut connect().await?, binding).await,
             _ => return self.send_grpc(at).await.ok(),
         };
         (response.ok()? == ErrorCode::NONE).then_some(())
@@ -98,28 +98,28 @@ impl Change {
     async fn send_grpc(&self, at: &str) -> Result<(), Error> {
         let admin = Client::connect(at).expect("an address");
         match self {
-            Change::SetPassword(Login { user, password, .. }) => admin.set_user(user, password).await.map(drop),
-            Change::DeleteUser { user, .. } => admin.delete_user(user).await.map(drop),
-            Change::CreateAcl { binding, .. } => admin.create_acls(vec![to_message(binding)]).await,
-            Change::DeleteAcl { binding, .. } => admin.delete_acls(vec![to_message(binding)]).await.map(drop),
+            AccessChange::SetPassword(Login { user, password, .. }) => admin.set_user(user, password).await.map(drop),
+            AccessChange::DeleteUser { user, .. } => admin.delete_user(user).await.map(drop),
+            AccessChange::CreateAcl { binding, .. } => admin.create_acls(vec![to_message(binding)]).await,
+            AccessChange::DeleteAcl { binding, .. } => admin.delete_acls(vec![to_message(binding)]).await.map(drop),
         }
     }
 
     /// Whether the state has the effect of this change.
-    fn is_in(&self, state: &Access) -> bool {
+    fn is_in(&self, state: &AccessState) -> bool {
         match self {
-            Change::SetPassword(login) => Mechanism::ALL.into_iter().all(|each| {
+            AccessChange::SetPassword(login) => Mechanism::ALL.into_iter().all(|each| {
                 state.key_of(&Login { mechanism: login.mechanism.or(Some(each)), ..login.clone() }).is_some()
             }),
-            Change::DeleteUser { user, mechanism: Some(mechanism) } => {
+            AccessChange::DeleteUser { user, mechanism: Some(mechanism) } => {
                 !state.keys.iter().any(|key| key.user == *user && key.credential.mechanism == *mechanism)
             }
-            Change::DeleteUser { user, mechanism: None } => {
+            AccessChange::DeleteUser { user, mechanism: None } => {
                 let principal = Principal::User((*user).to_owned());
                 !state.users().contains(*user) && state.bindings.iter().all(|binding| binding.principal != principal)
             }
-            Change::CreateAcl { binding, .. } => state.bindings.contains(binding),
-            Change::DeleteAcl { binding, .. } => !state.bindings.contains(binding),
+            AccessChange::CreateAcl { binding, .. } => state.bindings.contains(binding),
+            AccessChange::DeleteAcl { binding, .. } => !state.bindings.contains(binding),
         }
     }
 }

@@ -10,26 +10,26 @@ mod streams;
 pub use admin::to_message;
 
 use super::*;
-use crate::checks::access::Decision;
-use crate::model::access::{Access, Login, Need};
+use crate::checks::access::AccessDecision;
+use crate::model::access::{AccessState, Login, RequiredPermission};
 use crate::policy::READING_USER;
 use seedlog_client::kafka::{Connection, ErrorCode};
 use seedlog_runtime::rng::keyed;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_runtime::{Mutex, clock};
 use seedlog_state::access::{CLUSTER_NAME, Mechanism, Operation, ResourceType};
-use session::Session;
+use session::UserSession;
 use std::sync::Arc;
 
 /// `root` is also the name of a certificate that may do everything.
 const NAMES: [&str; 3] = [READING_USER, "alice", "root"];
 /// PLAIN, and the two kinds of SCRAM.
 const MECHANISMS: [Option<Mechanism>; 3] = [None, Some(Mechanism::Sha256), Some(Mechanism::Sha512)];
-const DEFAULT: &str = Place::DEFAULT.topic;
+const DEFAULT: &str = TopicPartition::DEFAULT.topic;
 /// Nothing has this name, so requests for it change nothing. It has a common prefix with `default`.
 const ABSENT: &str = "dealers";
 /// A failed login takes half of this time.
-const REQUEST_MAX: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// All passwords that the administrator has tried to set, oldest first. No password is used twice.
 type Passwords = Arc<Mutex<Vec<Login>>>;
@@ -43,7 +43,7 @@ pub(super) fn start(clients: &mut Clients) {
 
     let mut newcomers = Vec::new();
     for node in 1..=plan.nodes {
-        let visitor = |client: u32, task: &str| Visitor {
+        let visitor = |client: u32, task: &str| LoginClient {
             client,
             node,
             address: address(plan.site, node),
@@ -63,7 +63,7 @@ pub(super) fn start(clients: &mut Clients) {
 }
 
 /// A client that logs in at one node again and again.
-struct Visitor {
+struct LoginClient {
     client: u32,
     node: u32,
     address: String,
@@ -73,7 +73,7 @@ struct Visitor {
     rng: ChaCha12Rng,
 }
 
-impl Visitor {
+impl LoginClient {
     /// Most often the password that the node has. Otherwise the newest one, which it may not have yet, or the one
     /// before. `None` if there is no such password.
     fn draw_login(&mut self, user: &'static str, is_kafka: bool) -> Option<Login> {
@@ -92,8 +92,8 @@ impl Visitor {
         }
     }
 
-    fn state_of_the_node(&self) -> Access {
-        self.world.lock().model.access_on(self.node, now_ns())[0].clone()
+    fn state_of_the_node(&self) -> AccessState {
+        self.world.lock().model.access_states_since(self.node, now_ns())[0].clone()
     }
 }
 

@@ -8,11 +8,11 @@ use seedlog_client::SearchRequest;
 #[derive(Clone, Copy)]
 struct Request {
     call: &'static str,
-    need: Need,
+    need: RequiredPermission,
 }
 
 const fn request(call: &'static str, operation: Operation, resource_type: ResourceType, name: &'static str) -> Request {
-    Request { call, need: Need { operation, resource_type, name } }
+    Request { call, need: RequiredPermission { operation, resource_type, name } }
 }
 
 const GRPC: [Request; 11] = [
@@ -39,23 +39,23 @@ const KAFKA: [Request; 7] = [
     request("KafkaDescribeAcls", Describe, Cluster, CLUSTER_NAME),
 ];
 
-pub(super) async fn work(mut visitor: Visitor) {
-    while !visitor.world.stopping() {
-        madsim::time::sleep(pause(150, &mut visitor.rng)).await;
+pub(super) async fn work(mut visitor: LoginClient) {
+    while !visitor.world.is_stopping() {
+        madsim::time::sleep(draw_pause(150, &mut visitor.rng)).await;
         let user = pick(&NAMES, &mut visitor.rng);
         let is_kafka = visitor.rng.random_bool(0.3);
         let Some(login) = visitor.draw_login(user, is_kafka) else { continue };
         if is_kafka {
             let requests = [(); 4].map(|()| pick(&KAFKA, &mut visitor.rng));
-            send_kafka(Session::begin(&visitor, login), &requests).await;
+            send_kafka(UserSession::begin(&visitor, login), &requests).await;
         } else {
             let request = pick(&GRPC, &mut visitor.rng);
-            send_grpc(Session::begin(&visitor, login), request).await;
+            send_grpc(UserSession::begin(&visitor, login), request).await;
         }
     }
 }
 
-async fn send_grpc(session: Session<'_>, Request { call, need }: Request) {
+async fn send_grpc(session: UserSession<'_>, Request { call, need }: Request) {
     let client = session.client().topic(need.name);
     let error = match call {
         "Consume" => client.consume(0).await.err(),
@@ -74,19 +74,19 @@ async fn send_grpc(session: Session<'_>, Request { call, need }: Request) {
         "DeleteUser" => client.delete_user(ABSENT).await.err(),
         other => unreachable!("no call {other}"),
     };
-    session.judge_call(call, need, error.as_ref());
+    session.check_grpc_result(call, need, error.as_ref());
 }
 
 /// The password or the ACLs may change between two requests of the connection.
-async fn send_kafka(session: Session<'_>, requests: &[Request]) {
+async fn send_kafka(session: UserSession<'_>, requests: &[Request]) {
     let Some(mut connection) = session.connect().await else { return };
     for &Request { call, need } in requests {
         madsim::time::sleep(Duration::from_millis(100)).await;
         let called_ns = now_ns();
         let response = kafka_intruder::request(call, need.name.to_owned(), &mut connection);
-        let Ok(Ok(code)) = clock::timeout(REQUEST_MAX, response).await else { return };
+        let Ok(Ok(code)) = clock::timeout(REQUEST_TIMEOUT, response).await else { return };
         if let Some(decision) = kafka_intruder::decision(code) {
-            session.judge(call, Some(need), called_ns, decision);
+            session.check_decision(call, Some(need), called_ns, decision);
         }
     }
 }

@@ -1,42 +1,42 @@
-//! [`Session`]: one login at one node. It gives each decision of the node to the check *access*.
+//! [`UserSession`]: one login at one node. It gives each decision of the node to the check *access*.
 
 use super::*;
-use crate::checks::access::Attempt;
+use crate::checks::access::AccessAttempt;
 use crate::policy::rules_for_users;
 use seedlog_runtime::rpc;
 
-pub(super) struct Session<'a> {
-    pub visitor: &'a Visitor,
+pub(super) struct UserSession<'a> {
+    pub visitor: &'a LoginClient,
     pub login: Login,
     pub began_ns: u64,
 }
 
-impl Visitor {
+impl LoginClient {
     /// Whether the node had to know at `at_ns` that it reaches no majority, and still reaches none.
     fn is_cut_off_since(&self, at_ns: u64) -> bool {
         let inner = self.world.lock();
-        inner.readiness.must_know(at_ns, self.node, self.heartbeat_ms, !inner.has_old_release()).is_some()
+        inner.readiness.known_cut_off_since_ns(at_ns, self.node, self.heartbeat_ms, !inner.has_old_release()).is_some()
     }
 }
 
-impl Session<'_> {
-    pub fn begin(visitor: &Visitor, login: Login) -> Session<'_> {
+impl UserSession<'_> {
+    pub fn begin(visitor: &LoginClient, login: Login) -> UserSession<'_> {
         let world = &visitor.world;
         let is_valid = world.lock().model.access.now().key_of(&login).is_some();
         let is_valid_there = visitor.state_of_the_node().key_of(&login).is_some();
-        if is_valid && !is_valid_there && world.serves(visitor.node) {
-            world.fired("login_at_a_lagging_node");
+        if is_valid && !is_valid_there && world.is_ready(visitor.node) {
+            world.count("login_at_a_lagging_node");
         }
         if is_valid_there && visitor.is_cut_off_since(now_ns()) {
-            world.fired("login_at_a_cut_off_node");
+            world.count("login_at_a_cut_off_node");
         }
-        Session { visitor, login, began_ns: now_ns() }
+        UserSession { visitor, login, began_ns: now_ns() }
     }
 
     /// A gRPC client that sends the password with each call.
     pub fn client(&self) -> Client {
         let dialer = Dialer::default().with_login(rpc::Login::new(self.login.user, &self.login.password));
-        let options = Options { dialer, response_timeout: REQUEST_MAX, ..Options::default() };
+        let options = Options { dialer, response_timeout: REQUEST_TIMEOUT, ..Options::default() };
         Client::connect_with(&self.visitor.address, options).expect("an address")
     }
 
@@ -46,42 +46,50 @@ impl Session<'_> {
             let mut connection = Connection::open(&Dialer::default(), &self.visitor.address).await.ok()?;
             let code = kafka_requests::log_in(&mut connection, &self.login).await.ok()?;
             // Clients take each error of a login as final.
-            let decision = if code == ErrorCode::NONE { Decision::Allowed } else { Decision::LoginFailed };
-            self.judge("KafkaSaslAuthenticate", None, self.began_ns, decision);
-            (decision == Decision::Allowed).then_some(connection)
+            let decision = if code == ErrorCode::NONE { AccessDecision::Allowed } else { AccessDecision::LoginFailed };
+            self.check_decision("KafkaSaslAuthenticate", None, self.began_ns, decision);
+            (decision == AccessDecision::Allowed).then_some(connection)
         };
-        let connection = clock::timeout(REQUEST_MAX, logging_in).await.ok()??;
+        let connection = clock::timeout(REQUEST_TIMEOUT, logging_in).await.ok()??;
         if self.login.mechanism.is_some() {
-            self.visitor.world.fired("scram_login");
+            self.visitor.world.count("scram_login");
         }
         Some(connection)
     }
 
-    /// As [`Session::judge`], for the gRPC call with which the session began.
-    pub fn judge_call(&self, call: &str, need: Need, error: Option<&Error>) {
+    /// As [`UserSession::check_decision`], for the gRPC call with which the session began.
+    pub fn check_grpc_result(&self, call: &str, need: RequiredPermission, error: Option<&Error>) {
         use ApiError::{LoginFailed, LoginRequired, PermissionDenied, Unauthenticated};
         use ApiError::{OffsetOutOfRange, TopicDeleted, UnknownGroup, UnknownTopic, UnknownUser};
         let decision = match error {
-            None | Some(Error::Server(OffsetOutOfRange { .. } | TopicDeleted { .. })) => Decision::Allowed,
-            Some(Error::Server(UnknownTopic { .. } | UnknownGroup { .. } | UnknownUser { .. })) => Decision::Allowed,
-            Some(Error::Server(PermissionDenied { .. })) => Decision::Denied,
-            Some(Error::Server(LoginFailed | LoginRequired | Unauthenticated)) => Decision::LoginFailed,
+            None | Some(Error::Server(OffsetOutOfRange { .. } | TopicDeleted { .. })) => AccessDecision::Allowed,
+            Some(Error::Server(UnknownTopic { .. } | UnknownGroup { .. } | UnknownUser { .. })) => {
+                AccessDecision::Allowed
+            }
+            Some(Error::Server(PermissionDenied { .. })) => AccessDecision::Denied,
+            Some(Error::Server(LoginFailed | LoginRequired | Unauthenticated)) => AccessDecision::LoginFailed,
             Some(_) => return,
         };
-        self.judge(call, Some(need), self.began_ns, decision);
+        self.check_decision(call, Some(need), self.began_ns, decision);
     }
 
     /// Checks the node's decision about a request that was sent at `called_ns`.
-    pub fn judge(&self, call: &str, need: Option<Need>, called_ns: u64, decision: Decision) {
-        let Visitor { client, node, world, .. } = self.visitor;
+    pub fn check_decision(
+        &self,
+        call: &str,
+        need: Option<RequiredPermission>,
+        called_ns: u64,
+        decision: AccessDecision,
+    ) {
+        let LoginClient { client, node, world, .. } = self.visitor;
         let login = &self.login;
         let name = need.map_or("", |need| need.name);
         let event = format!("client {client} is told {decision:?} by node {node} for {call}({name}) with {login:?}");
         world.event(&event);
-        world.fired(match decision {
-            Decision::Allowed => "user_allowed",
-            Decision::Denied => "user_denied",
-            Decision::LoginFailed => "login_failed",
+        world.count(match decision {
+            AccessDecision::Allowed => "user_allowed",
+            AccessDecision::Denied => "user_denied",
+            AccessDecision::LoginFailed => "login_failed",
         });
 
         let is_cut_off = self.visitor.is_cut_off_since(called_ns);
@@ -89,13 +97,13 @@ impl Session<'_> {
             if is_cut_off {
                 return Err("the node has long been cut off, and cannot know the users and ACLs".to_owned());
             }
-            let attempt = Attempt {
+            let attempt = AccessAttempt {
                 login,
                 need,
-                in_the_files: &rules_for_users(),
+                policy_file_rules: &rules_for_users(),
                 committed_since_login: model.access.since(self.began_ns).collect(),
-                applied_since_login: model.access_on(*node, self.began_ns),
-                applied_since_request: model.access_on(*node, called_ns),
+                applied_since_login: model.access_states_since(*node, self.began_ns),
+                applied_since_request: model.access_states_since(*node, called_ns),
             };
             attempt.check(decision)
         });
@@ -103,10 +111,10 @@ impl Session<'_> {
 
     /// Whether the node has had a key for this login, and has applied the removal of each such key.
     pub fn is_revoked(&self) -> bool {
-        let Visitor { node, world, .. } = self.visitor;
+        let LoginClient { node, world, .. } = self.visitor;
         let now = self.visitor.state_of_the_node();
         let inner = world.lock();
-        let mut states = inner.model.access_on(*node, self.began_ns);
+        let mut states = inner.model.access_states_since(*node, self.began_ns);
         // A restart may take the node back to a state before the key was set, which revokes nothing.
         states.retain(|state| state.index <= now.index);
         let keys: Vec<_> = states.iter().filter_map(|state| state.key_of(&self.login)).collect();

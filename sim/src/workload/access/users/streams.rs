@@ -11,13 +11,13 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 /// A tail from here gets no record.
 const FAR_AHEAD: Start = Start::Offset(1 << 40);
 
-pub(super) async fn work(mut visitor: Visitor) {
-    while !visitor.world.stopping() {
-        madsim::time::sleep(pause(200, &mut visitor.rng)).await;
+pub(super) async fn work(mut visitor: LoginClient) {
+    while !visitor.world.is_stopping() {
+        madsim::time::sleep(draw_pause(200, &mut visitor.rng)).await;
         let is_kafka = visitor.rng.random_bool(0.4);
         let start = pick(&[Start::Latest, FAR_AHEAD], &mut visitor.rng);
         let Some(login) = visitor.draw_login(READING_USER, is_kafka) else { continue };
-        let session = Session::begin(&visitor, login);
+        let session = UserSession::begin(&visitor, login);
         seedlog_runtime::select! {
             () = async { if is_kafka { stay_connected(&session).await } else { tail(&session, start).await } } => {}
             () = expect_end(&session) => {}
@@ -25,33 +25,33 @@ pub(super) async fn work(mut visitor: Visitor) {
     }
 }
 
-async fn tail(session: &Session<'_>, start: Start) {
-    let need = Need { operation: Operation::Read, resource_type: ResourceType::Topic, name: DEFAULT };
+async fn tail(session: &UserSession<'_>, start: Start) {
+    let need = RequiredPermission { operation: Operation::Read, resource_type: ResourceType::Topic, name: DEFAULT };
     let opened = session.client().consume_stream(start).await;
-    session.judge_call("ConsumeStream", need, opened.as_ref().err());
+    session.check_grpc_result("ConsumeStream", need, opened.as_ref().err());
     let Ok(mut records) = opened else { return };
     while let Some(record) = records.next().await {
         let Err(error) = record else { continue };
         if matches!(error, Error::Server(ApiError::LoginFailed)) {
-            session.visitor.world.fired("revoked_tail_ended");
+            session.visitor.world.count("revoked_tail_ended");
         }
-        return session.judge_call("ConsumeStream", need, Some(&error));
+        return session.check_grpc_result("ConsumeStream", need, Some(&error));
     }
 }
 
-async fn stay_connected(session: &Session<'_>) {
+async fn stay_connected(session: &UserSession<'_>) {
     let Some(mut connection) = session.connect().await else { return };
     // No request is outstanding, so only the end of the connection can arrive.
     if connection.receive::<MetadataRequest>().await.is_err() && session.is_revoked() {
-        session.visitor.world.fired("revoked_connection_closed");
+        session.visitor.world.count("revoked_connection_closed");
     }
 }
 
-/// Returns when the stream should have ended. Complains then, unless a fault may have delayed the end.
-async fn expect_end(session: &Session<'_>) {
-    let Visitor { client, node, world, .. } = session.visitor;
+/// Waits until the stream should have ended, and then fails the run, unless a fault may have delayed the end.
+async fn expect_end(session: &UserSession<'_>) {
+    let LoginClient { client, node, world, .. } = session.visitor;
     while !session.is_revoked() {
-        if world.stopping() {
+        if world.is_stopping() {
             return;
         }
         madsim::time::sleep(POLL_EVERY).await;
@@ -60,9 +60,9 @@ async fn expect_end(session: &Session<'_>) {
 
     let health = world.lock().health.clone();
     let is_early = |since: &Option<u64>| since.is_some_and(|since_ns| since_ns <= session.began_ns);
-    if [health.undisturbed(*node), health.reached(*node)].iter().all(is_early) {
+    if [health.undisturbed_since(*node), health.reachable_since(*node)].iter().all(is_early) {
         let login = &session.login;
         let what = format!("node {node} revoked {login:?} {END_MAX:?} ago, and keeps the stream of client {client}");
-        world.complain("access", what);
+        world.fail("access", what);
     }
 }

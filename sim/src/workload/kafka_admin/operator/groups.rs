@@ -20,28 +20,28 @@ impl Operator {
         view: impl Fn(&Group) -> T,
     ) {
         self.verify(format_args!("group {name}"), |model| {
-            model.group(name).explains(self.called_ns, response, |group| group.as_ref().map(&view))
+            model.group(name).check_linearizable(self.called_ns, response, |group| group.as_ref().map(&view))
         });
     }
 
     /// The group stays idle, so it may expire.
     pub(super) async fn commit_for_a_new_group(&mut self) -> Option<()> {
         // Otherwise another client uses up the space for groups.
-        if self.maker.plan.limits.groups > 0 {
+        if self.context.plan.limits.groups > 0 {
             return Some(());
         }
         self.serial += 1;
         let group = format!("idle-{}", self.serial);
-        let place = self.maker.place;
+        let place = self.context.place;
         let offset =
             OffsetToCommit { offset: self.serial.cast_signed(), metadata: Some(group.clone()), ..Default::default() };
-        let topics = [Place::DEFAULT, place].map(|place| by_topic(place, vec![offset.clone()])).concat();
+        let topics = [TopicPartition::DEFAULT, place].map(|place| by_topic(place, vec![offset.clone()])).concat();
         for topic in
             self.call_in_topic(OffsetCommitRequest { group: group.clone(), topics, ..Default::default() }).await?.topics
         {
             self.succeeded(topic.partitions[0].error)?;
         }
-        check_committed(&self.maker.world, &group, place, self.called_ns, Some(offset.offset));
+        check_committed(&self.context.world, &group, place, self.called_ns, Some(offset.offset));
 
         let all =
             self.call_in_topic(OffsetFetchRequest { group: group.clone(), topics: None, ..Default::default() }).await?;
@@ -55,9 +55,9 @@ impl Operator {
     }
 
     pub(super) async fn delete_group(&mut self) -> Option<()> {
-        let mut names = self.maker.world.lock().model.group_names();
+        let mut names = self.context.world.lock().model.group_names();
         names.retain(|name| DELETABLE.iter().any(|prefix| name.starts_with(prefix)));
-        let name = names.get(self.maker.rng.random_range(0..names.len().max(1)))?;
+        let name = names.get(self.context.rng.random_range(0..names.len().max(1)))?;
         match self.call(DeleteGroupsRequest { groups: vec![name.clone()] }).await?.groups[0].error {
             ErrorCode::NON_EMPTY_GROUP => self.expect_group(name, Some(false), |group| group.first_members.is_empty()),
             ErrorCode::GROUP_ID_NOT_FOUND => self.expect_group(name, None, |group| group.generation),
@@ -65,14 +65,14 @@ impl Operator {
                 self.succeeded(error)?;
                 self.expect_group(name, Some(0), |group| group.members.len());
                 self.expect_group(name, None, |group| group.generation);
-                self.maker.world.fired("kafka_group_deleted");
+                self.context.world.count("kafka_group_deleted");
             }
         }
         Some(())
     }
 
     pub(super) async fn describe_groups(&mut self) -> Option<()> {
-        let names = self.maker.world.lock().model.group_names();
+        let names = self.context.world.lock().model.group_names();
         let described = self.call(DescribeGroupsRequest { groups: names.clone(), ..Default::default() }).await?.groups;
         self.expect("the groups", &described.iter().map(|group| group.name.clone()).collect::<Vec<_>>(), &names);
         for group in described {
@@ -91,11 +91,11 @@ impl Operator {
         }
 
         let began_ns = now_ns();
-        self.session.find_coordinator(&self.maker, names.first()?).await?;
+        self.session.find_coordinator(&self.context, names.first()?).await?;
         let listed = self.call(ListGroupsRequest::default()).await?;
         self.succeeded(listed.error)?;
         // Only the coordinator lists the groups.
-        let world = &self.maker.world;
+        let world = &self.context.world;
         if !listed.groups.is_empty()
             || (world.is_healthy_since(began_ns) && !world.is_follower(self.session.caller.node()))
         {

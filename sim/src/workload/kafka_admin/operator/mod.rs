@@ -11,8 +11,8 @@ use crate::model::Model;
 
 struct Operator {
     /// Its `place` is the first partition of the scratch topic.
-    maker: Maker,
-    session: Session,
+    context: ClientContext,
+    session: KafkaSession,
     /// Whether the topic has `LogAppendTime`.
     shows_append_time: bool,
     /// When the last request was sent, and its API.
@@ -22,30 +22,30 @@ struct Operator {
     serial: u64,
 }
 
-pub async fn work(mut maker: Maker) {
+pub async fn work(mut context: ClientContext) {
     let mut operator = Operator {
-        session: Session::new(&maker),
-        shows_append_time: maker.rng.random_bool(0.5),
-        maker,
+        session: KafkaSession::new(&context),
+        shows_append_time: context.rng.random_bool(0.5),
+        context,
         called_ns: 0,
         api: Api::Metadata,
         serial: 0,
     };
-    while !operator.maker.is_over() {
-        if operator.step().await.is_none() || operator.maker.rng.random_bool(0.3) {
-            operator.session.move_on();
+    while !operator.context.is_over() {
+        if operator.step().await.is_none() || operator.context.rng.random_bool(0.3) {
+            operator.session.switch_node();
         }
-        madsim::time::sleep(pause(30, &mut operator.maker.rng)).await;
+        madsim::time::sleep(draw_pause(30, &mut operator.context.rng)).await;
     }
 }
 
 /// Each step returns `None` if it got no usable response.
 impl Operator {
     async fn step(&mut self) -> Option<()> {
-        let topic = self.maker.world.lock().model.topic(SCRATCH_TOPIC).now().clone();
+        let topic = self.context.world.lock().model.topic(SCRATCH_TOPIC).now().clone();
         let Some(topic) = topic else { return self.create_topic().await };
-        self.maker.place = Place { topic: SCRATCH_TOPIC, topic_id: topic.id, partition: 0 };
-        match self.maker.rng.random_range(0..15) {
+        self.context.place = TopicPartition { topic: SCRATCH_TOPIC, topic_id: topic.id, partition: 0 };
+        match self.context.rng.random_range(0..15) {
             0 => self.create_topic().await,
             1 => self.add_partitions().await,
             2 => self.replace_configs().await,
@@ -67,25 +67,25 @@ impl Operator {
         self.session.call(request).await
     }
 
-    /// As [`Operator::call`]. Returns `None` if a delayed request has deleted the topic meanwhile.
+    /// As [`Operator::prepare_produce`]. Returns `None` if a delayed request has deleted the topic meanwhile.
     async fn call_in_topic<R: Request + 'static>(&mut self, request: R) -> Option<R::Response> {
         let response = self.call(request).await?;
         self.has_topic().then_some(response)
     }
 
     fn has_topic(&self) -> bool {
-        self.maker.world.lock().model.partition(self.maker.place).is_ok_and(|partition| !partition.is_deleted)
+        self.context.world.lock().model.partition(self.context.place).is_ok_and(|partition| !partition.is_deleted)
     }
 
     /// Compares the last response with the model. `subject` is what the request was about.
     fn verify(&self, subject: impl std::fmt::Display, compare: impl FnOnce(&mut Model) -> Result<(), String>) {
-        let Maker { client, world, .. } = &self.maker;
+        let ClientContext { client, world, .. } = &self.context;
         world.verify("kafka", format_args!("client {client} sent {:?} for {subject}", self.api), compare);
     }
 
     /// Checks a response that does not depend on the time of the request.
     fn expect<T: PartialEq + std::fmt::Debug>(&self, what: &str, response: T, expected: T) {
-        self.verify(self.maker.place, |_| {
+        self.verify(self.context.place, |_| {
             if response == expected { Ok(()) } else { Err(format!("got {what} {response:?}, expected {expected:?}")) }
         });
     }

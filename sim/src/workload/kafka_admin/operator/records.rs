@@ -16,31 +16,34 @@ const COMMITTED_WITHIN: Duration = Duration::from_millis(1_000);
 
 /// A request with one batch, and the value of its records.
 #[derive(Clone)]
-struct Write {
+struct PreparedWrite {
     request: ProduceRequest,
     value: String,
 }
 
 impl Operator {
-    fn write(&mut self, acks: i16, producer: Option<ProducerSequence>) -> Write {
+    fn prepare_write(&mut self, acks: i16, producer: Option<ProducerSequence>) -> PreparedWrite {
         self.serial += 1;
-        let value = format!("{}.{}", self.maker.client, self.serial);
+        let value = format!("{}.{}", self.context.client, self.serial);
         let record = |_| {
-            let timestamp_ms = Some(self.maker.rng.random_range(0..20));
-            self.maker.vary(Record { value: value.clone().into(), timestamp_ms, ..Record::default() })
+            let timestamp_ms = Some(self.context.rng.random_range(0..20));
+            self.context.vary(Record { value: value.clone().into(), timestamp_ms, ..Record::default() })
         };
         let records: Vec<Record> = (0..BATCH_RECORDS).map(record).collect();
-        let batch = crate::client::requests::draw_batch(&records, &mut self.maker.rng);
+        let batch = crate::client::requests::draw_batch(&records, &mut self.context.rng);
         let partition = ProducePartition { partition: 0, batch: batch.with_producer(producer).bytes().clone() };
         let options = ProduceOptions { acks, ..ProduceOptions::default() };
-        Write { request: ProduceRequest { options, topics: by_topic(self.maker.place, vec![partition]) }, value }
+        PreparedWrite {
+            request: ProduceRequest { options, topics: by_topic(self.context.place, vec![partition]) },
+            value,
+        }
     }
 
     /// All records that the partition has ever had.
     fn committed(&self) -> Vec<Record> {
-        let model = &self.maker.world.lock().model;
+        let model = &self.context.world.lock().model;
         model
-            .partition(self.maker.place)
+            .partition(self.context.place)
             .iter()
             .flat_map(|it| it.records.values())
             .map(|it| it.record.clone())
@@ -48,7 +51,7 @@ impl Operator {
     }
 
     /// The first record of each copy of the batch in the partition.
-    fn copies(&self, write: &Write) -> Vec<Record> {
+    fn copies(&self, write: &PreparedWrite) -> Vec<Record> {
         self.committed()
             .into_iter()
             .filter(|record| record.value == write.value)
@@ -59,7 +62,7 @@ impl Operator {
     /// The node must send no response. If it keeps the connection open, it must append all batches in their order.
     pub(super) async fn produce_without_acks(&mut self) -> Option<()> {
         self.list_offsets(LATEST).await?;
-        let writes = [(); 3].map(|()| self.write(0, None));
+        let writes = [(); 3].map(|()| self.prepare_write(0, None));
         let mut connection = self.session.connection.take()?;
         let response = clock::timeout(COMMITTED_WITHIN, async {
             for write in &writes {
@@ -71,22 +74,22 @@ impl Operator {
 
         self.api = Api::Produce;
         self.expect("a response for acks=0:", matches!(response, Ok(Ok(_))), false);
-        if response.is_err() && self.has_topic() && self.maker.world.is_healthy_since(self.called_ns) {
+        if response.is_err() && self.has_topic() && self.context.world.is_healthy_since(self.called_ns) {
             let offsets: Vec<u64> = writes.iter().flat_map(|write| self.copies(write)).map(|it| it.offset).collect();
             self.expect(
                 "number and order of the batches with acks=0",
                 (offsets.len(), offsets.is_sorted()),
                 (writes.len(), true),
             );
-            self.maker.world.fired("kafka_written_without_acks");
+            self.context.world.count("kafka_written_without_acks");
         }
         Some(())
     }
 
     /// Sends two batches of each of two epochs twice, in any order and to any node.
     pub(super) async fn produce_out_of_order(&mut self) -> Option<()> {
-        if self.maker.world.lock().forgets_producers {
-            let write = self.write(1, None);
+        if self.context.world.lock().forgets_producers {
+            let write = self.prepare_write(1, None);
             return self.produce(&write, ErrorCode::NONE).await;
         }
         let registered = self.call(InitProducerIdRequest::default()).await?;
@@ -95,30 +98,31 @@ impl Operator {
 
         let positions =
             [0, 1].map(|epoch| [0, BATCH_RECORDS].map(|sequence| ProducerSequence { epoch, sequence, ..next }));
-        let mut writes: Vec<_> = positions.concat().into_iter().map(|at| (at, self.write(-1, Some(at)))).collect();
+        let mut writes: Vec<_> =
+            positions.concat().into_iter().map(|at| (at, self.prepare_write(-1, Some(at)))).collect();
         writes.extend_from_within(..);
-        writes.shuffle(&mut self.maker.rng);
+        writes.shuffle(&mut self.context.rng);
         for (position, write) in writes {
-            self.maker.world.event(format!("producer {} calls with {position:?}", self.maker.client));
+            self.context.world.event(format!("producer {} calls with {position:?}", self.context.client));
             let next_sequence = if position.epoch == next.epoch { next.sequence } else { 0 };
             if position.epoch < next.epoch {
                 self.produce(&write, ErrorCode::INVALID_PRODUCER_EPOCH).await?;
-                self.maker.world.fired("kafka_old_epoch_refused");
+                self.context.world.count("kafka_old_epoch_refused");
             } else if position.sequence > next_sequence {
                 self.produce(&write, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER).await?;
-                self.maker.world.fired("kafka_batch_overtook");
+                self.context.world.count("kafka_batch_overtook");
             } else {
                 self.produce(&write, ErrorCode::NONE).await?;
                 next = ProducerSequence { sequence: next_sequence.max(position.sequence + BATCH_RECORDS), ..position };
             }
-            if self.maker.rng.random_bool(0.2) {
-                self.session.move_on();
+            if self.context.rng.random_bool(0.2) {
+                self.session.switch_node();
             }
         }
         Some(())
     }
 
-    async fn produce(&mut self, write: &Write, expected: ErrorCode) -> Option<()> {
+    async fn produce(&mut self, write: &PreparedWrite, expected: ErrorCode) -> Option<()> {
         let before = self.copies(write);
         let produced = self.call_in_topic(write.request.clone()).await?.topics[0].partitions.remove(0);
         if produced.error.is_retriable() {
@@ -137,7 +141,7 @@ impl Operator {
             copies.iter().map(|it| it.offset.cast_signed()).collect(),
         );
         // The node leaves out the append time if it would have to wait for it, or to read a repeated batch.
-        let may_lack_time = !before.is_empty() || !self.maker.world.is_healthy_since(self.called_ns);
+        let may_lack_time = !before.is_empty() || !self.context.world.is_healthy_since(self.called_ns);
         if produced.log_append_time_ms != -1 || !may_lack_time {
             let time_ms = if self.shows_append_time { copies.first()?.append_time_ms } else { -1 };
             self.expect("the append time", produced.log_append_time_ms, time_ms);
@@ -146,12 +150,12 @@ impl Operator {
     }
 
     pub(super) async fn delete_records(&mut self) -> Option<()> {
-        let place = self.maker.place;
-        let end = self.maker.world.applied_end(place).cast_signed();
-        let offset = self.maker.rng.random_range(LATEST..=end + 1);
+        let place = self.context.place;
+        let end = self.context.world.applied_end(place).cast_signed();
+        let offset = self.context.rng.random_range(LATEST..=end + 1);
         let request =
             DeleteRecordsRequest { topics: by_topic(place, vec![TrimPoint { partition: 0, offset }]), timeout_ms: 0 };
-        let start = self.maker.world.starts_at(place).cast_signed();
+        let start = self.context.world.start_offset(place).cast_signed();
         let trimmed = self.call_in_topic(request).await?.topics[0].partitions.remove(0);
         if trimmed.error == ErrorCode::OFFSET_OUT_OF_RANGE && offset > end {
             return Some(());
@@ -162,10 +166,12 @@ impl Operator {
         let least = start.max(if offset == LATEST { end } else { offset });
         self.verify(place, |model| {
             let offsets = &model.partition(place)?.offsets;
-            offsets.explains(self.called_ns, trimmed.low_watermark, |offsets| offsets.start.cast_signed().max(least))
+            offsets.check_linearizable(self.called_ns, trimmed.low_watermark, |offsets| {
+                offsets.start.cast_signed().max(least)
+            })
         });
-        if self.maker.world.is_healthy_since(self.called_ns) {
-            self.expect("the start", self.maker.world.starts_at(place).cast_signed(), least);
+        if self.context.world.is_healthy_since(self.called_ns) {
+            self.expect("the start", self.context.world.start_offset(place).cast_signed(), least);
         }
         self.list_offsets(EARLIEST).await
     }
@@ -175,24 +181,24 @@ impl Operator {
     }
 
     async fn list_offsets(&mut self, timestamp: i64) -> Option<()> {
-        let topics = by_topic(self.maker.place, vec![OffsetQuery { timestamp, ..OffsetQuery::default() }]);
+        let topics = by_topic(self.context.place, vec![OffsetQuery { timestamp, ..OffsetQuery::default() }]);
         let listed = self.call_in_topic(ListOffsetsRequest { topics, ..Default::default() }).await?.topics[0]
             .partitions
             .remove(0);
         self.succeeded(listed.error)?;
-        check_listed(&self.maker, self.maker.place, self.called_ns, timestamp, &listed, self.time_of());
+        check_listed(&self.context, self.context.place, self.called_ns, timestamp, &listed, self.time_of());
         Some(())
     }
 
     /// Searches for about the timestamp of a record, and fetches this record.
     pub(super) async fn read_times(&mut self) -> Option<()> {
-        let write = self.write(1, None);
+        let write = self.prepare_write(1, None);
         self.produce(&write, ErrorCode::NONE).await?;
         let committed = self.committed();
-        let record = committed.get(self.maker.rng.random_range(0..committed.len().max(1)))?;
-        let timestamp = self.time_of()(record) + self.maker.rng.random_range(0..=1);
+        let record = committed.get(self.context.rng.random_range(0..committed.len().max(1)))?;
+        let timestamp = self.time_of()(record) + self.context.rng.random_range(0..=1);
         self.list_offsets(timestamp).await?;
-        if !self.session.is_old {
+        if !self.session.uses_old_versions {
             self.list_offsets(MAX_TIMESTAMP).await?;
         }
 
@@ -208,7 +214,7 @@ impl Operator {
         self.api = Api::Fetch;
         self.expect("the timestamp", Some(Batch::timestamp_ms_max_of(batch.bytes())), times.max());
         if self.shows_append_time {
-            self.maker.world.fired("kafka_append_time_read");
+            self.context.world.count("kafka_append_time_read");
         }
         Some(())
     }

@@ -18,22 +18,22 @@ fn as_list(configs: &Configs) -> Vec<Config> {
 impl Operator {
     fn draw_configs(&mut self) -> Configs {
         let timestamp_type = if self.shows_append_time { "LogAppendTime" } else { "CreateTime" };
-        let name = pick(&["segment.bytes", "segment.index.bytes", "delete.retention.ms"], &mut self.maker.rng);
-        let value = self.maker.rng.random_range(1 << 20..1 << 30);
+        let name = pick(&["segment.bytes", "segment.index.bytes", "delete.retention.ms"], &mut self.context.rng);
+        let value = self.context.rng.random_range(1 << 20..1 << 30);
         [("message.timestamp.type", timestamp_type.to_owned()), (name, value.to_string())].into()
     }
 
     /// At some time during the last request, `view` must have given this `response`.
     fn expect_topic<T: PartialEq + std::fmt::Debug>(&self, response: Option<T>, view: impl Fn(&Topic) -> T) {
-        self.verify(self.maker.place, |model| {
-            model.topic(SCRATCH_TOPIC).explains(self.called_ns, response, |topic| topic.as_ref().map(&view))
+        self.verify(self.context.place, |model| {
+            model.topic(SCRATCH_TOPIC).check_linearizable(self.called_ns, response, |topic| topic.as_ref().map(&view))
         });
     }
 
     /// A request that only validates its configs must not store them.
     fn expect_configs(&self, configs: Configs, validate_only: bool) {
         if validate_only {
-            let topic = self.maker.world.lock().model.topic(SCRATCH_TOPIC).now().clone();
+            let topic = self.context.world.lock().model.topic(SCRATCH_TOPIC).now().clone();
             self.expect("that a validation has an effect:", topic.is_some_and(|it| it.configs == configs), false);
         } else {
             self.expect_topic(Some(configs), |topic| topic.configs.clone());
@@ -42,9 +42,9 @@ impl Operator {
 
     pub(super) async fn create_topic(&mut self) -> Option<()> {
         let configs = self.draw_configs();
-        let validate_only = self.maker.rng.random_bool(0.2);
-        let partitions = [-1, 1][self.maker.rng.random_range(0..2)];
-        let replication_factor = [-1, 1][self.maker.rng.random_range(0..2)];
+        let validate_only = self.context.rng.random_bool(0.2);
+        let partitions = [-1, 1][self.context.rng.random_range(0..2)];
+        let replication_factor = [-1, 1][self.context.rng.random_range(0..2)];
         let name = SCRATCH_TOPIC.to_owned();
         let topics =
             vec![NewTopic { name, partitions, replication_factor, configs: as_list(&configs), ..NewTopic::default() }];
@@ -59,13 +59,13 @@ impl Operator {
         self.expect_configs(configs, validate_only);
         if !validate_only {
             self.expect_topic(Some(u32::try_from(partitions).unwrap_or(DEFAULT_PARTITIONS)), |topic| topic.partitions);
-            self.maker.world.fired("kafka_topic_created");
+            self.context.world.count("kafka_topic_created");
         }
         self.list_topics().await
     }
 
     pub(super) async fn add_partitions(&mut self) -> Option<()> {
-        let count = self.maker.rng.random_range(1..=4);
+        let count = self.context.rng.random_range(1..=4);
         let topics = vec![NewPartitions { name: SCRATCH_TOPIC.to_owned(), count, assignments: None }];
         let error = self.call_in_topic(CreatePartitionsRequest { topics, ..Default::default() }).await?.topics[0].error;
         if error != ErrorCode::INVALID_PARTITIONS {
@@ -78,7 +78,7 @@ impl Operator {
 
     pub(super) async fn replace_configs(&mut self) -> Option<()> {
         let configs = self.draw_configs();
-        let validate_only = self.maker.rng.random_bool(0.2);
+        let validate_only = self.context.rng.random_bool(0.2);
         let resource = Resource { kind: Resource::TOPIC, name: SCRATCH_TOPIC.to_owned() };
         let resources = vec![ByResource { resource, configs: as_list(&configs) }];
         let error = self.call_in_topic(AlterConfigsRequest { resources, validate_only }).await?.resources[0].error;
@@ -101,7 +101,7 @@ impl Operator {
 
     /// Any node must know of a creation or a deletion at once.
     async fn list_topics(&mut self) -> Option<()> {
-        self.session.move_on();
+        self.session.switch_node();
         let topics = self.call(MetadataRequest { topics: None, ..Default::default() }).await?.topics;
         for topic in &topics {
             self.expect("the code", topic.error, ErrorCode::NONE);
@@ -123,8 +123,8 @@ impl Operator {
         let metadata = self
             .call_in_topic(MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() })
             .await?;
-        let world = &self.maker.world;
-        if !world.is_healthy_since(began_ns) || world.whole_since().is_none() {
+        let world = &self.context.world;
+        if !world.is_healthy_since(began_ns) || world.full_membership_since().is_none() {
             return None;
         }
 

@@ -1,0 +1,159 @@
+//! Runs one plan in the simulator and returns its report.
+//!
+//! A run has four phases. During *trouble*, clients work while faults happen. *Heal* ends all faults. The cluster then
+//! gets time to *settle*, and may lose power once more. Finally, the whole log is read and checked.
+//!
+//! - `site.rs`: takes one cluster through these phases.
+//! - `final_checks.rs`: the checks of the healed cluster.
+//! - `replicas.rs`: reads each node's own copy of the log.
+//! - `report.rs`: checks the histories, and builds the report and the timeline.
+
+mod final_checks;
+mod replicas;
+mod report;
+mod site;
+
+pub(crate) use report::conclude;
+pub use report::{Report, ReportedViolation};
+pub use site::Site;
+
+use crate::checks::gossip::Nonces;
+use crate::links::configure;
+use crate::plan::{BuggifySetting, Fault, Plan};
+use crate::timeline::{Recording, Timeline};
+use crate::trace::Trace;
+use crate::world::{World, now_ns};
+use crate::{access, incident, messages, mirror, rollback, versions};
+use madsim::runtime::Runtime;
+use report::check_and_report;
+use seedlog_runtime::sim;
+use std::cell::RefCell;
+use std::time::Duration;
+
+/// How often the nodes are observed. They are also observed before each crash.
+const POLL_EVERY: Duration = Duration::from_millis(10);
+
+/// What a run shows. These options do not change what happens in it.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Options {
+    /// Print each event to stderr.
+    pub echo: bool,
+    /// Return a [`Timeline`], too.
+    pub record: bool,
+    /// Add the process id to the trace, which makes the determinism check fail.
+    pub canary: bool,
+}
+
+/// Runs a plan on this thread. A process must run only one plan: counters in libraries survive a run.
+pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
+    configure_simulator(plan);
+    let mut config = madsim::Config::default();
+    configure(&plan.network, &mut config.net);
+    let runtime = Runtime::with_seed_and_config(plan.seed, config);
+
+    let destination_world = plan.mirror.as_ref().map(|mirroring| {
+        let trace = Trace::new(options.echo).named("destination: ");
+        World::new(trace, &mirroring.destination)
+    });
+    let world = create_world(plan, options);
+
+    let simulated_ns = match (&plan.mirror, &destination_world) {
+        (Some(mirroring), Some(destination_world)) => {
+            runtime.block_on(mirror::run(plan, mirroring, world.clone(), destination_world.clone()))
+        }
+        _ => runtime.block_on(simulate(plan, world.clone())),
+    };
+
+    let rare = sim::calls_fired().into_iter().chain(sim::buggify_fired());
+    for (what, times) in rare {
+        world.lock().add_count(what, times);
+    }
+    let (mut report, mut timeline) = check_and_report(plan, simulated_ns, &world);
+    if let (Some(mirroring), Some(destination_world)) = (&plan.mirror, destination_world) {
+        let (destination, _) = check_and_report(&mirroring.destination, 0, &destination_world);
+        report.add(destination, "in the destination: ");
+    }
+
+    // The timeline shows the cluster that has failed.
+    let mut run_side_cluster = |prefix: &str, run: &dyn Fn() -> (Report, Option<Timeline>)| {
+        if !report.violations.is_empty() {
+            return;
+        }
+        let (side_report, side_timeline) = run();
+        if !side_report.violations.is_empty() {
+            timeline = side_timeline;
+        }
+        report.add(side_report, prefix);
+    };
+    if let Some(rollback) = &plan.rollback {
+        run_side_cluster("in the cluster that is rolled back: ", &|| rollback::run(rollback, options));
+    }
+    if let Some(incident) = plan.incident {
+        run_side_cluster(&format!("in {:?}: ", incident.kind), &|| incident::run(incident, options));
+    }
+    (report, timeline)
+}
+
+/// Sets the seed, and the faults that happen at random during the whole run.
+fn configure_simulator(plan: &Plan) {
+    let probability = |per_mille: u32| f64::from(per_mille) / 1_000.0;
+    let network = &plan.network;
+
+    sim::set_seed(plan.seed);
+    sim::set_udp_duplication(probability(network.doubled_per_mille));
+    sim::set_late_calls(probability(network.calls_late_per_mille));
+    sim::set_flipped_bits(probability(network.bits_flipped_per_mille), messages::flip_bit);
+    sim::set_node_message_bytes_max(network.message_bytes_max);
+    sim::set_doubled_calls(probability(network.calls_doubled_per_mille), messages::duplicate);
+    for BuggifySetting { point, per_mille } in &plan.buggify {
+        sim::set_buggify(point, probability(*per_mille));
+    }
+}
+
+/// Creates the world of the first cluster, and installs its observers.
+fn create_world(plan: &Plan, options: Options) -> World {
+    let world = World::new(Trace::new(options.echo), plan);
+    world.lock().expected = plan.expect.iter().cloned().collect();
+    check_nonces(&world);
+    sim::set_identities(access::identity);
+
+    world.lock().to_next_version = plan.to_next_version;
+    if has_two_versions(plan) {
+        versions::install(&world);
+    }
+
+    if options.record {
+        world.lock().recording = Some(Recording::default());
+    }
+    messages::observe(&world, |_| false);
+    if options.canary {
+        world.lock().trace.event(0, format!("process {}", std::process::id()));
+    }
+    world
+}
+
+fn has_two_versions(plan: &Plan) -> bool {
+    let has_upgrades = plan.faults.iter().any(|planned| matches!(planned.fault, Fault::Upgrade { .. }));
+    has_upgrades || !plan.previous_version.is_empty()
+}
+
+/// Checks the gossip nonces, with a mirror those of both clusters.
+fn check_nonces(world: &World) {
+    let nonces = RefCell::new(Nonces::default());
+    let world = world.clone();
+    sim::observe_datagrams(move |datagram| {
+        if seedlog_agent::nonce_of(datagram.bytes).is_some_and(|nonce| nonces.borrow_mut().repeats(nonce)) {
+            world.fail("gossip", format!("a datagram to {} has the nonce of an earlier one", datagram.to));
+        }
+    });
+}
+
+/// Simulates a plan without a mirror. Returns the simulated time at its end, in nanoseconds.
+async fn simulate(plan: &Plan, world: World) -> u64 {
+    let mut site = Site::start(plan, &world, &[]);
+    if site.run_faults_and_heal().await {
+        site.finish().await;
+    }
+    site.end().await;
+    now_ns()
+}

@@ -1,0 +1,105 @@
+//! Tracks the nodes of the cluster: which ones run, which one leads, their node ids and versions, and whether their
+//! wall clocks have been wrong.
+
+use super::{World, WorldState, now_ns};
+use seedlog_agent::Agent;
+use seedlog_state::FeatureLevel;
+use std::sync::Arc;
+
+impl WorldState {
+    /// Whether any node runs the last release, whose messages lack some fields.
+    pub fn has_old_release(&self) -> bool {
+        !self.older_nodes.is_empty() && !self.to_next_version
+    }
+
+    /// The newest feature level that the node supports.
+    pub fn level_of(&self, number: u32) -> FeatureLevel {
+        let is_next = self.to_next_version && !self.older_nodes.contains(&number);
+        if is_next { FeatureLevel::SUPPORTED } else { FeatureLevel::FIRST }
+    }
+
+    /// The machine that has this node id now.
+    pub fn node_of(&self, node_id: u64) -> Option<u32> {
+        self.ids.iter().find(|(_, id)| **id == node_id).map(|(number, _)| *number)
+    }
+}
+
+impl World {
+    pub fn agent(&self, number: u32) -> Option<Arc<Agent>> {
+        self.lock().agents.get(&number).cloned()
+    }
+
+    /// The running agents with their numbers.
+    pub fn agents(&self) -> Vec<(u32, Arc<Agent>)> {
+        self.lock().agents.iter().map(|(number, agent)| (*number, agent.clone())).collect()
+    }
+
+    /// The leader with the newest term, according to the nodes themselves.
+    pub fn leader(&self) -> Option<(u32, Arc<Agent>)> {
+        let state = self.lock();
+        let leaders = state.agents.iter().filter_map(|(number, agent)| {
+            let term = agent.node().monitor().leads()?;
+            Some((term, number, agent))
+        });
+        let (_, number, agent) = leaders.max_by_key(|(term, ..)| *term)?;
+        Some((*number, agent.clone()))
+    }
+
+    /// Whether this node follows another leader.
+    pub fn is_follower(&self, number: u32) -> bool {
+        self.leader().is_some_and(|(leader, _)| leader != number)
+    }
+
+    /// The node id of the machine's disk, also while the machine is down.
+    pub fn id_of(&self, number: u32) -> Option<u64> {
+        self.lock().ids.get(&number).copied()
+    }
+
+    pub fn record_start(&self, number: u32, agent: Arc<Agent>) {
+        let mut state = self.lock();
+        state.ids.insert(number, agent.identity().node_id);
+        state.steps.note_process_end(agent.identity().node_id);
+        state.agents.insert(number, agent);
+    }
+
+    /// Forgets the node id of a machine whose disk was replaced.
+    pub fn forget_node_id(&self, number: u32) {
+        self.lock().ids.remove(&number);
+    }
+
+    /// Records that the wall clock of this node is wrong from now on.
+    pub fn record_wrong_clock(&self, number: u32) {
+        let all_vote = self.full_membership_since().is_some();
+        let mut state = self.lock();
+        state.wrong_clocks.insert(number);
+        let others_are_right = state.nodes > 1 && state.wrong_clocks.len() == 1;
+        state.history.clocks_mislead |= !(all_vote && others_are_right);
+    }
+
+    pub fn had_a_wrong_clock(&self) -> bool {
+        !self.lock().wrong_clocks.is_empty()
+    }
+
+    /// The term of the leader, or 0.
+    pub fn term(&self) -> u64 {
+        self.leader().and_then(|(_, agent)| agent.node().monitor().leads()).unwrap_or(0)
+    }
+
+    /// Checks the node's state one last time and forgets its process. Must be called before the node is killed.
+    #[cfg(madsim)]
+    pub fn record_crash(&self, number: u32) {
+        self.observe();
+        self.record_stop(number);
+    }
+
+    /// Forgets the node's process.
+    pub fn record_stop(&self, number: u32) {
+        let mut state = self.lock();
+        state.health.set_node_healthy(number, false, now_ns());
+        state.reported_readiness.remove(&number);
+        if let Some(agent) = state.agents.remove(&number) {
+            state.raft.note_process_end(agent.identity().node_id);
+            state.steps.note_process_end(agent.identity().node_id);
+        }
+    }
+}
