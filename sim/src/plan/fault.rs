@@ -60,7 +60,7 @@ impl TryFrom<String> for FaultTarget {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PlannedFault {
     pub at_ms: u64,
-    #[serde(default, skip_serializing_if = "Target::is_default")]
+    #[serde(default, skip_serializing_if = "FaultTarget::is_default")]
     pub node: FaultTarget,
     #[serde(flatten)]
     pub fault: Fault,

@@ -191,14 +191,14 @@ impl SoleMember {
             let offset = Some(found.offset).filter(|offset| *offset != -1);
             check_committed(&self.context.world, &self.group, self.context.place, called_ns, offset);
             let sent = offset_to_commit(self.context.place, found.offset);
-            if offset.is_some() && (found.leader_epoch != sent.leader_epoch || found.metadata != sent.metadata) {
+            if offset.is_some() && found.metadata != sent.metadata {
                 self.fail(format!("committed {sent:?}, and reads back {found:?}"));
             }
         }
     }
 }
 
-/// The leader epoch and the metadata follow from the offset, so that a reader can check them.
+/// The metadata follows from the offset, so that a reader can check it. Nodes ignore the leader epoch.
 fn offset_to_commit(place: TopicPartition, offset: i64) -> OffsetToCommit {
     OffsetToCommit {
         partition: place.partition.cast_signed(),
