@@ -1,7 +1,7 @@
 //! Builds this program from a source tree.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum BuildProfile {
@@ -36,6 +36,23 @@ pub fn build(tree: &Path, profile: BuildProfile, compiler_output: CompilerOutput
         })
         .output()
         .map_err(|error| format!("cargo build: {error}"))?;
+    executable(tree, &output)
+}
+
+/// Builds the test program of the crate `log`, and returns its path.
+///
+/// # Errors
+/// As [`build`].
+pub fn build_log_tests(tree: &Path) -> Result<PathBuf, String> {
+    let output = plain_cargo(tree)
+        .args(["test", "--no-run", "--quiet", "--package", "seedlog-log", "--test", "log"])
+        .args(["--message-format", "json-render-diagnostics"])
+        .output()
+        .map_err(|error| format!("cargo test: {error}"))?;
+    executable(tree, &output)
+}
+
+fn executable(tree: &Path, output: &Output) -> Result<PathBuf, String> {
     let messages = String::from_utf8_lossy(&output.stdout);
     let built = messages
         .lines()
@@ -78,11 +95,15 @@ pub fn errors(tree: &Path) -> Result<Vec<CompilerError>, String> {
     Ok(errors)
 }
 
-fn cargo(subcommand: &str, tree: &Path) -> Command {
+fn plain_cargo(tree: &Path) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.current_dir(tree).env_remove("RUSTFLAGS");
     cargo
-        .current_dir(tree)
-        .env_remove("RUSTFLAGS")
+}
+
+fn cargo(subcommand: &str, tree: &Path) -> Command {
+    let mut cargo = plain_cargo(tree);
+    cargo
         .args([subcommand, "--quiet", "--config", "build.rustflags=['--cfg','madsim']", "--target-dir", "target/sim"])
         .args(["--package", "seedlog-sim"]);
     cargo

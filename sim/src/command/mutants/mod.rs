@@ -2,6 +2,7 @@
 //! it.
 
 mod listed;
+mod model_test;
 mod sample;
 
 use super::bugs::switch;
@@ -28,7 +29,7 @@ pub struct MutantsArgs {
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=1000))]
     size: u16,
     /// Seeds to try for each mutant
-    #[arg(long, default_value_t = 50)]
+    #[arg(long, default_value_t = 200)]
     seeds: u64,
     /// Sweep the surviving holes again, after a change of the simulation
     #[arg(long)]
@@ -66,7 +67,8 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
         }
 
         let switched = tree.apply_switched(&variants)?;
-        let program = build::build(&tree.path, build::BuildProfile::Fast, build::CompilerOutput::IfItFails)?;
+        let program = build::build(&tree.path, build::BuildProfile::Usual, build::CompilerOutput::IfItFails)?;
+        let model_test = model_test::build(&tree.path)?;
         for nth in 0..sample.mutants.len() {
             if !is_open(&sample.mutants[nth]) {
                 continue;
@@ -74,7 +76,16 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
             if !switched.contains(&program_name(nth)) {
                 return Err(format!("the mutant {} can no longer share a build", sample.mutants[nth].name));
             }
-            sweep(&mut sample.mutants[nth], &switch::link_with_bug(&program, &program_name(nth))?, &program, args)?;
+            let mutant = &mut sample.mutants[nth];
+            if model_test::covers(&mutant.name)
+                && model_test::fails(&switch::link_with_bug(&model_test, &program_name(nth))?)?
+            {
+                say!("caught by the model test: {}", mutant.name);
+                let result = if args.holes { &mut mutant.closed_by } else { &mut mutant.caught_by };
+                *result = Some("the model test".to_owned());
+            } else {
+                sweep(mutant, &switch::link_with_bug(&program, &program_name(nth))?, &program, args)?;
+            }
             sample.save(&file)?;
         }
     }
