@@ -98,11 +98,6 @@ impl RaftCheck {
         }
     }
 
-    /// The disk was replaced: the node's promises are gone with it.
-    pub fn note_disk_replaced(&mut self, node_id: u64) {
-        self.nodes.remove(&node_id);
-    }
-
     /// Returns the rare states since the last call, each with its node id.
     pub fn take_rare_states(&mut self) -> Vec<(&'static str, u64)> {
         std::mem::take(&mut self.rare_states)

@@ -42,6 +42,10 @@ impl SameStateCheck {
             "producers"
         } else if state.groups != other.groups {
             "groups"
+        } else if state.transactions != other.transactions {
+            "transactions"
+        } else if state.access != other.access {
+            "users or ACLs"
         } else {
             "counters"
         };

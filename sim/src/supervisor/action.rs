@@ -51,6 +51,19 @@ pub(super) enum Action {
     PollRepair { node_index: usize, was_sound: bool },
 }
 
+impl Action {
+    /// Whether both actions end the same kind of fault on the same disk. Only the later one then has an effect.
+    fn ends_same_disk_fault(&self, other: &Action) -> bool {
+        use Action::{EndDiskFull, EndSlowDisk, EndStalledDisk};
+        match (self, other) {
+            (EndSlowDisk { node_index }, EndSlowDisk { node_index: other_index })
+            | (EndStalledDisk { node_index }, EndStalledDisk { node_index: other_index })
+            | (EndDiskFull { node_index }, EndDiskFull { node_index: other_index }) => node_index == other_index,
+            _ => false,
+        }
+    }
+}
+
 impl Supervisor {
     pub(super) fn schedule_at(&mut self, at_ns: u64, action: Action) {
         self.scheduled_count += 1;
@@ -71,6 +84,8 @@ impl Supervisor {
                 self.crash(node_index, Some(power_seed));
                 self.schedule_after_ms(RESTART_DELAY_MS, Action::Restart { node_index });
             }
+            Action::EndSlowDisk { .. } | Action::EndStalledDisk { .. } | Action::EndDiskFull { .. }
+                if self.actions.values().any(|later| later.ends_same_disk_fault(&action)) => {}
             Action::EndSlowDisk { node_index } => {
                 self.nodes[node_index].slow = false;
                 self.reset_disk_latency(node_index);
