@@ -168,6 +168,12 @@ pub fn duplicate(message: &dyn Any) -> Option<sim::AnyMessage> {
     None
 }
 
+/// How many heartbeats may pass before a damaged message is sent again. A follower repeats a forwarded call after one,
+/// and the leader's backoff grows up to eight (`crates/raft/src/config.rs`).
+pub fn backoff_heartbeats_max(damaged: &dyn Any) -> u64 {
+    if damaged.is::<raft::ForwardRequest>() { 1 } else { 8 }
+}
+
 /// Flips one bit in an entry (its payload, id or time) or in a checkpoint. The random number `selected` chooses the
 /// bit. Returns false if the message contains neither.
 pub fn flip_bit(message: &mut dyn Any, selected: u64) -> bool {

@@ -37,7 +37,8 @@ pub async fn inspect(plan: Plan, world: World, node: u32) {
 
 impl Inspector {
     fn expect<T: PartialEq + Debug>(&self, what: &str, reported: T, expected: T) {
-        if reported != expected && self.world.is_healthy_since(self.began_ns) {
+        let may_lag = self.world.lock().backoff_end_ns > self.began_ns;
+        if reported != expected && !may_lag && self.world.is_healthy_since(self.began_ns) {
             self.world.fail("status", format!("node {} reports {what} {reported:?}, expected {expected:?}", self.node));
         }
     }

@@ -13,6 +13,27 @@ fn noticed_within_ns(age_ms: u64) -> u64 {
     age_ms.saturating_mul(MS / 4 * 5).saturating_add(APPLIED_WITHIN_NS + 1_500 * MS)
 }
 
+/// An upper bound for the leader's rest between compaction passes. The leader charges each step ten times its duration
+/// (`THROTTLE_FACTOR`), but at most a second.
+#[derive(Default)]
+pub struct CompactionRest {
+    pub end_ns: u64,
+    last_entry_ns: u64,
+}
+
+impl CompactionRest {
+    const THROTTLE_FACTOR: u64 = 10;
+    /// For the step that commits an entry, and one before it that only reads keys.
+    const ENTRY_CHARGE_NS_MAX: u64 = 2_000 * MS;
+
+    pub(super) fn charge_entry(&mut self, now_ns: u64) {
+        let work_ns_max = now_ns - self.last_entry_ns;
+        let charge_ns = (Self::THROTTLE_FACTOR * work_ns_max).min(Self::ENTRY_CHARGE_NS_MAX);
+        self.end_ns = self.end_ns.max(now_ns) + charge_ns;
+        self.last_entry_ns = now_ns;
+    }
+}
+
 impl Model {
     /// Checks that no deletion is overdue. The cluster has been free of faults since `healthy_ns`, and no segment was
     /// longer than `segment_bytes`.

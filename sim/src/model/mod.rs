@@ -19,6 +19,7 @@ mod transactions;
 mod versions;
 
 pub use compaction::{FrameLayout, Removal};
+pub use deadlines::CompactionRest;
 pub use groups::Group;
 pub use partition::{ModelRecord, Partition};
 pub use table::Table;
@@ -51,6 +52,7 @@ pub struct Model {
     /// By transactional id: the index of the entry that began its open transaction.
     pub open_transactions: Versions<BTreeMap<String, u64>>,
     pub access: Versions<access::AccessState>,
+    pub compaction_rest: CompactionRest,
     /// By node: the index after its last applied entry.
     applied: BTreeMap<u32, Versions<u64>>,
     group_retention_ms: u64,
@@ -178,7 +180,12 @@ impl Model {
                 self.check_writer(partition, Some(mirror_claim))?;
                 self.continue_at(partition, offset);
             }
-            Command::Relocate(relocation) => self.relocate(&relocation, &proposed.written)?,
+            Command::Relocate(relocation) => {
+                if relocation.compacted.is_some() {
+                    self.compaction_rest.charge_entry(self.now_ns);
+                }
+                self.relocate(&relocation, &proposed.written)?;
+            }
             Command::Group { name, change } => self.change_group(&name, change, proposed.at_ns)?,
             Command::ExpireGroups { .. } => self.expire_groups(&state.groups)?,
             Command::Transaction { name, change } => self.change_transaction(&name, change, outcome, entry.id.index)?,

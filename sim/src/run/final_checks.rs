@@ -90,12 +90,22 @@ pub(super) async fn check_gossip(world: &World) {
     }
 
     NetSim::current().update_config(|net| net.packet_loss_rate = gossip::STEADY_LOSS);
-    let until = now_ns() + gossip::STEADY_MS * 1_000_000;
-    while now_ns() < until {
-        if let Some((observer, missing)) = gossip::find_unseen_node(&gossip_views(world)) {
-            let observer = number(observer);
-            let missing = number(missing);
-            return world.fail("gossip", format!("node {observer} declares node {missing} dead, although it runs"));
+    let voters_since = world.full_membership_since();
+    let began_ns = now_ns();
+    let mut deaths = gossip::FalseDeaths::default();
+    while now_ns() - began_ns < deaths.observation_ms() * 1_000_000 {
+        let unseen = gossip::find_unseen_node(&gossip_views(world));
+        let checked = deaths.observe(now_ns() / 1_000_000, unseen.is_some());
+        if let Some((observer, missing)) = unseen {
+            // Minutes of such loss are a storm for the other checks.
+            world.lock().health.set_network_calm(false, now_ns());
+            let what = format!("node {} declares the running node {} dead", number(observer), number(missing));
+            if let Err(why) = checked {
+                return world.fail("gossip", format!("{what}, {why}"));
+            }
+            if voters_since.is_some_and(|since| world.is_removed(missing, since)) {
+                return world.fail("gossip", format!("{what}, and the leader has removed it"));
+            }
         }
         madsim::time::sleep(POLL_EVERY).await;
     }
@@ -148,6 +158,8 @@ fn store_lengths(machine: &Machine) -> Vec<u64> {
 }
 
 /// Checks that a single record is acknowledged promptly and wakes every tail, while no other client produces.
+///
+/// After a damaged message, each deadline counts from the end of the sender's backoff, at most eight heartbeats later.
 pub(super) async fn check_lone_write(plan: &Plan, world: &World, clients: &Clients) {
     clients.examine(last_writes::produce_elsewhere(plan.clone(), world.clone())).await;
     madsim::time::sleep(IDLE_LATENCY_MAX).await;
@@ -155,20 +167,29 @@ pub(super) async fn check_lone_write(plan: &Plan, world: &World, clients: &Clien
     let LoneWrite { call, has_woken_reader } =
         clients.examine(last_writes::produce_alone(plan.clone(), world.clone())).await;
     let Produce { called_ns, outcome, .. } = call;
-    let Outcome::Acked { at_ns, .. } = outcome else {
-        return world.fail("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}"));
-    };
-    let latency_ns = at_ns - called_ns;
-    if latency_ns > IDLE_LATENCY_MAX.as_nanos() as u64 {
-        world.fail("liveness", format!("after heal, a single record was acknowledged only after {latency_ns} ns"));
+    let latency_ns_max = IDLE_LATENCY_MAX.as_nanos() as u64;
+    let backoff_ns = world.lock().backoff_end_ns.saturating_sub(called_ns);
+    match outcome {
+        Outcome::Acked { at_ns, .. } if at_ns - called_ns > backoff_ns + latency_ns_max => {
+            let latency_ns = at_ns - called_ns;
+            world.fail("liveness", format!("after heal, a single record was acknowledged only after {latency_ns} ns"));
+        }
+        Outcome::Acked { .. } => {}
+        // A forwarded call can time out during the backoff, and still be committed after it.
+        _ if backoff_ns > 0 => madsim::time::sleep(Duration::from_nanos(backoff_ns)).await,
+        _ => return world.fail("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}")),
     }
-    if !has_woken_reader {
+    if !has_woken_reader && backoff_ns == 0 {
         world.fail("liveness", "the next record did not end a wait at the end of the log");
     }
 
     madsim::time::sleep(2 * IDLE_LATENCY_MAX).await;
-    if let Some(what) = find_stuck_tail(world) {
-        world.fail("liveness", format!("a tail was not woken: {what}"));
+    while let Some(what) = find_stuck_tail(world) {
+        let deadline_ns = world.lock().backoff_end_ns + 2 * latency_ns_max;
+        if now_ns() > deadline_ns {
+            return world.fail("liveness", format!("a tail was not woken: {what}"));
+        }
+        madsim::time::sleep(10 * POLL_EVERY).await;
     }
 }
 

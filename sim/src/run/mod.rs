@@ -56,6 +56,7 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
         World::new(trace, &mirroring.destination)
     });
     let world = create_world(plan, options);
+    damage_messages(plan, destination_world.iter().chain([&world]).cloned().collect());
 
     let simulated_ns = match (&plan.mirror, &destination_world) {
         (Some(mirroring), Some(destination_world)) => {
@@ -63,6 +64,9 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
         }
         _ => runtime.block_on(simulate(plan, world.clone())),
     };
+
+    // The side clusters have their own faults.
+    sim::set_flipped_bits(0.0, messages::flip_bit);
 
     let rare = sim::calls_fired().into_iter().chain(sim::buggify_fired());
     for (what, times) in rare {
@@ -102,12 +106,29 @@ fn configure_simulator(plan: &Plan) {
     sim::set_seed(plan.seed);
     sim::set_udp_duplication(probability(network.doubled_per_mille));
     sim::set_late_calls(probability(network.calls_late_per_mille));
-    sim::set_flipped_bits(probability(network.bits_flipped_per_mille), messages::flip_bit);
     sim::set_node_message_bytes_max(network.message_bytes_max);
     sim::set_doubled_calls(probability(network.calls_doubled_per_mille), messages::duplicate);
     for BuggifySetting { point, per_mille } in &plan.buggify {
         sim::set_buggify(point, probability(*per_mille));
     }
+}
+
+/// Flips bits in messages, and notes how long each flip may delay a node. A message does not say to which cluster it
+/// belongs, so this applies to all `worlds`.
+fn damage_messages(plan: &Plan, worlds: Vec<World>) {
+    let destination_heartbeat_ms = plan.mirror.as_ref().map_or(0, |it| it.destination.config.heartbeat_ms);
+    let heartbeat_ns = plan.config.heartbeat_ms.max(destination_heartbeat_ms) * 1_000_000;
+    sim::set_flipped_bits(f64::from(plan.network.bits_flipped_per_mille) / 1_000.0, move |message, selected| {
+        let is_damaged = messages::flip_bit(message, selected);
+        if is_damaged {
+            let end_ns = now_ns() + messages::backoff_heartbeats_max(message) * heartbeat_ns;
+            for world in &worlds {
+                let mut state = world.lock();
+                state.backoff_end_ns = state.backoff_end_ns.max(end_ns);
+            }
+        }
+        is_damaged
+    });
 }
 
 /// Creates the world of the first cluster, and installs its observers.

@@ -8,7 +8,6 @@ use crate::client::last_writes;
 use crate::client::{Caller, READER, RECOVERY_TIMEOUT, local, reader, upgrader};
 use crate::links::configure;
 use crate::machine::Machine;
-use crate::messages;
 use crate::plan::Plan;
 use crate::supervisor::Supervisor;
 use crate::workload::Clients;
@@ -83,8 +82,6 @@ impl Site {
         let Site { plan, world, clients, supervisor } = self;
         // From now on, no forgotten call changes the log.
         sim::set_late_calls(0.0);
-        // After damaged messages, the leader backs off for longer than the deadlines of `check_lone_write` allow.
-        sim::set_flipped_bits(0.0, messages::flip_bit);
 
         let began = madsim::time::Instant::now();
         let stop = async {

@@ -84,6 +84,8 @@ pub struct WorldState {
     pub limits: Limits,
     /// Which nodes and links are undisturbed.
     pub health: Health,
+    /// Until when a node may wait before it repeats a message that was damaged.
+    pub backoff_end_ns: u64,
     pub groups: ProcessedOffsets,
     pub ledger: TransactionLedger,
     /// The disks with the policy files of the nodes, if they have access control.
@@ -162,6 +164,7 @@ impl World {
             forgets_producers: plan.limits.producer_bytes > 0,
             limits: plan.limits.clone(),
             health: Health::default(),
+            backoff_end_ns: 0,
             groups: ProcessedOffsets::default(),
             ledger: TransactionLedger::default(),
             policy_disks: Vec::new(),

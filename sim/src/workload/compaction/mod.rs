@@ -24,6 +24,9 @@ const READERS: u32 = 880;
 
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
+/// Ends the wait for a leader that keeps compacting, but never reaches the dirty records of a partition.
+const STARVED_AFTER: Duration = Duration::from_secs(1_000);
+
 /// The mirror is not killed for this long after its pause begins.
 const MIRROR_PAUSE_MS: u64 = 8_000;
 
@@ -86,12 +89,7 @@ impl Workload for Compaction {
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Compaction> {
         plan.exclude_last_release();
         plan.limits.compaction_keys = pick(&[3, 8, 64, 64, 64], rng);
-        let points = [
-            ("small_compaction", 500),
-            ("late_compaction", 100),
-            ("stale_compaction", 150),
-            ("eager_compaction", 1_000),
-        ];
+        let points = [("small_compaction", 500), ("late_compaction", 100), ("stale_compaction", 150)];
         for (point, per_mille) in points {
             if rng.random_bool(0.5) {
                 plan.set_buggify_point(point, per_mille);
@@ -149,13 +147,6 @@ impl Compaction {
     }
 }
 
-/// Whether a pass that is due must begin soon. Otherwise the leader may rest for minutes after a slow pass, or may
-/// lack extents.
-fn compacts_promptly(plan: &Plan) -> bool {
-    let is_eager = plan.buggify.iter().any(|it| it.point == "eager_compaction" && it.per_mille == 1_000);
-    plan.workloads.contains::<Compaction>() && is_eager && plan.limits.extents == 0
-}
-
 /// Creates the topic, and runs its clients until they stop.
 async fn work(plan: Plan, world: World, compaction: Compaction) {
     admin::create(&plan, compaction).await;
@@ -181,7 +172,7 @@ async fn work(plan: Plan, world: World, compaction: Compaction) {
 
 /// After heal, compaction must continue, and each node must serve exactly the remaining records.
 pub async fn finish(plan: Plan, world: World) {
-    if compacts_promptly(&plan) {
+    if plan.workloads.contains::<Compaction>() {
         join_all(places(&world).into_iter().map(|place| wait_for_a_pass(&world, place))).await;
     }
 
@@ -198,19 +189,23 @@ pub async fn finish(plan: Plan, world: World) {
 }
 
 /// Returns when the partition has no dirty records, or fewer than before.
+///
+/// A pass must achieve this within [`RECOVERY_TIMEOUT`] after the leader has rested from its earlier passes (see
+/// [`model::CompactionRest`]), unless the leader reports that it lacks extents.
 async fn wait_for_a_pass(world: &World, place: TopicPartition) {
     let dirty = || view(world, place, |it| it.layout.clean_end.max(it.start())..it.end());
     let before = dirty();
     let began = clock::now();
-    let mut wait_max = RECOVERY_TIMEOUT;
+    let has_few_extents = world.lock().limits.extents > 0;
 
     while !before.is_empty() && dirty().start == before.start && !world.has_failed() {
-        // After a failed pass, the leader pauses ten times as long as the pass took.
         let problems = world.leader().map(|(_, leader)| leader.broker().status().compaction().problems);
-        if problems.unwrap_or_default().values().any(|problem| *problem != CompactionProblem::TooManyKeys) {
-            wait_max = 10 * RECOVERY_TIMEOUT;
+        if has_few_extents && problems.unwrap_or_default().get(CHANGELOG) == Some(&CompactionProblem::Extents) {
+            return;
         }
-        if began.elapsed() > wait_max {
+        let rest_end_ns = world.lock().model.compaction_rest.end_ns;
+        let since_rest = Duration::from_nanos(now_ns().saturating_sub(rest_end_ns));
+        if began.elapsed().min(since_rest) > RECOVERY_TIMEOUT || began.elapsed() > STARVED_AFTER {
             world.fail("small", format!("long after heal, no pass compacts offsets {before:?} of {place}"));
         }
         clock::sleep(POLL_EVERY).await;

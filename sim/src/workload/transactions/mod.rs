@@ -89,7 +89,6 @@ impl Workload for Transactions {
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
         plan.exclude_last_release();
-        plan.set_buggify_point("eager_compaction", 1_000);
         if rng.random_bool(0.3) {
             plan.set_buggify_point("small_compaction", 300);
         }
