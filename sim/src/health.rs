@@ -3,6 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+/// After the last fault, the nodes get this time to reconnect before a check expects them to be fast.
+pub const RECOVERY_NS: u64 = 1_000_000_000;
+
 /// When a condition began, in simulated nanoseconds; `None` if it does not hold now.
 type SinceNs = Option<u64>;
 
@@ -99,6 +102,10 @@ impl Health {
     /// Sets whether the disks of all nodes have the bytes that were written, and return them.
     pub fn set_disks_sound(&mut self, are_sound: bool, now_ns: u64) {
         update_since(&mut self.sound_disks, are_sound, now_ns);
+    }
+
+    pub fn disks_sound_since(&self) -> SinceNs {
+        self.sound_disks
     }
 
     /// Records that a disk operation has failed, which restarts the period in which the disks count as sound.

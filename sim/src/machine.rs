@@ -262,7 +262,11 @@ fn observe_disk(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
         if event.operation.ends_with("_error") {
             world_state.health.record_disk_error(now_ns());
         }
-        if event.path.extension().is_some_and(|extension| extension == "store") && event.operation == "write" {
+        let is_store = event.path.extension().is_some_and(|extension| extension == "store");
+        if is_store && event.operation == "sync_error" {
+            world_state.record_failed_sync(number);
+        }
+        if is_store && event.operation == "write" {
             world_state.largest_segment_bytes = world_state.largest_segment_bytes.max(event.position + event.length);
         }
         if event.result.is_ok()

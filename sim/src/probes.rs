@@ -73,6 +73,8 @@ fn commit(world_state: &mut WorldState, proposed: &ProposedEntry) -> Result<(), 
         })?;
     }
     world_state.limits.check(state).map_err(|what| Mismatch { check: "limits", what })?;
+    let true_ms = world_state.history.began_ms + (now_ns() / 1_000_000).cast_signed();
+    world_state.log_ahead_ms_max = world_state.log_ahead_ms_max.max(state.time_ms.cast_signed() - true_ms);
     if !world_state.history.clocks_mislead {
         log_time::check_time(state.time_ms.cast_signed(), world_state.history.began_ms, now_ns())
             .map_err(|what| Mismatch { check: "log time", what: format!("at entry {}, {what}", entry.id.index) })?;

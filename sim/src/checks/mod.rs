@@ -32,6 +32,7 @@ pub mod stalled_disk;
 pub mod steps;
 mod topics;
 pub mod transactions;
+pub mod working_leader;
 
 use crate::histories::Histories;
 use crate::history::{History, Violation};

@@ -87,8 +87,8 @@ pub fn describe_failed_read(client: u32, place: TopicPartition, offset: u64, err
 
 /// Fails the run if a node could not read its log, although no disk had a fault.
 pub fn check_failed_read(world: &World, called_ns: u64, what: String, error: &Error) {
-    if matches!(error, Error::Server(ApiError::Internal { .. })) && world.is_healthy_since(called_ns) {
-        world.fail("acked survives", format!("in a healthy cluster, {what}"));
+    if matches!(error, Error::Server(ApiError::Internal { .. })) && world.are_disks_sound_since(called_ns) {
+        world.fail("acked survives", format!("without a disk fault, {what}"));
     } else if error.out_of_range().is_none() {
         world.event(what);
     }

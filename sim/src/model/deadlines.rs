@@ -1,4 +1,5 @@
-//! What a healthy cluster must have deleted by now: records beyond the limits of their topic, and idle groups.
+//! What a working leader must have done by now: deleted records beyond the limits of their topic, expired idle groups,
+//! and aborted transactions that exceed their timeout.
 
 use super::{Mismatch, Model, Partition, Topic};
 use seedlog_state::settings::Retention;
@@ -35,23 +36,23 @@ impl CompactionRest {
 }
 
 impl Model {
-    /// Checks that no deletion is overdue. The cluster has been free of faults since `healthy_ns`, and no segment was
+    /// Checks that no work is overdue. Nothing has hindered the leader since `working_ns`, and no segment was
     /// longer than `segment_bytes`.
     ///
     /// # Errors
-    /// Names a record or a group that is overdue.
-    pub fn check_deadlines(&self, now_ns: u64, healthy_ns: u64, segment_bytes: u64) -> Result<(), Mismatch> {
+    /// Names a record, a group or a transaction that is overdue.
+    pub fn check_deadlines(&self, now_ns: u64, working_ns: u64, segment_bytes: u64) -> Result<(), Mismatch> {
         for partition in self.partitions.values() {
             let topic = &self.topics[&partition.topic];
             let Some(limits) = topic.now().as_ref().map(Topic::retention) else { continue };
             let set_ns = topic.holds_since(|it| it.as_ref().map(Topic::retention) == Some(limits)).unwrap_or(now_ns);
-            check_limits(partition, limits, now_ns, set_ns.max(healthy_ns), segment_bytes)
+            check_limits(partition, limits, now_ns, set_ns.max(working_ns), segment_bytes)
                 .map_err(|what| Mismatch { check: "retention", what })?;
         }
 
         for (name, versions) in &self.groups {
             let Some(group) = versions.now().as_ref().filter(|group| group.is_unused()) else { continue };
-            let idle_ns = now_ns - group.active_ns.max(healthy_ns);
+            let idle_ns = now_ns - group.active_ns.max(working_ns);
             if idle_ns > noticed_within_ns(self.group_retention_ms) {
                 let limit_ms = self.group_retention_ms;
                 let what =
@@ -59,7 +60,7 @@ impl Model {
                 return Err(Mismatch { check: "groups", what });
             }
         }
-        Ok(())
+        self.check_transaction_timeouts(now_ns, working_ns)
     }
 }
 
@@ -76,7 +77,7 @@ fn check_limits(
     let Some(stable_ns) = partition.first_open.holds_since(is_stable) else { return Ok(()) };
     let waited_ns = |committed_ns: u64| now_ns - committed_ns.max(since_ns).max(stable_ns);
     let overdue = |why| {
-        format!("a healthy cluster still has offset {} of {}, although {why}", first.record.offset, partition.name)
+        format!("a working leader still has offset {} of {}, although {why}", first.record.offset, partition.name)
     };
 
     if limits.age_ms_max > 0 && waited_ns(first.at_ns) > noticed_within_ns(limits.age_ms_max) {

@@ -40,6 +40,8 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub struct Model {
     last: Option<EntryId>,
+    /// By term: when its first committed entry was proposed.
+    term_began_ns: BTreeMap<u64, u64>,
     uncommitted: BTreeMap<EntryId, ProposedEntry>,
     /// By name. `None` while there is no such topic or group.
     topics: BTreeMap<String, Versions<Option<Topic>>>,
@@ -133,6 +135,7 @@ impl Model {
     pub fn apply(&mut self, proposed: &ProposedEntry) -> Result<(), Mismatch> {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
         self.counted_ms = state.ages.counted_ms();
+        self.term_began_ns.entry(entry.id.term).or_insert(proposed.at_ns);
         if *outcome == Outcome::Refused(Refusal::StaleRelocation) {
             self.rare_states.push("stale_relocation_refused");
         }
@@ -205,6 +208,12 @@ impl Model {
     /// The rare states that the entries since the last call have reached.
     pub fn take_rare_states(&mut self) -> Vec<&'static str> {
         std::mem::take(&mut self.rare_states)
+    }
+
+    /// How long the leader had led when it proposed a committed entry at `proposed_ns`.
+    pub fn term_age_ns(&self, proposed_ns: u64) -> Option<u64> {
+        let began_ns = self.term_began_ns.values().rfind(|began_ns| **began_ns < proposed_ns)?;
+        Some(proposed_ns - began_ns)
     }
 
     /// Since when the node has had the entry in its applied state.

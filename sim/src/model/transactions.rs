@@ -13,6 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The header that names a record within its transaction. A tombstone has no value that could do so.
 pub const PART_HEADER: &str = "part";
 
+/// A working leader aborts a transaction within this time after its timeout. It checks once a second: one check sees
+/// the transaction, one finds it overdue, and one may end early. The rest is for the commits between the checks.
+const ABORTED_WITHIN_MS: u64 = 5_000;
+
 /// Whether a reader of committed records may get a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitStatus {
@@ -46,11 +50,14 @@ pub struct EndedTransaction {
 pub(super) struct TransactionalIdState {
     producer: ProducerEpoch,
     open: Option<OpenTransaction>,
+    timeout_ms: u64,
 }
 
 #[derive(Default)]
 struct OpenTransaction {
     index: u64,
+    began_ns: u64,
+    is_abort_requested: bool,
     /// The first offset in each partition.
     first_offsets: BTreeMap<PartitionId, u64>,
     groups: BTreeSet<String>,
@@ -78,17 +85,24 @@ impl Model {
         match change {
             // The caller only learns the epoch that an earlier request or a timeout has begun.
             TransactionChange::Init { named: Some(_), .. } if self.producer_of(name) == Some(progress.producer) => {}
-            TransactionChange::Init { .. } => self.begin_epoch(name, progress.producer, EndCause::NewEpoch, index),
+            TransactionChange::Init { timeout_ms, .. } => {
+                self.begin_epoch(name, progress.producer, timeout_ms.into(), EndCause::NewEpoch, index);
+            }
             TransactionChange::Expire { index: began } => {
                 if self.open_transactions.now().get(name) != Some(&began) {
                     return Err(not_atomic(format!("{name} expires, but its transaction of entry {began} has ended")));
                 }
-                self.begin_epoch(name, progress.producer, EndCause::Expiry, index);
+                self.check_expiry_is_due(name)?;
+                let timeout_ms = self.transactions[name].timeout_ms;
+                self.begin_epoch(name, progress.producer, timeout_ms, EndCause::Expiry, index);
             }
             TransactionChange::Begin { producer } => {
-                self.unfenced_state(name, producer)?
-                    .open
-                    .get_or_insert(OpenTransaction { index, ..OpenTransaction::default() });
+                let began_ns = self.now_ns;
+                self.unfenced_state(name, producer)?.open.get_or_insert(OpenTransaction {
+                    index,
+                    began_ns,
+                    ..OpenTransaction::default()
+                });
             }
             TransactionChange::Offsets { producer, offsets, .. } => {
                 let open = self.unfenced_state(name, producer)?.open.as_mut();
@@ -111,15 +125,45 @@ impl Model {
         Ok(())
     }
 
+    /// Notes that an operator asks to abort the transaction that began in the entry `index`.
+    pub fn note_abort_request(&mut self, name: &str, index: u64) {
+        if let Some(open) = self.transactions.get_mut(name).and_then(|it| it.open.as_mut()) {
+            open.is_abort_requested |= open.index == index;
+        }
+    }
+
+    /// Only an operator may abort a transaction before its timeout. The leader's clock may run a quarter too fast.
+    fn check_expiry_is_due(&self, name: &str) -> Result<(), Mismatch> {
+        let TransactionalIdState { open: Some(open), timeout_ms, .. } = &self.transactions[name] else { return Ok(()) };
+        let open_ms = (self.now_ns - open.began_ns) / 1_000_000;
+        if open_ms < timeout_ms * 3 / 4 && !open.is_abort_requested {
+            let what = format!("{name} expires after {open_ms} ms, and its timeout is {timeout_ms} ms");
+            return Err(Mismatch { check: "live", what });
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_transaction_timeouts(&self, now_ns: u64, working_ns: u64) -> Result<(), Mismatch> {
+        for (name, TransactionalIdState { open, timeout_ms, .. }) in &self.transactions {
+            let Some(open) = open else { continue };
+            let open_ms = (now_ns - open.began_ns.max(working_ns)) / 1_000_000;
+            if open_ms > timeout_ms + ABORTED_WITHIN_MS {
+                let what = format!("{name} is still open after {open_ms} ms, and its timeout is {timeout_ms} ms");
+                return Err(Mismatch { check: "live", what });
+            }
+        }
+        Ok(())
+    }
+
     fn unfenced_state(&mut self, name: &str, producer: ProducerEpoch) -> Result<&mut TransactionalIdState, Mismatch> {
         let current = self.transactions.get_mut(name).filter(|it| it.producer == producer);
         current.ok_or_else(|| not_atomic(format!("{name} accepts a request of the fenced {producer:?}")))
     }
 
-    fn begin_epoch(&mut self, name: &str, producer: ProducerEpoch, cause: EndCause, index: u64) {
+    fn begin_epoch(&mut self, name: &str, producer: ProducerEpoch, timeout_ms: u64, cause: EndCause, index: u64) {
         self.end_transaction(name, cause, index);
         self.events.push(format!("gives {name} the producer id {} and epoch {}", producer.id, producer.epoch));
-        self.transactions.insert(name.to_owned(), TransactionalIdState { producer, open: None });
+        self.transactions.insert(name.to_owned(), TransactionalIdState { producer, open: None, timeout_ms });
     }
 
     /// Ends the open transaction of `name`, if there is one.
@@ -320,6 +364,21 @@ pub(super) mod tests {
     fn canaries_a_copy_with_an_aborted_record_or_without_a_committed_one() {
         let passes = |keys| with_fate("ab", 1, ABORTED).check_committed_copy(&partition(keys, &[])).is_ok();
         assert_eq!(["a", "ab", ""].map(passes), [true, false, false]);
+    }
+
+    #[test]
+    fn canaries_a_transaction_that_expires_early_or_late() {
+        const SECOND: u64 = 1_000_000_000;
+        let mut model = Model { now_ns: SECOND, ..Model::default() };
+        let producer = ProducerEpoch { id: 7, epoch: 0 };
+        let open = Some(OpenTransaction::default());
+        model.transactions.insert("a".to_owned(), TransactionalIdState { producer, open, timeout_ms: 2_000 });
+
+        assert!(model.check_transaction_timeouts(8 * SECOND, 2 * SECOND).is_ok());
+        assert!(model.check_transaction_timeouts(8 * SECOND, 0).is_err());
+        assert!(model.check_expiry_is_due("a").is_err());
+        model.note_abort_request("a", 0);
+        assert!(model.check_expiry_is_due("a").is_ok());
     }
 
     #[test]

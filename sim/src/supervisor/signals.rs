@@ -3,6 +3,7 @@
 
 use super::{Action, RESTART_DELAY_MS, Supervisor};
 use crate::machine::{MachineNotification, MachineSignal};
+use crate::world::now_ns;
 use seedlog_agent::StopReason;
 
 impl Supervisor {
@@ -21,6 +22,8 @@ impl Supervisor {
                 self.check_startup_repair(node_index);
             }
             MachineSignal::CrashedAtDiskOperation => {
+                // The disk has failed all operations since the crash point.
+                self.world.lock().health.record_disk_error(now_ns());
                 let Some(armed) = node.armed.take() else {
                     // The process touched a mapped page that cannot be read.
                     self.crash(node_index, None);

@@ -32,6 +32,7 @@ use crate::checks::served::ResponseTimeCheck;
 use crate::checks::stalled_disk::StalledDiskCheck;
 use crate::checks::steps::JournalCheck;
 use crate::checks::transactions::TransactionLedger;
+use crate::checks::working_leader::WorkingLeader;
 use crate::health::Health;
 use crate::histories::{Histories, TopicPartition};
 use crate::model::Model;
@@ -74,6 +75,8 @@ pub struct WorldState {
     ids: BTreeMap<u32, u64>,
     /// The machines whose wall clocks were wrong at some time.
     wrong_clocks: BTreeSet<u32>,
+    /// The most that an append time has been ahead of the true time.
+    pub log_ahead_ms_max: i64,
     nodes: u32,
     /// 0, except in a further cluster such as the destination of a mirror.
     site: u32,
@@ -93,6 +96,9 @@ pub struct WorldState {
     #[cfg(madsim)]
     pub restored_cluster: Option<crate::workload::backups::restored::RestoredCluster>,
     availability: AvailabilityCheck,
+    working_leader: WorkingLeader,
+    /// By running node: when a sync of its log first failed.
+    failed_syncs: BTreeMap<u32, u64>,
     served: ResponseTimeCheck,
     same_state: SameStateCheck,
     raft: RaftCheck,
@@ -158,6 +164,7 @@ impl World {
             to_next_version: false,
             ids: BTreeMap::new(),
             wrong_clocks: BTreeSet::new(),
+            log_ahead_ms_max: 0,
             nodes,
             site,
             busy: plan.busy_partition(),
@@ -171,6 +178,8 @@ impl World {
             #[cfg(madsim)]
             restored_cluster: None,
             availability: AvailabilityCheck::new(plan.config.heartbeat_ms),
+            working_leader: WorkingLeader::default(),
+            failed_syncs: BTreeMap::new(),
             served: ResponseTimeCheck::default(),
             same_state: SameStateCheck::default(),
             raft: RaftCheck::default(),

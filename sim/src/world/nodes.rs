@@ -2,11 +2,22 @@
 //! wall clocks have been wrong.
 
 use super::{World, WorldState, now_ns};
+use futures_util::FutureExt as _;
 use seedlog_agent::Agent;
 use seedlog_state::FeatureLevel;
 use std::sync::Arc;
 
+/// An undisturbed node stops within this time after a sync of its log has failed. It needs only a few disk steps.
+const STOPPED_WITHIN_NS: u64 = 2_000_000_000;
+
 impl WorldState {
+    /// Records that a sync of a segment has failed. A repair of damage may try again, so its syncs do not count.
+    pub fn record_failed_sync(&mut self, number: u32) {
+        if self.agents.contains_key(&number) && self.health.disks_sound_since().is_some() {
+            self.failed_syncs.entry(number).or_insert(now_ns());
+        }
+    }
+
     /// Whether any node runs the last release, whose messages lack some fields.
     pub fn has_old_release(&self) -> bool {
         !self.older_nodes.is_empty() && !self.to_next_version
@@ -76,8 +87,17 @@ impl World {
         state.history.clocks_mislead |= !(all_vote && others_are_right);
     }
 
-    pub fn had_a_wrong_clock(&self) -> bool {
-        !self.lock().wrong_clocks.is_empty()
+    /// Checks that a node whose sync fails stops.
+    pub(super) fn check_failed_syncs(&self) {
+        let failed_syncs = self.lock().failed_syncs.clone();
+        for (number, failed_ns) in failed_syncs {
+            let Some(undisturbed_ns) = self.lock().health.undisturbed_since(number) else { continue };
+            let is_due = failed_ns.max(undisturbed_ns) + STOPPED_WITHIN_NS < now_ns();
+            let is_running = |agent: Arc<Agent>| agent.node().stopped().now_or_never().is_none();
+            if is_due && self.agent(number).is_some_and(is_running) && !self.has_failed() {
+                self.fail("recovery", format!("node {number} keeps running after a sync of its log has failed"));
+            }
+        }
     }
 
     /// The term of the leader, or 0.
@@ -97,6 +117,7 @@ impl World {
         let mut state = self.lock();
         state.health.set_node_healthy(number, false, now_ns());
         state.reported_readiness.remove(&number);
+        state.failed_syncs.remove(&number);
         if let Some(agent) = state.agents.remove(&number) {
             state.raft.note_process_end(agent.identity().node_id);
             state.steps.note_process_end(agent.identity().node_id);

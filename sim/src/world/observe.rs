@@ -10,6 +10,10 @@ use seedlog_state::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl WorldState {
+    fn observe_working_leader(&mut self, nodes: &BTreeMap<u32, Observation>) -> Option<u64> {
+        self.working_leader.observe(now_ns(), &self.health, nodes)
+    }
+
     fn observe_readiness(&mut self, nodes: &BTreeMap<u32, Observation>) {
         let size = self.nodes as usize;
         let knows_all_voters = |node: &Observation| node.voters.len() == 1 && node.voters[0].len() == size;
@@ -86,9 +90,12 @@ impl World {
             self.observe_purge(*number, node.purged.map_or(0, |purged| purged.index + 1));
         }
 
-        if let Some(healthy_ns) = self.healthy_since_ns() {
+        self.check_failed_syncs();
+
+        let working_ns = self.lock().observe_working_leader(&nodes);
+        if let Some(since_ns) = working_ns.into_iter().chain(self.healthy_since_ns()).min() {
             let segment_bytes = self.lock().largest_segment_bytes;
-            let checked = self.lock().model.check_deadlines(now_ns(), healthy_ns, segment_bytes);
+            let checked = self.lock().model.check_deadlines(now_ns(), since_ns, segment_bytes);
             self.check(checked);
         }
         nodes

@@ -2,10 +2,8 @@
 //! decide whether a fault can explain a slow or failed request.
 
 use super::{World, now_ns};
+use crate::health::RECOVERY_NS;
 use seedlog_raft::NotReadyReason;
-
-/// After the last fault, the nodes get this time to reconnect before a check expects them to be fast.
-const RECOVERY_NS: u64 = 1_000_000_000;
 
 impl World {
     /// Since when no fault can have delayed or failed a request.
@@ -16,6 +14,11 @@ impl World {
 
     pub fn is_healthy_since(&self, at_ns: u64) -> bool {
         self.healthy_since_ns().is_some_and(|healthy_ns| healthy_ns <= at_ns)
+    }
+
+    /// Whether no disk has had damage or an error since `at_ns`. This is unknown for real processes.
+    pub fn are_disks_sound_since(&self, at_ns: u64) -> bool {
+        cfg!(madsim) && self.lock().health.disks_sound_since().is_some_and(|since_ns| since_ns + RECOVERY_NS <= at_ns)
     }
 
     /// Records and checks the readiness that a running node reports. `why_not` is `None` if the node is ready.

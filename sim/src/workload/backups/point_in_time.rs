@@ -66,9 +66,10 @@ async fn restore_until(
         _ => it.appended_index <= last.appended_index,
     };
 
-    // A backup has gaps where the log was purged first, and a wrong clock makes times useless.
-    let may_refuse =
-        world.is_purged(last.appended_index) || (matches!(until, RestorePoint::Time(_)) && world.had_a_wrong_clock());
+    // A backup has gaps where the log was purged first. A restore distrusts append times that are a minute ahead of
+    // the backup's time, and the backup itself may have taken half of that.
+    let was_far_ahead = world.lock().log_ahead_ms_max > 30_000;
+    let may_refuse = world.is_purged(last.appended_index) || (matches!(until, RestorePoint::Time(_)) && was_far_ahead);
     let plan = match seedlog_backup::plan(target, Some(until.clone())).await {
         Err(BackupError::NotCovered { .. }) if may_refuse => return Ok(false),
         plan => plan?,

@@ -82,6 +82,7 @@ impl ShortSessionMember {
             ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION => self.generation = None,
             ErrorCode::UNKNOWN_MEMBER_ID => {
                 self.check_removal();
+                self.check_session_restarted();
                 self.forget_id();
             }
             error => {
@@ -103,6 +104,17 @@ impl ShortSessionMember {
             self.fail(format!(
                 "was removed {silent_ms} ms after a successful request; its session has {SESSION_MS} ms"
             ));
+        }
+    }
+
+    /// A leader change causes no rebalance: whatever the faults, a new leader gives each member a whole session.
+    fn check_session_restarted(&self) {
+        let world = &self.context.world;
+        let Some(proposed_ns) = world.lock().model.removal_proposed_ns(GROUP, &self.id) else { return };
+        let Some(led_ns) = world.lock().model.term_age_ns(proposed_ns) else { return };
+        let led_ms = led_ns / 1_000_000;
+        if led_ms < SESSION_MS * 3 / 4 {
+            self.fail(format!("was removed {led_ms} ms after a leader change; its session has {SESSION_MS} ms"));
         }
     }
 

@@ -135,7 +135,7 @@ impl Searcher {
             Some(TopicDeleted { .. } | UnknownTopic { .. } | UnknownPartition { .. }) => {
                 !is_deleted(world, before.place)
             }
-            Some(Internal { .. }) => world.is_healthy_since(before.called_ns),
+            Some(Internal { .. }) => world.are_disks_sound_since(before.called_ns),
             _ => false,
         };
 

@@ -60,6 +60,7 @@ async fn list_and_abort(context: &mut ClientContext) -> Option<()> {
     });
 
     let (name, index) = listed.pop_first().filter(|_| rng.random_bool(0.3))?;
+    world.lock().model.note_abort_request(&name, index);
     admin.abort_transaction(AbortTransactionRequest { transactional_id: name.clone(), index }).await.ok()?;
     if world.lock().model.open_transactions.now().get(&name) == Some(&index) {
         world.fail("atomic", format!("client {client} has aborted the transaction of {name}, which is still open"));

@@ -1,0 +1,53 @@
+//! Decides when the leader's periodic work must be on time. It needs an undisturbed leader whose entries a healthy
+//! majority commits promptly. Faults of the other nodes and of the clients excuse nothing.
+
+use crate::health::{Health, RECOVERY_NS};
+use seedlog_raft::Observation;
+use seedlog_state::entry::EntryId;
+use std::collections::BTreeMap;
+
+/// A round trip and a few disk steps. A bare majority can take longer, because it waits whenever one follower catches
+/// up or the leader backs off.
+const PROMPT_COMMIT_NS: u64 = 150_000_000;
+
+#[derive(Debug, Default)]
+pub struct WorkingLeader {
+    since_ns: Option<u64>,
+    /// An entry that the leader has not applied yet, and when it was first seen.
+    pending: Option<(Option<EntryId>, u64)>,
+}
+
+impl WorkingLeader {
+    /// Returns since when nothing has hindered the leader.
+    pub fn observe(&mut self, now_ns: u64, health: &Health, nodes: &BTreeMap<u32, Observation>) -> Option<u64> {
+        let Some(leader) = leader_with_healthy_majority(now_ns, health, nodes) else {
+            *self = WorkingLeader::default();
+            return None;
+        };
+
+        if self.pending.is_none_or(|(entry, _)| entry <= leader.applied) {
+            self.pending = Some((leader.last, now_ns));
+        }
+        let is_slow = self.pending.is_some_and(|(_, seen_ns)| now_ns - seen_ns > PROMPT_COMMIT_NS);
+        self.since_ns = if is_slow { None } else { self.since_ns.or(Some(now_ns)) };
+        self.since_ns
+    }
+}
+
+fn leader_with_healthy_majority<'a>(
+    now_ns: u64,
+    health: &Health,
+    nodes: &'a BTreeMap<u32, Observation>,
+) -> Option<&'a Observation> {
+    let (&leader_number, leader) = nodes.iter().find(|(_, node)| node.leads.is_some() && !node.is_transferring)?;
+    let has_recovered = |since_ns: Option<u64>| since_ns.is_some_and(|since_ns| since_ns + RECOVERY_NS <= now_ns);
+    let is_healthy = |number| {
+        has_recovered(health.undisturbed_since(number)) && has_recovered(health.linked_since(leader_number, number))
+    };
+    let has_majority = leader.voters.iter().all(|voters| {
+        let healthy = nodes.iter().filter(|(number, node)| voters.contains(&node.node_id) && is_healthy(**number));
+        healthy.count() * 2 > voters.len()
+    });
+    let is_stable = has_recovered(health.same_leader_since()) && has_recovered(health.disks_sound_since());
+    (is_stable && is_healthy(leader_number) && has_majority).then_some(leader)
+}
