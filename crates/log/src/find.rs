@@ -108,6 +108,12 @@ impl Reader {
             found.list.reserve(batches.len());
             let has_aborted = batches.iter().any(|stored| location.is_aborted(&stored.batch, stored.first_offset));
             for stored in batches {
+                // `offsets` can end in the gap before a batch, which may belong to an open transaction.
+                if stored.first_offset >= offsets.end {
+                    found.next_offset = offsets.end;
+                    return Ok(found);
+                }
+
                 let bytes = stored.batch.bytes().len();
                 if records_left == 0 || (bytes > bytes_left && !found.list.is_empty()) {
                     return Ok(found);

@@ -5,6 +5,7 @@ mod compaction;
 mod large_state;
 mod live_repair;
 mod model;
+mod open_transactions;
 mod partitions;
 mod recovery;
 mod repair;
