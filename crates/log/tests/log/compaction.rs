@@ -1,9 +1,8 @@
-//! Compaction passes among appends, trims, relocations and purges.
+//! Examples of compaction passes. `model` mixes passes with all other entries.
 
 use crate::common::{entry, reopen};
 use crate::partitions::config;
 use bytes::Bytes;
-use proptest::prelude::*;
 use seedlog_log::{CompactionPass, LiveRange, OpenedLog, PassError, PassPlan};
 use seedlog_records::{Builder, Compression};
 use seedlog_runtime::disk::SimDisk;
@@ -35,21 +34,13 @@ fn delete(key: u8) -> Update {
 /// By offset.
 type Updates = BTreeMap<u64, Update>;
 
-/// The offset of each key's value.
-fn table(updates: &Updates) -> BTreeMap<u8, u64> {
-    let mut last: BTreeMap<u8, u64> = updates.iter().map(|(offset, update)| (update.key, *offset)).collect();
-    last.retain(|_, offset| !updates[offset].is_tombstone);
-    last
-}
-
 struct Compacted {
     log: OpenedLog,
-    written: Updates,
 }
 
 impl Compacted {
     fn new(disk: &SimDisk) -> Compacted {
-        let mut topic = Compacted { log: reopen(disk, &config()).unwrap(), written: Updates::new() };
+        let mut topic = Compacted { log: reopen(disk, &config()).unwrap() };
         let settings = TopicChange::default().with(ConfigKey::CleanupPolicy, "compact");
         topic.command(Command::CreateTopic { name: "table".into(), settings });
         topic
@@ -76,18 +67,20 @@ impl Compacted {
         self.log.writer.state().topics.location(ID)
     }
 
-    fn append(&mut self, gap: u32, updates: &[Update]) {
-        let first_offset = self.partition().next_offset + u64::from(gap);
+    fn append(&mut self, updates: &[Update]) {
+        let first_offset = self.partition().next_offset;
         let mut builder = Builder::with_capacity(0);
-        for (offset, update) in (first_offset..).zip(updates) {
+        for update in updates {
             let bytes = [update.key; 40];
             let value = (!update.is_tombstone).then_some(&bytes[..]);
             builder.push(0, Some(&[update.key]), value, std::iter::empty());
-            self.written.insert(offset, *update);
         }
         let batch =
             builder.finish(if first_offset.is_multiple_of(3) { Compression::Snappy } else { Compression::None });
-        self.write(EntryKind::Records, Append { partition: ID, conditions: Default::default(), gap, batch }.encode());
+        self.write(
+            EntryKind::Records,
+            Append { partition: ID, conditions: Default::default(), gap: 0, batch }.encode(),
+        );
     }
 
     fn count_time(&mut self) {
@@ -102,15 +95,6 @@ impl Compacted {
 
     fn begin(&self, keys_max: usize, entry_bytes_max: usize) -> CompactionPass {
         CompactionPass::new(&self.partition(), self.plan(keys_max, entry_bytes_max))
-    }
-
-    /// Compacts the last records that keep the oldest segment.
-    fn drain(&mut self, entry_bytes_max: usize) {
-        let index = self.log.reader.next_index() - 1;
-        let space = self.log.reader.space(&self.log.writer.state().topics, index, 1000, &mut Default::default());
-        let Some(need) = space.unwrap().live_ranges.pop() else { return };
-        let mut pass = CompactionPass::partial(&self.partition(), self.plan(5, entry_bytes_max), need.offsets);
-        while self.step(&mut pass) {}
     }
 
     /// Returns whether the pass continues.
@@ -150,13 +134,6 @@ impl Compacted {
         if self.partition().kept_records() == 0 { 0 } else { self.copy(1 << 30).1 }
     }
 
-    fn purge(&mut self) {
-        let index = self.log.reader.next_index() - 1;
-        if let Some(start) = self.log.reader.checkpoint_for_trim(&self.log.writer.state().topics, index).unwrap() {
-            self.log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
-        }
-    }
-
     fn read(&self) -> Updates {
         let PartitionState { first_offset: mut from, next_offset, .. } = self.partition();
         let mut updates = Updates::new();
@@ -178,21 +155,12 @@ impl Compacted {
     fn offsets(&self) -> Vec<u64> {
         self.read().into_keys().collect()
     }
-
-    fn check(&mut self) {
-        self.written = self.written.split_off(&self.partition().first_offset);
-        let read = self.read();
-        assert!(read.iter().all(|(offset, update)| self.written[offset] == *update));
-        assert_eq!(table(&read), table(&self.written));
-        assert_eq!(read.last_key_value(), self.written.last_key_value());
-        self.frame_bytes();
-    }
 }
 
 #[test]
 fn a_tombstone_stays_for_its_retention_after_the_pass_that_removed_the_older_values() {
     let mut topic = Compacted::new(&SimDisk::new(1));
-    topic.append(0, &[put(1), put(2), delete(1), put(2), delete(3)]);
+    topic.append(&[put(1), put(2), delete(1), put(2), delete(3)]);
     for _ in 0..10 {
         topic.count_time();
     }
@@ -212,12 +180,12 @@ fn a_tombstone_stays_for_its_retention_after_the_pass_that_removed_the_older_val
 #[test]
 fn an_entry_is_refused_after_a_compaction_or_a_change_of_the_settings() {
     let mut topic = Compacted::new(&SimDisk::new(1));
-    topic.append(0, &[put(1), put(1)]);
+    topic.append(&[put(1), put(1)]);
     let (late, _) = topic.copy(1000);
     topic.compact(1000);
     assert_eq!(topic.write(EntryKind::Command, late), Outcome::Refused(Refusal::StaleRelocation));
 
-    topic.append(0, &[put(1)]);
+    topic.append(&[put(1)]);
     let mut pass = topic.begin(9, 1000);
     topic.command(Command::SetTopic {
         topic: ID,
@@ -230,9 +198,9 @@ fn an_entry_is_refused_after_a_compaction_or_a_change_of_the_settings() {
 #[test]
 fn removed_records_do_not_count_for_a_size_limit() {
     let mut topic = Compacted::new(&SimDisk::new(1));
-    topic.append(0, &[put(1)]);
+    topic.append(&[put(1)]);
     for _ in 0..60 {
-        topic.append(0, &[put(2)]);
+        topic.append(&[put(2)]);
     }
     topic.compact(1);
 
@@ -248,95 +216,11 @@ fn removed_records_do_not_count_for_a_size_limit() {
 fn a_pass_does_not_write_unchanged_extents_again() {
     let mut topic = Compacted::new(&SimDisk::new(1));
     for key in 0..200 {
-        topic.append(0, &[put(key)]);
+        topic.append(&[put(key)]);
         if key % 20 == 19 {
             topic.compact(1000);
         }
     }
     let PartitionState { relocated_bytes, appended_bytes, .. } = topic.partition();
     assert!(relocated_bytes < 2 * appended_bytes, "{relocated_bytes} for {appended_bytes}");
-}
-
-#[derive(Debug, Clone)]
-enum Action {
-    Append {
-        gap: u32,
-        updates: Vec<Update>,
-    },
-    /// One of two leaders makes these steps.
-    Steps {
-        leader: usize,
-        count: usize,
-        entry_bytes_max: usize,
-    },
-    ReadCopy {
-        bytes_max: usize,
-    },
-    WriteCopy,
-    Drain {
-        entry_bytes_max: usize,
-    },
-    CountTime,
-    Trim {
-        records: usize,
-    },
-    Purge,
-}
-
-fn action() -> impl Strategy<Value = Action> {
-    let update = (0..8u8, prop::bool::weighted(0.3)).prop_map(|(key, is_tombstone)| Update { key, is_tombstone });
-    let gap = prop_oneof![6 => Just(0), 1 => Just(3), 1 => Just(3 << 30)];
-    prop_oneof![
-        6 => (gap, prop::collection::vec(update, 1..4)).prop_map(|(gap, updates)| Action::Append { gap, updates }),
-        8 => (0..2usize, 1..6usize, 1..1200usize)
-            .prop_map(|(leader, count, entry_bytes_max)| Action::Steps { leader, count, entry_bytes_max }),
-        2 => (1..900usize).prop_map(|bytes_max| Action::ReadCopy { bytes_max }),
-        2 => Just(Action::WriteCopy),
-        2 => (1..1200usize).prop_map(|entry_bytes_max| Action::Drain { entry_bytes_max }),
-        4 => Just(Action::CountTime),
-        1 => (0..6usize).prop_map(|records| Action::Trim { records }),
-        1 => Just(Action::Purge),
-    ]
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(100))]
-
-    #[test]
-    fn no_order_of_entries_changes_the_table(actions in prop::collection::vec(action(), 0..100)) {
-        let disk = SimDisk::new(1);
-        let mut topic = Compacted::new(&disk);
-        let mut passes = [None, None];
-        let mut copies = Vec::new();
-        topic.append(0, &[put(0)]);
-
-        for action in actions {
-            match action {
-                Action::Append { gap, updates } => topic.append(gap, &updates),
-                Action::Steps { leader, count, entry_bytes_max } => {
-                    let mut pass = passes[leader].take().unwrap_or_else(|| topic.begin(5, entry_bytes_max));
-                    let continues = (0..count).all(|_| topic.step(&mut pass));
-                    passes[leader] = continues.then_some(pass);
-                }
-                Action::ReadCopy { bytes_max } => copies.push(topic.copy(bytes_max).0),
-                Action::WriteCopy => drop(copies.pop().map(|copy| topic.write(EntryKind::Command, copy))),
-                Action::Drain { entry_bytes_max } => topic.drain(entry_bytes_max),
-                Action::CountTime => topic.count_time(),
-                Action::Trim { records } => {
-                    let offset = topic.written.keys().nth(records).copied().unwrap_or(0);
-                    topic.command(Command::Trim(vec![(ID, offset)]));
-                }
-                Action::Purge => topic.purge(),
-            }
-            topic.check();
-        }
-
-        topic.log = reopen(&disk, &config()).unwrap();
-        for _ in 0..3 * (RETENTION_MS + 1) {
-            topic.compact(700);
-            topic.count_time();
-        }
-        topic.check();
-        prop_assert!(topic.read().len() <= table(&topic.written).len() + 1);
-    }
 }

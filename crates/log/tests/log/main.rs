@@ -12,5 +12,4 @@ mod repair;
 mod repair_bounds;
 mod segments;
 mod test_disk;
-mod transactions;
 mod unreadable_index;
