@@ -45,11 +45,8 @@ impl State {
         for (partition, ranges) in self.topics.with_ranges() {
             known_to_partitions.extend(ranges.open().map(|start| (start.producer_id, partition.id)));
         }
-        // `Command::ContinueAt` deletes the ranges of a mirrored partition, and leaves their transactions open.
-        let was_mirrored = |id| self.topics.with_settings(id).is_some_and(|(_, settings)| settings.mirror_claim > 0);
-        let mut without_range = known_to_transactions.difference(&known_to_partitions);
         require(
-            known_to_partitions.is_subset(&known_to_transactions) && without_range.all(|(_, id)| was_mirrored(*id)),
+            known_to_transactions == known_to_partitions,
             "open transactions and their partitions know each other",
         )?;
 

@@ -52,24 +52,3 @@ fn a_read_stops_at_the_stable_end_when_a_partial_pass_has_removed_the_batch_befo
     let page = log.reader.read(&log.writer.state().topics.location(ID), 0..1, 9, 5000).unwrap();
     assert_eq!(page, BatchPage { list: Vec::new(), next_offset: 1 });
 }
-
-#[test]
-fn a_transaction_holds_back_the_stable_end_again_after_a_mirror_has_deleted_its_first_records() {
-    let mut log = log_with_one_uncommitted_record();
-    let mirror_of = |source: &str| TopicChange { mirror_of: Some(source.into()), ..TopicChange::default() };
-    apply(&mut log, Command::SetTopic { topic: ID, change: mirror_of("source") });
-    let skip = Command::ContinueAt {
-        partition: ID,
-        offset: 50,
-        expected_offset: None,
-        fencing_token: None,
-        mirror_claim: 1,
-        source_clean_end: None,
-    };
-    apply(&mut log, skip);
-    apply(&mut log, Command::SetTopic { topic: ID, change: mirror_of("") });
-
-    append_in_transaction(&mut log, 1);
-    let partition = log.writer.state().topics.partition(ID).unwrap();
-    assert_eq!(partition.stable_end()..partition.next_offset, 50..51);
-}

@@ -162,6 +162,17 @@ impl Service {
         Ok(TrimResponse { first_offset: self.trim_partition(opened.name(), &target, asked).await? })
     }
 
+    /// Refuses to delete records of an open transaction. The stable end only grows, so the result stays valid.
+    async fn check_no_open_transaction_before(&self, target: &TargetPartition, offset: u64) -> Result<(), ApiError> {
+        let blocked_at = || target.partition.state().ok()?.first_open_offset.filter(|open| *open < offset);
+        if blocked_at().is_some() {
+            self.confirm().await?;
+        }
+        let Some(open) = blocked_at() else { return Ok(()) };
+        let what = format!("cannot trim up to offset {offset}: an open transaction begins at offset {open}");
+        Err(ApiError::TopicRefused { what })
+    }
+
     /// Trims a partition and returns its new first offset. Logs the offsets that an operator needs for a restore.
     pub(crate) async fn trim_partition(
         &self,
@@ -169,15 +180,7 @@ impl Service {
         target: &TargetPartition,
         offset: u64,
     ) -> Result<u64, ApiError> {
-        // The stable end only grows, so the trim cannot stop early after this check.
-        let blocked_at = || target.partition.state().ok()?.first_open_offset.filter(|open| *open < offset);
-        if blocked_at().is_some() {
-            self.confirm().await?;
-        }
-        if let Some(open) = blocked_at() {
-            let what = format!("cannot trim up to offset {offset}: an open transaction begins at offset {open}");
-            return Err(ApiError::TopicRefused { what });
-        }
+        self.check_no_open_transaction_before(target, offset).await?;
 
         let (before, next_offset) = target.partition.range();
         let first_offset = target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))?;
@@ -195,6 +198,10 @@ impl Service {
     pub async fn continue_at(&self, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
         let target =
             self.open(Permission::DELETE, &request.topic)?.partition(request.topic_id, request.partition).await?;
+        // The state machine would delete the records of an open transaction, and take its later ones for committed.
+        // A mirrored topic accepts no new transactions, so the confirmed state has all of them.
+        self.confirm().await?;
+        self.check_no_open_transaction_before(&target, request.offset).await?;
         target
             .partition
             .continue_at(

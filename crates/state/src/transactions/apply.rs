@@ -211,11 +211,7 @@ impl State {
         let name = &transactions.names[&sent.id];
         let open = Arc::make_mut(&mut transactions.by_name[name]).open_mut();
         let open = open.expect("`decide` has just found the open transaction");
-        open.partitions.insert(placement.partition);
-
-        // This need not be the transaction's first batch here: a mirror may have deleted the others with their range.
-        let has_range = self.topics.ranges_of(placement.partition).is_some_and(|ranges| ranges.is_open(sent.id));
-        if !has_range {
+        if open.partitions.insert(placement.partition) {
             let start = TransactionStart { producer_id: sent.id, first_offset: placement.first_offset };
             Arc::make_mut(&mut self.topics).begin_transaction(placement.partition, start);
         }

@@ -7,6 +7,7 @@ use crate::fixtures::transactions::Transactor;
 use crate::fixtures::user::User;
 use crate::fixtures::wait::within;
 use seedlog_client::kafka::ErrorCode;
+use seedlog_client::{Client, TopicChange};
 
 fn ranges(node: &Node) -> f64 {
     Metrics::of(&node.http).unwrap().get("limit_used{limit=\"transaction_ranges\"}")
@@ -29,6 +30,23 @@ fn compaction_replaces_a_value_only_by_a_committed_one() {
     assert_eq!(producer.commit(), ErrorCode::NONE);
     wait_until_clean(&user, "t");
     assert_eq!((consume(&user, "t").as_str(), ranges(&node)), ("0:a:1 3:b:2", 0.0));
+}
+
+#[test]
+fn a_mirror_cannot_skip_the_records_of_an_open_transaction() {
+    let node = Node::start_with(&[]);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let topic = runtime.block_on(async { Client::connect(&node.rpc).unwrap().topic("t") });
+    runtime.block_on(topic.create_topic(TopicChange::default())).unwrap();
+    let mut producer = Transactor::start(&node.rpc, "billing");
+    producer.write("t", "a:1");
+    let mirrored = TopicChange { mirror_of: Some("source".to_owned()), ..TopicChange::default() };
+    let claim = runtime.block_on(topic.set_topic(mirrored)).unwrap().mirror_claim;
+
+    let refusal = runtime.block_on(topic.continue_at(50, None, None, claim, None)).unwrap_err();
+    assert!(refusal.to_string().contains("an open transaction begins at offset 0"), "{refusal}");
+    producer.abort();
+    runtime.block_on(topic.continue_at(50, None, None, claim, None)).unwrap();
 }
 
 /// A leader with up to 1 GiB tolerates 12,500 ranges.

@@ -44,6 +44,14 @@ impl Client<'_> {
         }
     }
 
+    /// A node proposes no skip while the partition has an open transaction.
+    fn offset_after_skip(&self, target: Target, skipped: i64) -> u64 {
+        let end = self.next_offset(target);
+        let partition = self.model.partitions.get(&partition_id(self.model, target));
+        let has_open_transaction = partition.is_some_and(|it| it.stable_end() < end);
+        if has_open_transaction { end } else { end.saturating_add_signed(skipped) }
+    }
+
     fn transaction_preparation(&self, id: u64) -> Option<Proposal> {
         let verb = match self.model.transactional_ids.get(&transactional_id(id)) {
             None => TransactionVerb::Init { names_producer: false },
@@ -91,7 +99,7 @@ impl Client<'_> {
             }
             Proposal::ContinueAt { target, skipped } => Command::ContinueAt {
                 partition: partition_id(model, target),
-                offset: self.next_offset(target).saturating_add_signed(skipped),
+                offset: self.offset_after_skip(target, skipped),
                 expected_offset: Some(self.skewed(Field::Offset, self.next_offset(target))),
                 fencing_token: self.token(target),
                 mirror_claim: self.claim(target),
