@@ -159,7 +159,7 @@ pub async fn pipeline(mut context: ClientContext) {
         let settling =
             seedlog_runtime::spawn(await_deliveries(context.world.clone(), context.client, deliveries, deadline));
         let mut ended = false;
-        let until_ns = now_ns() + draw_pause(8_000, &mut context.rng).as_nanos() as u64;
+        let until_ns = now_ns() + draw_pause(2_000, &mut context.rng).as_nanos() as u64;
         while !context.is_over() && !ended && now_ns() < until_ns {
             for _ in 0..context.rng.random_range(1..=4) {
                 let client = context.client;

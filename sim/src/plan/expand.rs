@@ -44,9 +44,8 @@ impl PlanStyle {
             16 => PlanStyle::Crowded,
             // The other styles test only seedlog itself.
             _ if !workload::custom().is_empty() => PlanStyle::Lean,
-            3 => PlanStyle::Focused { turn: 2 * cycle },
-            11 => PlanStyle::Focused { turn: 2 * cycle + 1 },
-            8 if !mirror => PlanStyle::WithIncident { turn: cycle },
+            slot @ (3 | 7 | 11) => PlanStyle::Focused { turn: 3 * cycle + slot / 4 },
+            slot @ (8 | 14) if !mirror => PlanStyle::WithIncident { turn: 2 * cycle + slot / 14 },
             5 | 13 if !mirror => PlanStyle::WithRollback,
             _ => PlanStyle::Lean,
         }
@@ -105,7 +104,7 @@ fn choose_workloads(seed: u64, style: PlanStyle, required: Option<&str>) -> Vec<
     let mut rng = rng_stream(seed, &["workloads"]);
     let mut candidates: Vec<_> = workload::registered().filter(|it| cfg!(madsim) || it.runs_on_processes).collect();
     let count = match style {
-        PlanStyle::Crowded => rng.random_range(5..=8),
+        PlanStyle::Crowded => rng.random_range(6..=10),
         PlanStyle::Focused { .. } => rng.random_range(0..=1),
         _ => rng.random_range(1..=3),
     };

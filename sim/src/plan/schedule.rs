@@ -36,7 +36,8 @@ pub(super) fn add_faults(plan: &mut Plan, density: PlanDensity) {
     if nodes > 1 && plan.previous_version.is_empty() {
         match rng.random_range(0..100) {
             0..4 => stall_leader(plan, &mut rng),
-            4..7 => scatter(plan),
+            4..8 => scatter(plan),
+            8..25 => slow_down_follower(plan, &mut rng),
             _ => {}
         }
     }
@@ -60,6 +61,12 @@ fn stall_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let fault = Fault::StalledDisk { for_ms: rng.random_range(ALONE_MS..2 * ALONE_MS) };
     plan.faults.push(PlannedFault { at_ms, node: FaultTarget::Leader, fault });
     plan.trouble_ms = plan.trouble_ms.max(at_ms + ALONE_MS);
+}
+
+/// Many mistakes show only at a node that serves clients while it lags. The first node usually leads.
+fn slow_down_follower(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    let fault = Fault::SlowDisk { for_ms: plan.trouble_ms, step_ms_max: rng.random_range(20..=120), power_seed: None };
+    plan.faults.push(PlannedFault { at_ms: 700, node: FaultTarget::Node(plan.nodes), fault });
 }
 
 /// Cuts all links. Nothing restarts a node afterwards, because a node that starts brings all others together.

@@ -87,13 +87,15 @@ fn with_nodes(plan: &Plan, nodes: u32) -> Plan {
     Plan { nodes, faults, previous_version, ..plan.clone() }
 }
 
-/// Removes the events after heal, the old versions, and the constant faults of the network.
+/// Removes the mirror, the events after heal, the old versions, and the constant faults of the network.
 fn background_faults(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 8] = [
+    let changes: [fn(&mut Plan); 10] = [
+        |plan| plan.mirror = None,
         |plan| plan.last_power_seed = None,
         |plan| plan.last_rot_seed = None,
         |plan| plan.previous_version.clear(),
         |plan| plan.network.loss_per_mille = 0,
+        |plan| plan.network.bits_flipped_per_mille = 0,
         |plan| plan.network.doubled_per_mille = 0,
         |plan| plan.network.calls_late_per_mille = 0,
         |plan| plan.network.calls_doubled_per_mille = 0,

@@ -1,6 +1,7 @@
 //! Applications that use the `Cluster` of the client library, which finds the leader and retries by itself. Each record
 //! must be in the log exactly once, and no client may keep waiting for a node that is cut off.
 
+use super::idempotent::Idempotent;
 use crate::client::*;
 use crate::plan::{Fault, FaultTarget, LinkDirection, PlannedFault};
 
@@ -27,14 +28,23 @@ impl Workload for Library {
     const SUMMARY: &str = "producers and consumers of the client library, which follows leader changes";
     const WORK: &[&str] = &["library_record_delivered", "repeated_by_the_cluster_client"];
     const RARE_STATES: &[&str] = &["callers_shared_a_stream", "producer_ended_at_a_failure"];
+    const WEIGHT: u32 = 3;
     const RUNS_ON_PROCESSES: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Library> {
-        if plan.nodes > 1 && rng.random_bool(0.4) {
+        if plan.nodes > 1 && rng.random_bool(0.3) {
             isolate_leader(plan, rng);
         }
+        // The hardest case for a producer is a batch without a response, above all if the cluster forgets it meanwhile.
+        if rng.random_bool(0.6) {
+            lose_responses(plan, rng);
+        }
+        if rng.random_bool(0.25) {
+            plan.limits.producer_bytes = 700;
+            plan.workloads.update(|idempotent: &mut Idempotent| idempotent.producers = 3);
+        }
         Some(Library {
-            producers: pick(&[1, 2, 2], rng),
+            producers: pick(&[2, 2, 4], rng),
             callers: rng.random_bool(0.4).into(),
             consumers: rng.random_range(1..=2),
             has_returning_consumer: rng.random_bool(0.7),
@@ -74,4 +84,10 @@ fn isolate_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let fault = Fault::Isolate { way: pick(&[LinkDirection::Both, LinkDirection::Out], rng), clients: false, for_ms };
     plan.faults.push(PlannedFault { at_ms, node: FaultTarget::Leader, fault });
     plan.trouble_ms = plan.trouble_ms.max(at_ms + for_ms);
+}
+
+fn lose_responses(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    let at_ms = rng.random_range(500..plan.trouble_ms / 2);
+    let fault = Fault::LostAnswers { for_ms: rng.random_range(1_500..4_000) };
+    plan.faults.push(PlannedFault { at_ms, node: FaultTarget::default(), fault });
 }

@@ -84,7 +84,7 @@ impl Workload for Compaction {
         "gap_read",
         "keyless_record_refused",
     ];
-    const WEIGHT: u32 = 5;
+    const WEIGHT: u32 = 9;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Compaction> {
         plan.exclude_last_release();
@@ -96,7 +96,7 @@ impl Workload for Compaction {
             }
         }
 
-        let partitions = pick(&[1, 1, 2, 6, 10, 10], rng);
+        let partitions = pick(&[1, 1, 2, 10, 10, 10], rng);
         let mut compaction = Compaction {
             partitions,
             tombstone_retention_ms: pick(&[0, 300, 1_500, 4_000], rng),

@@ -43,8 +43,8 @@ pub async fn consume(mut context: ClientContext) {
 
     let mut consumer = Consumer {
         min_bytes: if context.rng.random_bool(0.8) { 1 } else { 2_000 },
-        max_bytes: 1 << context.rng.random_range(8..20),
-        partition_max_bytes: 1 << context.rng.random_range(8..20),
+        max_bytes: requests::draw_bytes_max(&mut context.rng) as usize,
+        partition_max_bytes: requests::draw_bytes_max(&mut context.rng) as usize,
         context,
         session,
         positions,

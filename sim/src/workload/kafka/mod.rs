@@ -5,6 +5,7 @@ mod consumer;
 mod producer;
 mod reader;
 
+use super::retention::Trimming;
 use crate::client::kafka::*;
 use crate::client::*;
 
@@ -35,10 +36,14 @@ impl Workload for Kafka {
         "kafka_fetch_redirected",
         "kafka_fetch_of_several_partitions",
     ];
-    const WEIGHT: u32 = 2;
+    const WEIGHT: u32 = 3;
     const RUNS_ON_PROCESSES: bool = true;
 
-    fn draw(_: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Kafka> {
+    fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Kafka> {
+        // A trim inside a batch leaves records that no response may show.
+        if rng.random_bool(0.3) {
+            plan.workloads.insert(&Trimming { trim_ms_mean: 700, ..Trimming::default() });
+        }
         Some(Kafka { producers: pick(&[1, 1, 2], rng), readers: 1, consumers: 1 })
     }
 

@@ -29,12 +29,12 @@ impl Workload for KafkaGroups {
     const SUMMARY: &str = "rebalances, static members, sessions and commits in the Kafka protocol";
     const WORK: &[&str] = &["rebalanced", "old_generation_refused"];
     const RARE_STATES: &[&str] = &["static_member_replaced", "generation_outlived_a_leader", "silent_member_removed"];
-    const WEIGHT: u32 = 3;
+    const WEIGHT: u32 = 7;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<KafkaGroups> {
         draw_group_retention(plan, rng);
         Some(KafkaGroups {
-            sole_members: rng.random_range(1..=2),
+            sole_members: rng.random_range(2..=4),
             short_sessions: pick(&[0, 2, 3], rng),
             is_restless: rng.random_bool(0.7),
         })

@@ -54,6 +54,8 @@ impl SoleMember {
             match self.context.rng.random_range(0..12) {
                 0 => self.join_again().await?,
                 7.. if settings.is_restless => self.join_again().await?,
+                // The group keeps its member, and must not expire.
+                6 if self.context.rng.random_bool(0.1) => return None,
                 1..=2 => self.fetch().await,
                 3..=5 => {
                     self.sent += 1;

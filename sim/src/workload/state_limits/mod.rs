@@ -35,6 +35,7 @@ impl Workload for StateLimits {
         "too_many_groups",
         "kafka_member_refused",
     ];
+    const WEIGHT: u32 = 2;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<StateLimits> {
         let has_any = |names: &[&str]| plan.workloads.names().any(|name| names.contains(&name));

@@ -27,16 +27,13 @@ impl Workload for TopicChurn {
     const SUMMARY: &str = "deletes and recreates a topic that is in use";
     const WORK: &[&str] = &["topic_deleted", "created_by_a_write"];
     const RARE_STATES: &[&str] = &["read_by_name", "copied", "kafka_topic_id_unknown", "refused_by_a_deleted_topic"];
+    const WEIGHT: u32 = 2;
     const RUNS_ON_PROCESSES: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<TopicChurn> {
         plan.topics.delete_last_topic(rng);
         plan.workloads.update(|native: &mut Native| native.producers = native.producers.max(2));
-        Some(TopicChurn {
-            has_client_by_name: true,
-            has_reader_by_id: rng.random_bool(0.7),
-            has_copier: rng.random_bool(0.3),
-        })
+        Some(TopicChurn { has_client_by_name: true, has_reader_by_id: true, has_copier: rng.random_bool(0.3) })
     }
 
     fn start(self, clients: &mut Clients) {

@@ -85,7 +85,7 @@ impl Workload for Transactions {
         "transactional_id_forgotten",
         "trim_stopped_by_a_transaction",
     ];
-    const WEIGHT: u32 = 5;
+    const WEIGHT: u32 = 7;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
         plan.exclude_last_release();
