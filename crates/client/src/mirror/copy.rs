@@ -45,9 +45,11 @@ impl Mirror {
         for reads in 1.. {
             let Some(batches) = next else { break };
             let rest = if reads < READS_PER_ROUND_MAX { batches.offsets.end..status.source.end } else { 0..0 };
+            let written_end = batches.offsets.end;
             let writing = self.write(&to, self.conditions(pair.existing_copy()), status, batches);
             let (written, read_ahead) = join(writing, read(rest)).await;
             written?;
+            goals.note_written(pair.source.id, status.partition, written_end);
             next = read_ahead?;
         }
         Ok(())

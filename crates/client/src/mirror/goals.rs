@@ -17,6 +17,8 @@ struct TopicGoal {
     initial: Topic,
     /// For each partition of `initial`, the offset that its copy must reach.
     ends: Vec<AtomicU64>,
+    /// For each partition, the offset up to which `ends` allows for the gaps in its copy.
+    examined_ends: Vec<AtomicU64>,
     /// The copy had reached the `ends` at the last check.
     is_copied: bool,
 }
@@ -29,7 +31,8 @@ impl CopyGoals {
     pub fn of(topics: impl IntoIterator<Item = Topic>) -> CopyGoals {
         let goals = topics.into_iter().map(|initial| {
             let ends = initial.partitions.iter().map(|partition| partition.next_offset.into()).collect();
-            (initial.id, TopicGoal { initial, ends, is_copied: false })
+            let examined_ends = initial.partitions.iter().map(|_| 0.into()).collect();
+            (initial.id, TopicGoal { initial, ends, examined_ends, is_copied: false })
         });
         CopyGoals(goals.collect())
     }
@@ -51,13 +54,37 @@ impl CopyGoals {
         self.0.get(&topic_id)?.ends.get(partition as usize)
     }
 
+    /// This mirror has written the copy up to `end_offset`, so its own reads have extended the goal.
+    pub fn note_written(&self, topic_id: u32, partition: u32, end_offset: u64) {
+        if let Some(end) = self.0.get(&topic_id).and_then(|goal| goal.examined_ends.get(partition as usize)) {
+            end.store(end_offset, Ordering::Relaxed);
+        }
+    }
+
+    /// Extends the goals of a compacted topic where another mirror has written a part of the copy that they need. That
+    /// part may have gaps, like a read.
+    fn extend_after_other_mirrors(&self, pair: &TopicPair) {
+        let Some(goal) = self.0.get(&pair.source.id).filter(|_| pair.source.is_compacted()) else { return };
+        for (partition, examined_end) in (0..).zip(&goal.examined_ends) {
+            let copy_end = next_offset_of(pair.copy.as_ref(), partition);
+            let examined_end = examined_end.swap(copy_end, Ordering::Relaxed);
+            if examined_end < copy_end.min(self.end(pair.source.id, partition)) {
+                self.extend(pair.source.id, partition, next_offset_of(Some(&pair.source), partition));
+            }
+        }
+    }
+
     /// Checks that each topic is copied, or can still be copied. Adds those that the source has deleted to `failures`.
     ///
     /// # Errors
     /// If a partition of the source has become shorter.
     pub fn update(&mut self, pairs: &[TopicPair], failures: &RoundFailures) -> Result<(), MirrorError> {
+        for pair in pairs {
+            self.extend_after_other_mirrors(pair);
+        }
+
         let pairs: BTreeMap<u32, &TopicPair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
-        for (id, TopicGoal { initial, ends, is_copied }) in &mut self.0 {
+        for (id, TopicGoal { initial, ends, is_copied, .. }) in &mut self.0 {
             let topic = initial.name.clone();
             let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
                 Some(pair) => pair,
@@ -85,6 +112,21 @@ impl CopyGoals {
 mod tests {
     use super::*;
     use seedlog_api::v1::Partition;
+
+    #[test]
+    fn the_goal_of_a_compacted_partition_grows_when_another_mirror_has_written_the_copy() {
+        let topic = |next_offset| Topic {
+            cleanup_policy: "compact".to_owned(),
+            partitions: vec![Partition { next_offset, ..Partition::default() }],
+            ..Topic::default()
+        };
+        for (written_end, expected_goal) in [(5, 5), (2, 9)] {
+            let mut goals = CopyGoals::of([topic(5)]);
+            goals.note_written(0, 0, written_end);
+            goals.update(&[TopicPair::new("a", topic(9), Some(topic(6)))], &RoundFailures::default()).unwrap();
+            assert_eq!(goals.end(0, 0), expected_goal);
+        }
+    }
 
     #[test]
     fn the_source_must_keep_the_records_that_the_copy_lacks() {
