@@ -106,7 +106,9 @@ fn full_leader(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.prepare_progress_check(rng.random_range(0..=1));
     plan.config.dead_server_grace_ms = 5_000;
     plan.append_fault(plan.any_node(rng), Fault::MuteGossip { for_ms: LONG_FAULT_MS }, 0);
-    plan.append_fault(FaultTarget::Leader, LONG_DISK_FULL, LONG_FAULT_MS + 500);
+    // A purge of a few small segments must not end the fault.
+    let full = Fault::DiskFull { for_ms: LONG_FAULT_MS, free_bytes: RESERVE_BYTES / 2 };
+    plan.append_fault(FaultTarget::Leader, full, LONG_FAULT_MS + 500);
 }
 
 /// The disks of all followers are full (node 1 leads) while the gossip key is rotated. The node that restarts at the
@@ -172,11 +174,12 @@ fn former_leaders(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 }
 
 /// A leader that hears no majority stops waiting for its entries a few heartbeats after its successor is elected. Slow
-/// heartbeats give the successor time to trim these entries first.
+/// heartbeats, and a slow clock on the old leader, give the successor time to trim these entries first.
 fn overtaken_while_waiting(plan: &mut Plan, _: &mut ChaCha12Rng) {
     plan.use_small_segments();
     plan.config.heartbeat_ms = 450;
     for _ in 0..5 {
+        plan.append_fault(FaultTarget::Leader, Fault::ClockRate { per_mille: 800, for_ms: 8_400 }, 0);
         plan.append_fault(FaultTarget::Leader, Fault::Overtaken { heard_ms: 60, for_ms: 8_000 }, 8_500);
     }
 }
