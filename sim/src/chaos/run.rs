@@ -90,7 +90,7 @@ fn check_history(world: &World) -> RunOutcome {
     let violations = checks::check(&mut world.lock().history);
     let inner = world.lock();
     if let Some(first) = violations.first() {
-        for story::Section { title, lines } in story::tell(&inner.trace, first, |_| None) {
+        for story::Section { title, lines } in story::explain(&inner.trace, first, |_| None) {
             eprintln!("{title}:\n  {}", lines.join("\n  "));
         }
     }
