@@ -415,7 +415,8 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
     let replaced = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
         let peer = Peer { name: "node-3".into(), rpc_addr: address(4), ..Peer::default() };
         first.membership().add_learner(4, peer).await.unwrap();
-        while !new.membership().is_committed_member() {
+        let is_connecting = || new.monitor().why_not_ready() == Some(NotReadyReason::Connecting);
+        while !new.membership().is_committed_member() || is_connecting() {
             clock::sleep(Duration::from_millis(10)).await;
         }
         assert_eq!(new.monitor().why_not_ready(), Some(NotReadyReason::NotVotingYet));
