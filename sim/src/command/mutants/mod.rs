@@ -52,7 +52,7 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
         if args.holes {
             mutant.hole.is_some() && mutant.closed_by.is_none()
         } else {
-            mutant.caught_by.is_none() && mutant.seeds < args.seeds
+            mutant.caught_by.is_none() && mutant.harmless.is_none() && mutant.seeds < args.seeds
         }
     };
     if sample.mutants.iter().any(is_open) {
@@ -77,7 +77,8 @@ pub fn mutants(args: &MutantsArgs) -> Result<bool, String> {
                 return Err(format!("the mutant {} can no longer share a build", sample.mutants[nth].name));
             }
             let mutant = &mut sample.mutants[nth];
-            if model_test::covers(&mutant.name)
+            if (args.holes || mutant.seeds == 0)
+                && model_test::covers(&mutant.name)
                 && model_test::fails(&switch::link_with_bug(&model_test, &program_name(nth))?)?
             {
                 say!("caught by the model test: {}", mutant.name);
