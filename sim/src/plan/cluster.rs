@@ -2,7 +2,7 @@
 
 use super::draw::RESERVE_BYTES;
 use super::expand::{PlanDensity, rng_stream};
-use super::{BuggifySetting, Config, Fault, Network, Plan, PlannedFault, Traffic, buggify, schedule, topics};
+use super::{Config, Fault, Network, Plan, PlannedFault, Traffic, buggify, schedule, topics};
 use rand::RngExt as _;
 
 /// The size of the largest batches: eight records of 4 KiB each, with their headers. Some seeds have them,
@@ -33,11 +33,19 @@ pub(super) fn draw(seed: u64, nodes: Option<u32>, density: PlanDensity) -> Plan 
         network: draw_network(seed, has_large_batches),
         traffic: draw_traffic(seed, has_large_batches),
         topics: topics::draw(seed),
-        buggify: draw_buggify(seed, nodes, has_large_batches),
+        buggify: buggify::draw(seed, nodes),
         ..Plan::default()
     };
     if shape.random_bool(0.1) {
         plan.limits.extents = shape.random_range(4..=40);
+    }
+    if has_large_batches {
+        // One request then has entries from the disk and from memory, and must not become too large.
+        plan.set_buggify_point("tail_forgotten", 500);
+    }
+    if rng_stream(seed, &["small pieces"]).random_bool(0.5) {
+        // A run sends few checkpoints, so a rare point would seldom meet one.
+        plan.set_buggify_point("small_pieces", 1_000);
     }
     schedule::add_faults(&mut plan, density);
     plan.config = draw_config(seed, nodes, &plan.faults);
@@ -122,19 +130,4 @@ fn draw_network(seed: u64, has_large_batches: bool) -> Network {
         calls_late_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=1_000) },
         calls_doubled_per_mille: if calls.random_bool(0.5) { 0 } else { calls.random_range(1..=200) },
     }
-}
-
-fn draw_buggify(seed: u64, nodes: u32, has_large_batches: bool) -> Vec<BuggifySetting> {
-    let mut buggify = buggify::draw(seed, nodes);
-    if has_large_batches {
-        // One request then has entries from the disk and from memory, and must not become too large.
-        buggify.retain(|it| it.point != "tail_forgotten");
-        buggify.push(BuggifySetting { point: "tail_forgotten".to_owned(), per_mille: 500 });
-    }
-    if rng_stream(seed, &["small pieces"]).random_bool(0.5) {
-        // A run sends few checkpoints, so a rare point would seldom meet one.
-        buggify.retain(|it| it.point != "small_pieces");
-        buggify.push(BuggifySetting { point: "small_pieces".to_owned(), per_mille: 1_000 });
-    }
-    buggify
 }

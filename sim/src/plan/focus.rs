@@ -1,7 +1,6 @@
 //! Focused plans: scripted faults, one after the other. Random faults seldom form a sequence with several steps, and
 //! seldom last long enough for the checks of a bound.
 
-use super::buggify::BuggifySetting;
 use super::draw::{RESERVE_BYTES, draw};
 use super::{
     CrashMoment, CrashPoint, Damage, DiskError, Fault, FaultTarget, LinkDirection, Plan, PlannedFault, Topics, Traffic,
@@ -248,8 +247,8 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.use_small_segments();
     plan.topics = Topics { partitions: vec![rng.random_range(1..=2)], has_old: true, ..Topics::default() };
-    plan.buggify.retain(|it| !["early_relocation", "late_read"].contains(&&*it.point));
-    plan.buggify.push(BuggifySetting { point: "late_read".to_owned(), per_mille: 300 });
+    plan.buggify.retain(|it| it.point != "early_relocation");
+    plan.set_buggify_point("late_read", 300);
     plan.retain_bytes(8 << 10);
     plan.traffic.pause_ms_mean = 40;
     plan.traffic.record_bytes_max = 1 << 10;

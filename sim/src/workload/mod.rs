@@ -68,6 +68,10 @@ pub trait Workload: Default + Serialize + DeserializeOwned {
     const WEIGHT: u32 = 1;
     /// Whether `ci/chaos` can run the clients against real processes, where there is no reference model.
     const RUNS_ON_PROCESSES: bool = false;
+    /// Whether the clients create consumer groups, so that the plan must not have a tiny limit for groups.
+    const CREATES_GROUPS: bool = false;
+    /// Whether the clients create topics other than those of the plan, so that it must not limit their number.
+    const CREATES_TOPICS: bool = false;
 
     /// Draws the settings for one seed. `plan` has the cluster, its faults and the workloads drawn so far, and may be
     /// adapted. Returns `None`, with `plan` unchanged, if the workload cannot run in this plan.

@@ -17,6 +17,8 @@ pub struct Registration {
     pub rare_states: &'static [&'static str],
     pub weight: u32,
     pub runs_on_processes: bool,
+    pub creates_groups: bool,
+    pub creates_topics: bool,
     /// All settings with their default values.
     pub defaults: fn() -> Fields,
     pub(crate) add_to: fn(&mut Plan, &mut ChaCha12Rng),
@@ -34,6 +36,8 @@ impl Registration {
             rare_states: W::RARE_STATES,
             weight: W::WEIGHT,
             runs_on_processes: W::RUNS_ON_PROCESSES,
+            creates_groups: W::CREATES_GROUPS,
+            creates_topics: W::CREATES_TOPICS,
             defaults: || settings::all_fields(&W::default()),
             add_to: |plan, rng| {
                 if let Some(workload) = W::draw(plan, rng) {

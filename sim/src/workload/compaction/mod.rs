@@ -85,6 +85,7 @@ impl Workload for Compaction {
         "keyless_record_refused",
     ];
     const WEIGHT: u32 = 9;
+    const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Compaction> {
         plan.exclude_last_release();

@@ -25,6 +25,7 @@ impl Workload for ConsumerGroups {
     const WORK: &[&str] = &["rebalanced", "group_caught_up"];
     const RARE_STATES: &[&str] =
         &["member_died", "member_left", "member_stalled", "late_commit_refused", "leader_changed_in_a_rebalance"];
+    const CREATES_GROUPS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<ConsumerGroups> {
         Native::ensure_producer(plan);

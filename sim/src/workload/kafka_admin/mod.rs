@@ -33,6 +33,8 @@ impl Workload for KafkaAdmin {
         "kafka_append_time_read",
     ];
     const WEIGHT: u32 = 2;
+    const CREATES_GROUPS: bool = true;
+    const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<KafkaAdmin> {
         draw_group_retention(plan, rng);

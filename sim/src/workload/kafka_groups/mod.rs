@@ -30,6 +30,7 @@ impl Workload for KafkaGroups {
     const WORK: &[&str] = &["rebalanced", "old_generation_refused"];
     const RARE_STATES: &[&str] = &["static_member_replaced", "generation_outlived_a_leader", "silent_member_removed"];
     const WEIGHT: u32 = 7;
+    const CREATES_GROUPS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<KafkaGroups> {
         draw_group_retention(plan, rng);

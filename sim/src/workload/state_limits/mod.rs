@@ -10,11 +10,6 @@ use crate::client::*;
 const GROUP_FILLER: u32 = 652;
 const TOPIC_CREATOR: u32 = 653;
 
-/// The workloads that need room for groups of their own.
-const WITH_GROUPS: &[&str] = &["consumer_groups", "kafka_groups", "kafka_admin", "transactions"];
-/// The workloads that need room for topics of their own.
-const WITH_TOPICS: &[&str] = &["compaction", "kafka_admin", "transactions"];
-
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StateLimits {
@@ -38,9 +33,9 @@ impl Workload for StateLimits {
     const WEIGHT: u32 = 2;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<StateLimits> {
-        let has_any = |names: &[&str]| plan.workloads.names().any(|name| names.contains(&name));
-        let fills_groups = !has_any(WITH_GROUPS);
-        let exceeds_topics = !has_any(WITH_TOPICS);
+        let others: Vec<_> = plan.workloads.names().flat_map(super::find).collect();
+        let fills_groups = !others.iter().any(|workload| workload.creates_groups);
+        let exceeds_topics = !others.iter().any(|workload| workload.creates_topics);
         if !(fills_groups || exceeds_topics) || !super::custom().is_empty() {
             return None;
         }

@@ -86,6 +86,8 @@ impl Workload for Transactions {
         "trim_stopped_by_a_transaction",
     ];
     const WEIGHT: u32 = 7;
+    const CREATES_GROUPS: bool = true;
+    const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
         plan.exclude_last_release();
