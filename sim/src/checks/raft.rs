@@ -279,7 +279,7 @@ impl RaftCheck {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
     fn id(term: u64, index: u64) -> Option<EntryId> {
@@ -287,7 +287,7 @@ mod tests {
     }
 
     /// One of three voters, with a durable log up to `last`, of which all up to `committed` is committed and applied.
-    fn node(node_id: u64, last: (u64, u64), committed: (u64, u64)) -> Observation {
+    pub fn node(node_id: u64, last: (u64, u64), committed: (u64, u64)) -> Observation {
         Observation {
             node_id,
             vote: Some(ObservedVote { term: last.0, granted: false, node_id: 1 }),
@@ -311,7 +311,7 @@ mod tests {
         }
     }
 
-    fn leads(node: Observation, term: u64) -> Observation {
+    pub fn leads(node: Observation, term: u64) -> Observation {
         let vote = Some(ObservedVote { term, granted: true, node_id: node.node_id });
         Observation { leads: Some(term), vote, ..node }
     }

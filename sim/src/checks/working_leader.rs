@@ -51,3 +51,44 @@ fn leader_with_healthy_majority<'a>(
     let is_stable = has_recovered(health.same_leader_since()) && has_recovered(health.disks_sound_since());
     (is_stable && is_healthy(leader_number) && has_majority).then_some(leader)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::raft::tests::{leads, node};
+    use super::*;
+
+    /// Node 1 leads, has the entries up to 5, and has applied those up to `applied`.
+    fn cluster(applied: u64) -> BTreeMap<u32, Observation> {
+        let node = |node_id| node(node_id, (1, 5), (1, applied));
+        [(1, leads(node(1), 1)), (2, node(2)), (3, node(3))].into()
+    }
+
+    fn healthy(numbers: &[u32]) -> Health {
+        let mut health = Health::default();
+        health.set_leader_term(Some(1), 0);
+        for &number in numbers {
+            health.set_node_healthy(number, true, 0);
+        }
+        health
+    }
+
+    #[test]
+    fn a_faulty_minority_is_no_excuse_unless_it_includes_the_leader() {
+        let since = |numbers: &[u32]| WorkingLeader::default().observe(RECOVERY_NS, &healthy(numbers), &cluster(5));
+        assert_eq!(since(&[1, 3]), Some(RECOVERY_NS));
+        assert_eq!(since(&[1]), None);
+        assert_eq!(since(&[2, 3]), None);
+    }
+
+    #[test]
+    fn a_slow_commit_restarts_the_deadlines() {
+        let health = healthy(&[1, 2, 3]);
+        let mut leader = WorkingLeader::default();
+        let limit_ns = RECOVERY_NS + PROMPT_COMMIT_NS;
+        leader.observe(RECOVERY_NS, &health, &cluster(4));
+
+        assert_eq!(leader.observe(limit_ns, &health, &cluster(4)), Some(RECOVERY_NS));
+        assert_eq!(leader.observe(limit_ns + 1, &health, &cluster(4)), None);
+        assert_eq!(leader.observe(limit_ns + 2, &health, &cluster(5)), Some(limit_ns + 2));
+    }
+}

@@ -135,7 +135,7 @@ impl Supervisor {
             if repairs.segments > before.segments {
                 self.world.count("live_repaired");
                 // A failed read counts as damage.
-                let had_disk_error = self.nodes[node_index].disk_error_count() > 0;
+                let had_disk_error = self.nodes[node_index].take_read_error();
                 self.check_repair_was_needed(node_index, had_disk_error, repairs.entries - before.entries);
             }
         }

@@ -26,6 +26,8 @@ pub(super) struct SupervisedNode {
     pub(super) armed_at_response: Option<ArmedCrash>,
     /// The number of disk errors that have already excused a stop, a failed start or a repair at startup.
     pub(super) disk_errors_seen: u64,
+    /// The number of failed reads that have already excused a repair of the running node.
+    pub(super) read_errors_seen: u64,
     pub(super) ready: bool,
     pub(super) paused: bool,
     pub(super) slow: bool,
@@ -53,6 +55,7 @@ impl SupervisedNode {
             armed: None,
             armed_at_response: None,
             disk_errors_seen: 0,
+            read_errors_seen: 0,
             ready: false,
             paused: false,
             slow: false,
@@ -76,7 +79,7 @@ impl SupervisedNode {
     }
 
     /// The errors that the disk has returned so far. Each of them may stop the node or its start.
-    pub(super) fn disk_error_count(&self) -> u64 {
+    fn disk_error_count(&self) -> u64 {
         let fired = self.machine.disk.fired();
         ["sync_error", "sync_dir_error", "write_error", "read_error"].iter().filter_map(|name| fired.get(name)).sum()
     }
@@ -87,6 +90,14 @@ impl SupervisedNode {
         let has_new_errors = errors != self.disk_errors_seen;
         self.disk_errors_seen = errors;
         has_new_errors
+    }
+
+    /// Returns whether a read has failed that has not excused a repair yet.
+    pub(super) fn take_read_error(&mut self) -> bool {
+        let errors = self.machine.disk.fired().get("read_error").copied().unwrap_or(0);
+        let has_error = errors > self.read_errors_seen;
+        self.read_errors_seen += u64::from(has_error);
+        has_error
     }
 
     pub(super) fn disarm_response_crash(&mut self) {
