@@ -1,7 +1,7 @@
 //! Runs seeds and plans in child processes, several at a time. Each run needs a new process to be deterministic,
 //! because libraries keep global counters.
 
-use crate::run::Report;
+use crate::run::{Report, panic_check_name};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
@@ -23,9 +23,18 @@ impl CrashedRun {
     pub fn cause(&self) -> String {
         let at = |line: &str| line.split_once("panicked at ").map(|(_, place)| place.trim_end_matches(':').to_owned());
         match self.stderr.lines().find_map(at) {
-            Some(place) => format!("panic at {place}"),
+            Some(place) => panic_check_name(&place),
             None => format!("no report: {}", self.status),
         }
+    }
+
+    /// A few lines of stderr: the message of the first panic and what follows it, or else the last ones.
+    pub fn error_lines(&self) -> Vec<&str> {
+        const LINES_MAX: usize = 12;
+        let lines: Vec<&str> = self.stderr.lines().collect();
+        let panic = lines.iter().position(|line| line.contains("panicked at "));
+        let first = panic.map_or(lines.len().saturating_sub(LINES_MAX), |panic| panic + 1);
+        lines.into_iter().skip(first).take(LINES_MAX).collect()
     }
 }
 
@@ -176,6 +185,7 @@ mod tests {
         assert_eq!(one, "panic at crates/log/src/read.rs:7:9");
         assert_eq!(one, other);
         assert_ne!(one, died("thread 'main' (18) panicked at crates/log/src/read.rs:8:9:\n"));
+        assert_eq!(died("panicked at cargo/registry/src/index-1/foca-1.0/lib.rs:1:2:"), "panic at foca-1.0/lib.rs:1:2");
         assert_eq!(died("killed"), "no report: exit status: 101");
     }
 }

@@ -19,8 +19,8 @@ pub struct Health {
     /// By node: whether all clients reach it, in both directions.
     client_links: BTreeMap<u32, SinceNs>,
     network: SinceNs,
-    /// Since when no disk has had damage or has returned an error.
-    sound_disks: SinceNs,
+    /// By node: since when its disk has had no damage and has returned no error.
+    sound_disks: BTreeMap<u32, SinceNs>,
     /// Since when the same node is the only leader, and its term.
     same_leader_since: SinceNs,
     term: Option<u64>,
@@ -38,7 +38,7 @@ impl Default for Health {
             cut: BTreeSet::new(),
             client_links: BTreeMap::new(),
             network: Some(0),
-            sound_disks: Some(0),
+            sound_disks: BTreeMap::new(),
             same_leader_since: None,
             term: None,
             has_pause: false,
@@ -99,18 +99,23 @@ impl Health {
         self.stalled_disks.get(&number).copied()
     }
 
-    /// Sets whether the disks of all nodes have the bytes that were written, and return them.
-    pub fn set_disks_sound(&mut self, are_sound: bool, now_ns: u64) {
-        update_since(&mut self.sound_disks, are_sound, now_ns);
+    /// Sets whether the node's disk has the bytes that were written, and returns them.
+    pub fn set_disk_sound(&mut self, number: u32, is_sound: bool, now_ns: u64) {
+        update_since(self.sound_disks.entry(number).or_insert(Some(0)), is_sound, now_ns);
     }
 
+    pub fn disk_sound_since(&self, number: u32) -> SinceNs {
+        self.sound_disks.get(&number).copied().unwrap_or(Some(0))
+    }
+
+    /// Since when the disks of all nodes are sound.
     pub fn disks_sound_since(&self) -> SinceNs {
-        self.sound_disks
+        self.sound_disks.values().try_fold(0, |all, disk| Some(all.max((*disk)?)))
     }
 
-    /// Records that a disk operation has failed, which restarts the period in which the disks count as sound.
-    pub fn record_disk_error(&mut self, now_ns: u64) {
-        self.sound_disks = self.sound_disks.and(Some(now_ns));
+    /// Records that a disk operation has failed, which restarts the period in which that disk counts as sound.
+    pub fn record_disk_error(&mut self, number: u32, now_ns: u64) {
+        self.sound_disks.insert(number, self.disk_sound_since(number).and(Some(now_ns)));
     }
 
     /// Sets the term of the leader, if exactly one node leads and is ready.
@@ -128,7 +133,7 @@ impl Health {
 
     /// Since when the whole cluster is healthy: it has the same leader, and no node, disk or link has a fault.
     pub fn healthy_since(&self) -> SinceNs {
-        Some(self.connected_since()?.max(self.sound_disks?))
+        Some(self.connected_since()?.max(self.disks_sound_since()?))
     }
 
     /// As [`Health::healthy_since`], but a disk may be damaged or new.

@@ -260,7 +260,7 @@ fn observe_disk(disk: &SimDisk, number: u32, plan: &Plan, world: &World) {
 
         let mut world_state = observer.lock();
         if event.operation.ends_with("_error") {
-            world_state.health.record_disk_error(now_ns());
+            world_state.health.record_disk_error(number, now_ns());
         }
         let is_store = event.path.extension().is_some_and(|extension| extension == "store");
         if is_store && event.operation == "sync_error" {

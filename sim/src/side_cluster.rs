@@ -26,7 +26,7 @@ use std::time::Duration;
 const POLL_EVERY: Duration = Duration::from_millis(20);
 const STACK_BYTES: usize = 64 << 20;
 
-/// Runs `simulate` on a new thread and waits for its result. The simulator's state is thread-local, so each further
+/// Runs `simulate` on a new thread and waits for its result. The simulator's state is thread-local, so each
 /// simulation needs its own thread.
 pub fn on_new_thread<T: Send + 'static>(simulate: impl FnOnce() -> T + Send + 'static) -> T {
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(simulate);

@@ -42,13 +42,15 @@ fn leader_with_healthy_majority<'a>(
     let (&leader_number, leader) = nodes.iter().find(|(_, node)| node.leads.is_some() && !node.is_transferring)?;
     let has_recovered = |since_ns: Option<u64>| since_ns.is_some_and(|since_ns| since_ns + RECOVERY_NS <= now_ns);
     let is_healthy = |number| {
-        has_recovered(health.undisturbed_since(number)) && has_recovered(health.linked_since(leader_number, number))
+        has_recovered(health.undisturbed_since(number))
+            && has_recovered(health.disk_sound_since(number))
+            && has_recovered(health.linked_since(leader_number, number))
     };
     let has_majority = leader.voters.iter().all(|voters| {
         let healthy = nodes.iter().filter(|(number, node)| voters.contains(&node.node_id) && is_healthy(**number));
         healthy.count() * 2 > voters.len()
     });
-    let is_stable = has_recovered(health.same_leader_since()) && has_recovered(health.disks_sound_since());
+    let is_stable = has_recovered(health.same_leader_since());
     (is_stable && is_healthy(leader_number) && has_majority).then_some(leader)
 }
 
@@ -78,6 +80,15 @@ mod tests {
         assert_eq!(since(&[1, 3]), Some(RECOVERY_NS));
         assert_eq!(since(&[1]), None);
         assert_eq!(since(&[2, 3]), None);
+    }
+
+    #[test]
+    fn damage_on_one_follower_is_no_excuse() {
+        for (damaged, expected) in [(1, None), (2, Some(RECOVERY_NS))] {
+            let mut health = healthy(&[1, 2, 3]);
+            health.set_disk_sound(damaged, false, 0);
+            assert_eq!(WorkingLeader::default().observe(RECOVERY_NS, &health, &cluster(5)), expected);
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub fn failure(result: &Result<Report, CrashedRun>) -> Option<Failure> {
         Err(broken) => Some(Failure {
             commit: commit(),
             check: broken.cause(),
-            what: broken.stderr.lines().last().unwrap_or_default().to_owned(),
+            what: broken.error_lines().join("\n"),
             at_s: None,
             trace_hash: String::new(),
         }),

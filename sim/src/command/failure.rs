@@ -32,14 +32,12 @@ pub fn print(report: &Report, plan: &Plan, repeat_command: &str) {
 
 /// Prints the failure of a run whose process gave no report.
 pub fn print_broken(broken: &CrashedRun, plan: &Plan, repeat_command: &str) {
-    const LAST_LINES: usize = 12;
     say!("seed {} failed: {}", plan.seed, broken.cause());
     say!("\n  commit  {}", commit());
     say!("  repeat  {repeat_command}");
     print_faults(plan);
-    say!("\n  last lines on stderr:");
-    let lines: Vec<&str> = broken.stderr.lines().collect();
-    for line in &lines[lines.len().saturating_sub(LAST_LINES)..] {
+    say!("\n  on stderr:");
+    for line in broken.error_lines() {
         say!("    {line}");
     }
     say!();

@@ -85,7 +85,7 @@ pub struct PlanOptions {
     /// Mirror the log into a second cluster
     #[arg(long)]
     mirror: bool,
-    /// Run this workload beside those that the seed draws; `list` has the names
+    /// Run this workload beside those that the seed draws, where the plan allows it; `list` has the names
     #[arg(long, value_name = "NAME", value_parser = |name: &str| workload::find(name).map(|it| it.name))]
     workload: Option<&'static str>,
 }

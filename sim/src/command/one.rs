@@ -66,7 +66,8 @@ pub fn run_one(args: &RunArgs) -> Result<bool, String> {
 
     let failed = !report.violations.is_empty();
     match args.output {
-        OutputFormat::Json => say!("{}", serde_json::to_string(&report).map_err(|error| error.to_string())?),
+        // A custom workload may have printed an incomplete line.
+        OutputFormat::Json => say!("\n{}", serde_json::to_string(&report).map_err(|error| error.to_string())?),
         OutputFormat::Text => print(report, &plan, &repeat_command, wall_s),
     }
     Ok(!failed)

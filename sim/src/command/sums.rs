@@ -4,9 +4,13 @@ use super::work::WorkTotals;
 use super::{PlanOptions, coverage, format_counters};
 use crate::each::{CrashedRun, failed_check};
 use crate::run::Report;
+use crate::workload;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+
+/// In fewer seeds, a workload may do nothing by chance.
+const IDLE_SEEDS_MIN: u64 = 10;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct SweepTotals {
@@ -53,11 +57,22 @@ impl SweepTotals {
         self.failed.values().flatten().collect::<BTreeSet<_>>().len()
     }
 
+    /// Why the sweep proves too little, even if no seed has failed.
+    pub fn coverage_failure(&self, options: PlanOptions) -> Option<String> {
+        let mut requested = workload::custom().iter().map(|workload| workload.name).chain(options.workload);
+        if self.done >= IDLE_SEEDS_MIN
+            && let Some(idle) = requested.find(|name| self.workloads.is_idle(name))
+        {
+            return Some(format!("the workload {idle} did no work in {} seeds", self.done));
+        }
+        coverage::failure(&self.fired, options, self.done)
+    }
+
     /// The states that occurred, the failed seeds, and the declared states that should have occurred and did not.
     pub fn details(&self, options: PlanOptions) -> String {
         let failed =
             self.failed.iter().map(|(check, seeds)| format!("{check}: {} seeds failed: {seeds:?}", seeds.len()));
-        let uncovered = coverage::failure(&self.fired, options, self.done);
+        let uncovered = self.coverage_failure(options);
         [format_counters(&self.fired), self.workloads.to_string()]
             .into_iter()
             .chain(failed)
@@ -70,5 +85,21 @@ impl SweepTotals {
 pub fn add_all(totals: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
     for (what, times) in more {
         *totals.entry(what.clone()).or_default() += times;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sweep_fails_until_the_requested_workload_has_done_some_work() {
+        let options = PlanOptions { workload: Some("search"), ..PlanOptions::default() };
+        let mut totals = SweepTotals { done: IDLE_SEEDS_MIN, ..SweepTotals::default() };
+        for searches in [0, 1] {
+            assert_eq!(totals.coverage_failure(options).unwrap(), "the workload search did no work in 10 seeds");
+            totals.workloads.add_run(&["search".to_owned()], &[("search_finished".to_owned(), searches)].into());
+        }
+        assert_eq!(totals.coverage_failure(options), None);
     }
 }

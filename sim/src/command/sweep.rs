@@ -79,7 +79,7 @@ pub fn sweep(args: &SweepArgs) -> Result<bool, String> {
         return Err(error);
     }
 
-    let uncovered = coverage::failure(&totals.fired, args.options, totals.done);
+    let uncovered = totals.coverage_failure(args.options);
     let wall_s = started.elapsed().as_secs_f64();
     totals.core_s = wall_s * jobs as f64;
     if json {

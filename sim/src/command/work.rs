@@ -40,6 +40,11 @@ impl WorkTotals {
         }
     }
 
+    /// Whether the workload never ran, or all its counters of work are zero.
+    pub fn is_idle(&self, name: &str) -> bool {
+        self.0.get(name).is_none_or(|total| total.work.values().max() == Some(&0))
+    }
+
     /// The pairs of workloads that have both run, but never in the same seed, in alphabetical order.
     pub fn pairs_that_never_met(&self) -> Vec<[&str; 2]> {
         let mut pairs = Vec::new();

@@ -1,7 +1,7 @@
 //! Expands a seed into a plan. Each plan has only some workloads and some kinds of fault, because features that are
 //! always present hide each other's bugs (Groce et al., "Swarm Testing", 2012).
 
-use super::{Fault, Incident, Plan, Rollback, cluster};
+use super::{Fault, Incident, Plan, Rollback, Topics, cluster};
 use crate::workload::native::Native;
 use crate::workload::{self, Registration};
 use rand::RngExt as _;
@@ -63,6 +63,10 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
     let style = PlanStyle::of(seed, mirror);
     let density = if matches!(style, PlanStyle::Crowded) { PlanDensity::Crowded } else { PlanDensity::Lean };
     let mut plan = cluster::draw(seed, nodes, density);
+    if !workload::custom().is_empty() && required.is_none() {
+        // Leaves all names but `default` to the service under test.
+        plan.topics = Topics::default();
+    }
     if mirror {
         plan.add_mirror(density);
     }

@@ -6,24 +6,28 @@
 //! - `site.rs`: takes one cluster through these phases.
 //! - `final_checks.rs`: the checks of the healed cluster.
 //! - `replicas.rs`: reads each node's own copy of the log.
+//! - `panics.rs`: reports a panic like a failed check.
 //! - `report.rs`: checks the histories, and builds the report and the timeline.
 
 mod final_checks;
+mod panics;
 mod replicas;
 mod report;
 mod site;
 
+pub(crate) use panics::panic_check_name;
 pub(crate) use report::conclude;
 pub use report::{Report, ReportedViolation};
 pub use site::Site;
 
 use crate::checks::gossip::Nonces;
+use crate::history::Violation;
 use crate::links::configure;
 use crate::plan::{BuggifySetting, Fault, Plan};
 use crate::timeline::{Recording, Timeline};
 use crate::trace::Trace;
 use crate::world::{World, now_ns};
-use crate::{access, incident, messages, mirror, rollback, versions};
+use crate::{access, incident, messages, mirror, rollback, side_cluster, versions};
 use madsim::runtime::Runtime;
 use report::check_and_report;
 use seedlog_runtime::sim;
@@ -44,12 +48,18 @@ pub struct Options {
     pub canary: bool,
 }
 
-/// Runs a plan on this thread. A process must run only one plan: counters in libraries survive a run.
+/// Runs a plan. Only the first run of a process is repeatable, because counters in libraries survive a run.
 pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
-    configure_simulator(plan);
+    let plan = plan.clone();
+    side_cluster::on_new_thread(move || run_on_this_thread(&plan, options))
+}
+
+fn run_on_this_thread(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
+    // The runtime seeds `HashMap` and `tokio::select!`, but only if this thread has not created a `HashMap` yet.
     let mut config = madsim::Config::default();
     configure(&plan.network, &mut config.net);
     let runtime = Runtime::with_seed_and_config(plan.seed, config);
+    configure_simulator(plan);
 
     let destination_world = plan.mirror.as_ref().map(|mirroring| {
         let trace = Trace::new(options.echo).named("destination: ");
@@ -58,11 +68,20 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
     let world = create_world(plan, options);
     damage_messages(plan, destination_world.iter().chain([&world]).cloned().collect());
 
-    let simulated_ns = match (&plan.mirror, &destination_world) {
+    let simulated = panics::catch(|| match (&plan.mirror, &destination_world) {
         (Some(mirroring), Some(destination_world)) => {
             runtime.block_on(mirror::run(plan, mirroring, world.clone(), destination_world.clone()))
         }
         _ => runtime.block_on(simulate(plan, world.clone())),
+    });
+    let simulated_ns = match simulated {
+        Ok(simulated_ns) => simulated_ns,
+        Err(panic) => {
+            let result = report_panic(plan, &world, panic);
+            // The destructors of the interrupted nodes could panic again.
+            std::mem::forget((runtime, world, destination_world));
+            return result;
+        }
     };
 
     // The side clusters have their own faults.
@@ -96,6 +115,14 @@ pub fn run(plan: &Plan, options: Options) -> (Report, Option<Timeline>) {
         run_side_cluster(&format!("in {:?}: ", incident.kind), &|| incident::run(incident, options));
     }
     (report, timeline)
+}
+
+/// The history is incomplete, so it is not checked.
+fn report_panic(plan: &Plan, world: &World, panic: Violation) -> (Report, Option<Timeline>) {
+    let end_ns = world.lock().trace.events().last().map_or(0, |event| event.at_ns);
+    let mut violations = world.lock().history.violations.clone();
+    violations.push(Violation { at_ns: Some(end_ns), ..panic });
+    conclude(plan, end_ns, world, violations)
 }
 
 /// Sets the seed, and the faults that happen at random during the whole run.

@@ -92,7 +92,9 @@ impl Site {
             }
         };
         if clock::timeout(RECOVERY_TIMEOUT, stop).await.is_err() {
-            return world.fail("liveness", "after heal the clients did not get their last responses in time");
+            let client = clients.unfinished_writer().unwrap_or(READER);
+            return world
+                .fail("liveness", format!("after heal client {client} did not finish within {RECOVERY_TIMEOUT:?}"));
         }
 
         let left = RECOVERY_TIMEOUT.saturating_sub(began.elapsed());
@@ -122,6 +124,7 @@ impl Site {
     pub async fn end(self) {
         let Site { plan, world, clients, mut supervisor } = self;
         clients.cancel_readers();
+        clients.kill_custom_clients().await;
         let restored = world.lock().restored_cluster.take();
         drop(restored);
 

@@ -29,7 +29,7 @@ impl Supervisor {
     /// The entry since which all machines are the voters; `None` while a membership change, a replaced disk or
     /// damage is being dealt with.
     pub(super) fn intact_since(&self) -> Option<EntryId> {
-        let changes = self.disk_replaced || self.nodes.iter().any(|node| node.departure.is_some());
+        let changes = self.replaced_node.is_some() || self.nodes.iter().any(|node| node.departure.is_some());
         let touched = changes || self.is_misled_running || self.damaged_node.is_some();
         if touched { None } else { self.world.full_membership_since() }
     }
@@ -55,7 +55,7 @@ impl Supervisor {
         let number = node.machine.number;
         self.world.event(format!("node {number} has a new disk"));
         self.world.forget_node_id(number);
-        self.disk_replaced = true;
+        self.replaced_node = Some(node_index);
     }
 
     pub(super) fn leave(&mut self, node_index: usize, down_ms: u64) {
@@ -123,8 +123,8 @@ impl Supervisor {
 
     /// Notices that all machines vote again.
     pub(super) fn poll_disk_replacement(&mut self) {
-        if self.disk_replaced && self.world.full_membership_since().is_some() {
-            self.disk_replaced = false;
+        if self.replaced_node.is_some() && self.world.full_membership_since().is_some() {
+            self.replaced_node = None;
             self.world.count("all_vote_again");
         }
     }

@@ -77,8 +77,8 @@ pub struct Supervisor {
     gossip_key: u8,
     /// Counts the leadership transfers in progress: each of them holds a clone.
     transfers: Arc<()>,
-    /// A disk was replaced, and the new node does not vote yet.
-    disk_replaced: bool,
+    /// The node whose disk was replaced, until it votes again.
+    replaced_node: Option<usize>,
     /// The node whose disk has damage that is not repaired yet.
     damaged_node: Option<usize>,
     /// A loss that the node cannot notice without its leader.
@@ -110,7 +110,7 @@ impl Supervisor {
             storms: 0,
             gossip_key: 1,
             transfers: Arc::new(()),
-            disk_replaced: false,
+            replaced_node: None,
             damaged_node: None,
             lost_writes: None,
             is_misled_running: false,

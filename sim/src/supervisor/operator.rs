@@ -34,7 +34,7 @@ impl Supervisor {
 
     pub(super) fn request_replacement(&mut self, fault: ReplaceFault) {
         let ReplaceFault { node_index, old, until_ns } = fault;
-        if now_ns() >= until_ns || !self.disk_replaced {
+        if now_ns() >= until_ns || self.replaced_node.is_none() {
             return;
         }
         self.schedule_after_ms(ASK_EVERY_MS, Action::ReplaceFault(fault));

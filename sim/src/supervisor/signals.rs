@@ -23,7 +23,7 @@ impl Supervisor {
             }
             MachineSignal::CrashedAtDiskOperation => {
                 // The disk has failed all operations since the crash point.
-                self.world.lock().health.record_disk_error(now_ns());
+                self.world.lock().health.record_disk_error(number, now_ns());
                 let Some(armed) = node.armed.take() else {
                     // The process touched a mapped page that cannot be read.
                     self.crash(node_index, None);

@@ -58,7 +58,9 @@ impl Supervisor {
             recording.set_conditions("supervisor", now_ns, self.conditions());
         }
 
-        for node in &self.nodes {
+        let unsound_nodes = [self.damaged_node, self.bit_rot_node, self.replaced_node];
+        for (node_index, node) in self.nodes.iter().enumerate() {
+            world.health.set_disk_sound(node.machine.number, !unsound_nodes.contains(&Some(node_index)), now_ns);
             world.health.set_node_healthy(node.machine.number, node.is_healthy(), now_ns);
             world.health.set_disk_stalled(node.machine.number, node.stalled, now_ns);
             let id = node.machine.id;
@@ -76,9 +78,6 @@ impl Supervisor {
             }
         }
 
-        world
-            .health
-            .set_disks_sound(self.damaged_node.is_none() && self.bit_rot_node.is_none() && !self.disk_replaced, now_ns);
         world.health.has_pause = self.nodes.iter().any(|node| node.paused);
         let calm = self.storms == 0 && Arc::strong_count(&self.transfers) == 1;
         world.health.set_network_calm(calm, now_ns);

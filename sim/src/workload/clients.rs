@@ -8,12 +8,16 @@ use crate::plan::Plan;
 use crate::world::World;
 use futures_util::future::BoxFuture;
 use seedlog_runtime::clock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// The simulated time after which a step at the end of a run counts as hanging.
 const STEP_MAX: Duration = RECOVERY_TIMEOUT.saturating_mul(15);
+
+const FIRST_CUSTOM_CLIENT: u32 = 10_000;
+/// A healthy cluster completes the calls of a killed client within this time.
+const CALLS_END_WITHIN: Duration = Duration::from_secs(2);
 
 /// Starts the clients of the workloads, and runs their checks.
 ///
@@ -23,12 +27,17 @@ pub struct Clients {
     plan: Plan,
     world: World,
     machines: BTreeMap<u32, ClientMachine>,
-    writers: Vec<JoinHandle<()>>,
+    writers: VecDeque<Writer>,
     readers: Vec<JoinHandle<()>>,
     steps_after_writers: Vec<Step>,
     final_checks: Vec<Step>,
     /// The name of the workload that is being started.
     current_workload: &'static str,
+}
+
+struct Writer {
+    client: u32,
+    task: JoinHandle<()>,
 }
 
 struct Step {
@@ -50,7 +59,7 @@ impl Clients {
     /// [`ClientContext::is_over`] is true, which is after the last fault.
     pub fn spawn_writer(&mut self, client: u32, task: impl Future<Output = ()> + Send + 'static) {
         let running = self.machine(client).spawn(task);
-        self.writers.push(running);
+        self.writers.push_back(Writer { client, task: running });
     }
 
     /// Starts a client that need not return. It is cancelled after the final checks.
@@ -110,7 +119,7 @@ impl Clients {
             plan: plan.clone(),
             world: world.clone(),
             machines: BTreeMap::new(),
-            writers: Vec::new(),
+            writers: VecDeque::new(),
             readers: Vec::new(),
             steps_after_writers: Vec::new(),
             final_checks: Vec::new(),
@@ -131,9 +140,15 @@ impl Clients {
     }
 
     pub(crate) async fn wait_for_writers(&mut self) {
-        for writer in self.writers.drain(..) {
-            writer.await.expect("a client does not panic");
+        while let Some(Writer { task, .. }) = self.writers.front_mut() {
+            task.await.expect("a client does not panic");
+            self.writers.pop_front();
         }
+    }
+
+    /// The client that [`Self::wait_for_writers`] was waiting for when it was cancelled.
+    pub(crate) fn unfinished_writer(&self) -> Option<u32> {
+        self.writers.front().map(|writer| writer.client)
     }
 
     pub(crate) async fn run_steps_after_writers(&mut self) {
@@ -156,6 +171,15 @@ impl Clients {
     pub(crate) fn cancel_readers(&self) {
         for reader in &self.readers {
             reader.abort();
+        }
+    }
+
+    /// Ends the tasks that the services under test have started themselves, so that the cluster becomes idle.
+    pub(crate) async fn kill_custom_clients(&self) {
+        let mut machines = self.machines.range(FIRST_CUSTOM_CLIENT..).peekable();
+        if machines.peek().is_some() {
+            machines.for_each(|(_, machine)| machine.reboot());
+            clock::sleep(CALLS_END_WITHIN).await;
         }
     }
 

@@ -60,7 +60,8 @@ pub trait Workload: Default + Serialize + DeserializeOwned {
     const NAME: &'static str;
     /// One line for `cargo sim list`.
     const SUMMARY: &'static str;
-    /// The counters that measure useful work, which the summary of a sweep shows.
+    /// The counters that measure useful work, which the summary of a sweep shows. For a custom workload, a sweep of
+    /// ten seeds or more fails if all of them stay at zero.
     const WORK: &'static [&'static str] = &[];
     /// The other counters of this workload. A long sweep fails if one of them stays at zero.
     const RARE_STATES: &'static [&'static str] = &[];

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 /// The settings of one workload, by field name.
 pub type Fields = Map<String, Value>;
 
+/// Stands for `None`, which TOML cannot express.
+const NONE: &str = "(none)";
+
 /// By workload name: the settings that differ from the default.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(try_from = "BTreeMap<String, Fields>")]
@@ -78,13 +81,22 @@ impl TryFrom<BTreeMap<String, Fields>> for WorkloadSettings {
 pub(super) fn parse<W: Workload>(fields: &Fields) -> Result<W, serde_json::Error> {
     let mut all = all_fields(&W::default());
     all.extend(fields.clone());
-    W::deserialize(all)
+    W::deserialize(replace_all(all.into(), &NONE.into(), &Value::Null))
 }
 
 pub(super) fn all_fields<W: Workload>(workload: &W) -> Fields {
-    match serde_json::to_value(workload) {
+    match serde_json::to_value(workload).map(|value| replace_all(value, &Value::Null, &NONE.into())) {
         Ok(Value::Object(fields)) => fields,
         _ => panic!("the settings of the workload {} must be a struct with named fields, or `{{}}`", W::NAME),
+    }
+}
+
+fn replace_all(value: Value, old: &Value, new: &Value) -> Value {
+    match value {
+        Value::Object(fields) => fields.into_iter().map(|(name, field)| (name, replace_all(field, old, new))).collect(),
+        Value::Array(items) => items.into_iter().map(|item| replace_all(item, old, new)).collect(),
+        _ if value == *old => new.clone(),
+        _ => value,
     }
 }
 

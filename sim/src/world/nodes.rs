@@ -13,7 +13,7 @@ const STOPPED_WITHIN_NS: u64 = 2_000_000_000;
 impl WorldState {
     /// Records that a sync of a segment has failed. A repair of damage may try again, so its syncs do not count.
     pub fn record_failed_sync(&mut self, number: u32) {
-        if self.agents.contains_key(&number) && self.health.disks_sound_since().is_some() {
+        if self.agents.contains_key(&number) && self.health.disk_sound_since(number).is_some() {
             self.failed_syncs.entry(number).or_insert(now_ns());
         }
     }
