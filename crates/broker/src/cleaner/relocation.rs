@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures_util::future::try_join;
 use seedlog_log::{LiveRange, MERGED_BYTES_MAX, ReadError, Reader, SpaceUsage, TrimmedBytes};
 use seedlog_raft::{EntryDraft, Node, PendingProposal, ProposeError, QuorumDiskRoom};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{blocking, buggify};
 use seedlog_state::cleaner::Relocation;
@@ -36,7 +37,7 @@ const BOUND_SEGMENTS: u64 = 19;
 /// A log may exceed its bound for this many retention checks before that is reported.
 const OVERSIZE_CHECKS_MAX: u32 = 30;
 /// The maximum number of entries that one step proposes.
-const STEP_ENTRIES_MAX: usize = 256;
+const STEP_ENTRIES_MAX: Threshold = Threshold::new(256, "short_steps", 16);
 /// [`HeldBackSpace`] names this many topics.
 const REPORTED_TOPICS_MAX: usize = 10;
 
@@ -455,7 +456,7 @@ fn build_payloads(
         loop {
             let done = last.as_ref().filter(|last| last.partition == range.partition).map_or(0, |last| last.to);
             range.offsets.start = range.offsets.start.max(done);
-            if range.offsets.is_empty() || bytes >= limits.step_bytes || payloads.len() == STEP_ENTRIES_MAX {
+            if range.offsets.is_empty() || bytes >= limits.step_bytes || payloads.len() == STEP_ENTRIES_MAX.get() {
                 break;
             }
 

@@ -22,6 +22,7 @@ use seedlog_kafka::messages::{
 use seedlog_kafka::{Batches, ErrorCode};
 use seedlog_log::StoredBatch;
 use seedlog_records::{Batch, HEADER_BYTES};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::select;
@@ -34,7 +35,7 @@ const BATCH_OVERHEAD_BYTES: usize = 128;
 /// The memory charged for each partition of a request, for its cursor and for waiting on it.
 const CURSOR_BYTES: usize = 768;
 /// A response of at least this size is not worth another read just to fill its remaining space.
-const LARGE_RESPONSE_BYTES: usize = 2 << 20;
+const LARGE_RESPONSE_BYTES: Threshold = Threshold::new(2 << 20, "small_windows", 256);
 /// After reading for this time, the node responds with what it has. Thousands of quiet partitions on a slow disk would
 /// otherwise take longer than the client waits.
 const READ_TIME_MAX: Duration = Duration::from_millis(500);
@@ -362,7 +363,8 @@ impl FetchCursor {
         }
         let bytes_max = self.bytes_left.min(size.bytes_left());
         // A read for the last bytes of a large response often finds only a batch that does not fit.
-        let is_nearly_full = size.bytes >= LARGE_RESPONSE_BYTES && bytes_max < self.bytes_left.min(size.bytes / 4);
+        let is_nearly_full =
+            size.bytes >= LARGE_RESPONSE_BYTES.get() && bytes_max < self.bytes_left.min(size.bytes / 4);
         let is_full = is_nearly_full || (bytes_max == 0 && !size.is_empty());
         if is_full || self.redirect.is_some() {
             return Ok(CursorPosition::RecordsLeft);
