@@ -113,6 +113,14 @@ impl Health {
         self.sound_disks.values().try_fold(0, |all, disk| Some(all.max((*disk)?)))
     }
 
+    /// Whether a read of this node may report damage now. A slow or paused node reports it late.
+    pub fn may_find_damage(&self, number: u32, now_ns: u64) -> bool {
+        let is_recent = |since: SinceNs| since.is_none_or(|since_ns| now_ns < since_ns + RECOVERY_NS);
+        let sound_since = self.disk_sound_since(number);
+        let had_fault = sound_since != Some(0);
+        had_fault && (is_recent(sound_since) || is_recent(self.undisturbed_since(number)))
+    }
+
     /// Records that a disk operation has failed, which restarts the period in which that disk counts as sound.
     pub fn record_disk_error(&mut self, number: u32, now_ns: u64) {
         self.sound_disks.insert(number, self.disk_sound_since(number).and(Some(now_ns)));
@@ -169,7 +177,17 @@ fn update_since(since: &mut SinceNs, is_healthy: bool, now_ns: u64) {
 
 #[cfg(test)]
 mod tests {
-    use super::Health;
+    use super::{Health, RECOVERY_NS};
+
+    #[test]
+    fn a_disk_error_briefly_excuses_reports_of_damage_on_its_own_node() {
+        let mut health = Health::default();
+        health.set_node_healthy(1, true, 0);
+        health.record_disk_error(1, 5);
+        assert!(health.may_find_damage(1, 6));
+        assert!(!health.may_find_damage(2, 6));
+        assert!(!health.may_find_damage(1, 5 + RECOVERY_NS));
+    }
 
     #[test]
     fn peace_begins_when_the_last_trouble_ends() {

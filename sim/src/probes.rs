@@ -6,6 +6,7 @@ use crate::model::{Mismatch, ProposedEntry};
 use crate::world::{World, WorldState, now_ns};
 use madsim::task::NodeId;
 use seedlog_log::{AppliedUpTo, WrittenEntry};
+use seedlog_raft::SuspectedDamage;
 use seedlog_state::Command;
 use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::invariants::BrokenInvariant;
@@ -31,6 +32,13 @@ pub fn observe(world: &World, number: u32, machine: NodeId) {
             world.event(format!("node {number} logs: {line}"));
         } else if let Some(AppliedUpTo(last)) = value.downcast_ref() {
             world.check(apply(&world, number, *last));
+        } else if let Some(SuspectedDamage { index }) = value.downcast_ref() {
+            if !world.lock().health.may_find_damage(number, now_ns()) {
+                world.fail(
+                    "recovery",
+                    format!("node {number} reports damage in entry {index}, but its disk has no fault"),
+                );
+            }
         } else if let Some(checked) = value.downcast_ref::<Result<(), BrokenInvariant>>() {
             world.check(
                 checked.map_err(|broken| Mismatch { check: "invariants", what: format!("on node {number}, {broken}") }),

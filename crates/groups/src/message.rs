@@ -212,3 +212,15 @@ pub fn error_code_of(refusal: BadGroup) -> ErrorCode {
         | BadGroup::AllTooLarge { .. } => ErrorCode::GROUP_MAX_SIZE_REACHED,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_a_request_cover_the_memory_of_its_empty_elements() {
+        let request = LeaveGroupRequest { members: vec![Default::default(); 1_000], ..Default::default() };
+        let memory_bytes = size_of_val(request.members.as_slice());
+        assert!((memory_bytes..4 * memory_bytes).contains(&Request::Leave(request).bytes()));
+    }
+}

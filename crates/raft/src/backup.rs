@@ -4,10 +4,11 @@
 use crate::error::ReadError;
 use crate::node::Node;
 use crate::peer::budget::{self, entries_bytes_max};
-use seedlog_runtime::{select, spawn};
+use seedlog_runtime::{buggify, clock, select, spawn};
 use seedlog_state::checkpoint::CheckpointPieces;
 use seedlog_state::entry::Entry;
 use std::ops::Range;
+use std::time::Duration;
 
 /// The result of one read for a backup.
 pub enum BackupPart {
@@ -51,6 +52,10 @@ impl Node {
                     next_index: start.next_index(),
                     checkpoint: budget::encode_checkpoint(start).await,
                 });
+            }
+
+            if buggify!("late_read") {
+                clock::sleep(Duration::from_millis(300)).await;
             }
 
             // The read continues if its caller stops waiting, so a task holds the permit until the read ends.

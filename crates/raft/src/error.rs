@@ -165,3 +165,17 @@ impl ChangeError {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_learns_whether_it_can_retry_a_forwarded_change() {
+        let forwarded = |error: ChangeError| ChangeError::from_failure(error.to_failure());
+        assert!(matches!(forwarded(ChangeError::Stopped(StopReason::Shutdown)), ChangeError::NotLeader { .. }));
+        assert!(matches!(forwarded(ChangeError::NotLeader { leader: None }), ChangeError::NotLeader { .. }));
+        assert!(matches!(forwarded(ChangeError::Unknown { reason: String::new() }), ChangeError::Unknown { .. }));
+        assert!(matches!(forwarded(ChangeError::NotAlive { node_id: 1 }), ChangeError::Refused { .. }));
+    }
+}

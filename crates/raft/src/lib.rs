@@ -84,7 +84,7 @@ pub use propose::admission::EntryDraft;
 pub use readiness::NotReadyReason;
 pub use repair::context::{StartContext, StartupRepairStatus};
 pub use repair::counters::{RepairCounters, RepairCounts};
-pub use repair::queue::LiveRepairs;
+pub use repair::queue::{LiveRepairs, SuspectedDamage};
 pub use repair::scrub::ScrubProgress;
 pub use startup::found_cluster::{FoundClusterError, found_cluster};
 pub use startup::stopped_node::StoppedNode;

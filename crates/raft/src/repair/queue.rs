@@ -1,7 +1,7 @@
 //! The queue through which reads and the scrub report damaged entries to the repair task in `live.rs`, and the status
 //! that this task publishes.
 
-use seedlog_runtime::{clock, watch};
+use seedlog_runtime::{clock, probe, watch};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{mpsc, oneshot};
@@ -14,6 +14,11 @@ pub struct LiveRepairs {
     pub entries: u64,
     /// Repairs that were abandoned because no peer has the entries. The next read of such an entry starts a new repair.
     pub abandoned: u64,
+}
+
+/// Tells the simulation that a read has found this entry damaged.
+pub struct SuspectedDamage {
+    pub index: u64,
 }
 
 pub(super) struct RepairRequest {
@@ -43,6 +48,7 @@ impl RepairQueue {
     /// # Errors
     /// The reason, if waiting does not help.
     pub async fn repair(&self, index: u64) -> Result<(), String> {
+        probe(|| SuspectedDamage { index });
         let gone = |_| "the node is stopping".to_owned();
         let (reply, result) = oneshot::channel();
         self.requests.send(RepairRequest { index, reply }).map_err(|_| gone(()))?;
@@ -51,6 +57,7 @@ impl RepairQueue {
 
     /// As [`RepairQueue::repair`], but does not wait.
     pub fn report(&self, index: u64) {
+        probe(|| SuspectedDamage { index });
         // The worker has ended if the node stops.
         let _ = self.requests.send(RepairRequest { index, reply: oneshot::channel().0 });
     }

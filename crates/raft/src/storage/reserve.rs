@@ -59,9 +59,10 @@ mod tests {
 
     #[test]
     fn each_purpose_leaves_space_for_the_later_ones() {
+        const STEP_BYTES_MIN: u64 = 16 << 10;
         for reserve_bytes in [256 << 10, 64 << 20, 1 << 40] {
             let kept = [Records, Freeing, TopicChange, Trim, Following].map(|it| it.kept_bytes(reserve_bytes));
-            assert!(kept.is_sorted_by(|earlier, later| earlier > later) && kept[4] > 0, "{kept:?}");
+            assert!(kept.is_sorted_by(|earlier, later| *earlier >= later + STEP_BYTES_MIN) && kept[4] > 0, "{kept:?}");
         }
     }
 }

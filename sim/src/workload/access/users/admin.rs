@@ -1,5 +1,5 @@
 //! An administrator changes users and ACLs at any node, with gRPC and Kafka requests. Each acknowledged change must be
-//! committed, and each list must be up to date.
+//! committed, each list must be up to date, and no request may be refused as invalid.
 
 use super::*;
 use seedlog_api::v1::Acl;
@@ -27,7 +27,7 @@ pub(super) async fn work(plan: Plan, world: World, passwords: Passwords) {
 
         let node = rng.random_range(1..=plan.nodes);
         let called_ns = now_ns();
-        if let Ok(Some(())) = clock::timeout(REQUEST_TIMEOUT, change.send(&address(plan.site, node))).await {
+        if let Ok(Some(())) = clock::timeout(REQUEST_TIMEOUT, change.send(&address(plan.site, node), &world)).await {
             let event = format!("client {ADMIN} is told by node {node} that {change:?} is done");
             world.event(&event);
             world.count("access_changed");
@@ -78,7 +78,7 @@ impl AccessChange {
     }
 
     /// `Some` if the node acknowledges the change.
-    async fn send(&self, at: &str) -> Option<()> {
+    async fn send(&self, at: &str, world: &World) -> Option<()> {
         use kafka_requests::{create_acl, delete_acl, delete_key, set_key};
         let connect = || async { Connection::open(&Dialer::default(), at).await.ok() };
         let response = match self {
@@ -90,9 +90,16 @@ impl AccessChange {
             }
             AccessChange::CreateAcl { binding, is_kafka: true } => create_acl(&mut connect().await?, binding).await,
             AccessChange::DeleteAcl { binding, is_kafka: true } => delete_acl(&mut connect().await?, binding).await,
-            _ => return self.send_grpc(at).await.ok(),
+            _ => match self.send_grpc(at).await {
+                Err(Error::Server(ApiError::Malformed { .. })) => Ok(ErrorCode::INVALID_REQUEST),
+                result => return result.ok(),
+            },
         };
-        (response.ok()? == ErrorCode::NONE).then_some(())
+        let code = response.ok()?;
+        if matches!(code, ErrorCode::INVALID_REQUEST | ErrorCode::UNACCEPTABLE_CREDENTIAL) {
+            world.fail("access", format!("{at} refuses {self:?} as invalid"));
+        }
+        (code == ErrorCode::NONE).then_some(())
     }
 
     async fn send_grpc(&self, at: &str) -> Result<(), Error> {
