@@ -2,7 +2,7 @@
 //! other node replaces a leader that the majority hears. (Raft without pre-votes breaks the second rule: a node that
 //! was cut off comes back with a newer term.)
 //!
-//! This file does not depend on the simulation: [`AvailabilityCheck::record_tail_read`] gets the observed states and
+//! This file does not depend on the simulation: [`AvailabilityCheck::observe`] gets the observed states and
 //! returns what is wrong.
 
 use crate::health::Health;
@@ -18,12 +18,22 @@ const LEADERLESS_NS_MAX: u64 = 10_000_000_000;
 /// With slow heartbeats, those elections take longer: the lease of the old leader and four election timeouts, each of
 /// up to eight heartbeats.
 const LEADERLESS_HEARTBEATS_MAX: u64 = 40;
+/// A leader that lacks a majority for this many heartbeats may lose its lease of eight, since replication backs off.
+const LEASE_AT_RISK_HEARTBEATS: u64 = 4;
+/// A leader without a lease stays silent for 16 heartbeats, so that the others elect a successor, even if its links work
+/// again. A late response can postpone that silence by one more lease.
+const STEP_DOWN_HEARTBEATS_MAX: u64 = 24;
 
 #[derive(Debug)]
 pub struct AvailabilityCheck {
     /// How long an undisturbed majority may be without a leader.
     leaderless_ns_max: u64,
+    heartbeat_ns: u64,
     settled: Option<SettledMajority>,
+    /// Since when faults have kept the newest leader from a majority.
+    majority_lost_ns: Option<u64>,
+    /// Until when the newest leader may be stepping down.
+    step_down_end_ns: u64,
     /// The newest term that had a leader, and the time when it was first seen.
     newest_led_term: Option<(u64, u64)>,
     /// For each node: when it last heard a leader.
@@ -41,8 +51,17 @@ struct SettledMajority {
 impl AvailabilityCheck {
     /// The check for a cluster with this heartbeat interval.
     pub fn new(heartbeat_ms: u64) -> AvailabilityCheck {
-        let leaderless_ns_max = LEADERLESS_NS_MAX.max(LEADERLESS_HEARTBEATS_MAX * heartbeat_ms * 1_000_000);
-        AvailabilityCheck { leaderless_ns_max, settled: None, newest_led_term: None, leader_heard_ns: BTreeMap::new() }
+        let heartbeat_ns = heartbeat_ms * 1_000_000;
+        let leaderless_ns_max = LEADERLESS_NS_MAX.max(LEADERLESS_HEARTBEATS_MAX * heartbeat_ns);
+        AvailabilityCheck {
+            leaderless_ns_max,
+            heartbeat_ns,
+            settled: None,
+            majority_lost_ns: None,
+            step_down_end_ns: 0,
+            newest_led_term: None,
+            leader_heard_ns: BTreeMap::new(),
+        }
     }
 
     /// `nodes` has all running nodes by number; `size` is the number of machines in the cluster.
@@ -82,7 +101,11 @@ impl AvailabilityCheck {
         let Some((term, leader)) = leading.max() else { return self.check_has_leader(now_ns, health, nodes, size) };
         if self.newest_led_term.is_none_or(|(led, _)| led < term) {
             self.newest_led_term = Some((term, now_ns));
+            self.majority_lost_ns = None;
+            self.step_down_end_ns = 0;
         }
+        let linked = nodes.keys().filter(|node| **node == leader || health.linked_since(leader, **node).is_some());
+        self.note_majority(now_ns, linked.count() * 2 > size);
 
         let leads_since = self.newest_led_term.map(|(_, since)| since);
         let hears = |node: &Observation| {
@@ -97,10 +120,22 @@ impl AvailabilityCheck {
         let voting = followers.iter().chain([&leader]).filter(|number| voters.contains(&nodes[number].node_id)).count();
         let none_newer = nodes.values().all(|node| node.vote.is_none_or(|vote| vote.term <= term));
         let majority = (followers.len() + 1) * 2 > size && voting == followers.len() + 1 && voters.len() == size;
-        if majority && none_newer && is_undisturbed(leader, leader) && long_enough(leads_since, SETTLED_NS) {
+        let is_established = long_enough(leads_since, SETTLED_NS) && now_ns >= self.step_down_end_ns;
+        if majority && none_newer && is_undisturbed(leader, leader) && is_established {
             self.settled = Some(SettledMajority { term, leader, followers });
         }
         self.check_has_leader(now_ns, health, nodes, size)
+    }
+
+    fn note_majority(&mut self, now_ns: u64, is_reachable: bool) {
+        if is_reachable {
+            self.majority_lost_ns = None;
+            return;
+        }
+        let lost_ns = *self.majority_lost_ns.get_or_insert(now_ns);
+        if now_ns - lost_ns >= LEASE_AT_RISK_HEARTBEATS * self.heartbeat_ns {
+            self.step_down_end_ns = now_ns + STEP_DOWN_HEARTBEATS_MAX * self.heartbeat_ns;
+        }
     }
 
     /// The term and the nodes of the settled majority, the leader first.

@@ -4,12 +4,16 @@
 use super::*;
 use seedlog_api::v1::{Certainty as Likelihood, Group, Role, Server};
 use seedlog_client::kafka::messages::EARLIEST;
+use seedlog_raft::NotReadyReason;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 /// The findings that earlier faults and tiny limits can leave behind.
 const TOLERATED_FINDINGS: [&str; 6] =
     ["COMPACTION_BLOCKED", "COMPACTION_SLOW", "DISK_LOSES_DATA", "ENTRIES_LOST", "NEAR_LIMIT", "SPACE_HELD_BACK"];
+
+/// The timeout of a follower's ping, the pause after it, and the timeout of the next one.
+const FAILED_PING_HEARTBEATS_MAX: u64 = 24;
 
 struct Inspector {
     world: World,
@@ -111,7 +115,13 @@ impl Inspector {
 
     async fn check_status(&self, plan: &Plan) -> Result<(), Error> {
         let before = self.world.lock().model.record_counts();
-        let servers = self.client.servers().await?;
+        let mut servers = self.client.servers().await?;
+        if servers.iter().any(|server| server.not_ready == NotReadyReason::LeaderUnreachable.to_string()) {
+            self.world.event(format!("node {} reports that it cannot call the leader", self.node));
+            // The check of gossip has just dropped many messages. The node's next ping must correct its report.
+            madsim::time::sleep(Duration::from_millis(FAILED_PING_HEARTBEATS_MAX * plan.config.heartbeat_ms)).await;
+            servers = self.client.servers().await?;
+        }
         let leader = self.world.leader().map(|(number, _)| number);
         let find = |number| {
             let id = format!("{:016x}", self.world.id_of(number).unwrap_or(0));
