@@ -21,6 +21,13 @@ struct LocatedPartition {
     last: Option<EntryId>,
 }
 
+impl LocatedPartition {
+    /// Whether records have been trimmed or relocated since the partition had this state and location.
+    fn differs_from(&self, partition: &PartitionState, location: &PartitionLocation) -> bool {
+        self.partition.first_offset != partition.first_offset || self.location != *location
+    }
+}
+
 /// The result of [`Partition::read`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionRead {
@@ -101,15 +108,16 @@ impl Partition {
                 found => return found,
             };
             current = self.locate()?;
-            let has_moved = current.partition.first_offset != partition.first_offset || current.location != location;
+            let has_moved = current.differs_from(&partition, &location);
             if !has_moved && is_confirmed {
                 return Err(gone.into());
             }
-            is_confirmed = !has_moved;
-            if is_confirmed {
+            if !has_moved {
                 self.node.linearize().await?;
                 current = self.locate()?;
             }
+            // A new location is not confirmed: it may come from a snapshot that relies on even later relocations.
+            is_confirmed = !current.differs_from(&partition, &location);
         }
     }
 
