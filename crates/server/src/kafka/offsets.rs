@@ -62,9 +62,9 @@ async fn find_offset(
     let offsets = reader.offsets()?;
 
     // As in Kafka, a search also sees the records of aborted transactions, but ends at the stable end.
-    let reader = reader.with_isolation(Isolation::Uncommitted);
-    let is_readable =
-        |found: &ListedOffset| isolation == Isolation::Uncommitted || found.offset < offsets.end.cast_signed();
+    // A search can find a record that was appended while it ran, so the end is read again afterwards.
+    let is_readable = |found: &ListedOffset| found.offset < reader.end().cast_signed();
+    let reader = reader.clone().with_isolation(Isolation::Uncommitted);
 
     match query.timestamp {
         EARLIEST => Ok(listed_offset(offsets.start, -1)),
