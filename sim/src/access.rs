@@ -1,12 +1,13 @@
 //! Maps the address of a caller to the identity in its client certificate, because TLS itself is not simulated.
 
 use crate::workload::access::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
+use crate::workload::neighbours::GREEDY;
 use seedlog_runtime::rpc::Identity;
 use std::net::{IpAddr, SocketAddr};
 
 /// Nodes belong to `server` and clients to `client`. One client belongs to `guest`, which may only read, one to
-/// `tenant`, which may use only the topic `orders`, and one to `nobody`, which has no permission. Users
-/// have no certificate, or that of `root`, which must not count beside a password.
+/// `tenant`, which may use only the topic `orders`, one to `nobody`, which has no permission, and one to `greedy`, which
+/// has its own shares. Users have no certificate, or that of `root`, which must not count beside a password.
 pub fn identity(address: SocketAddr) -> Option<Identity> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let [_, second, high, low] = ip.octets();
@@ -17,6 +18,7 @@ pub fn identity(address: SocketAddr) -> Option<Identity> {
         INTRUDER => "nobody",
         GUEST => "guest",
         TENANT => "tenant",
+        GREEDY => "greedy",
         USERS => return None,
         USERS_WITH_A_CERTIFICATE => "root",
         _ => "client",

@@ -1,5 +1,5 @@
 //! Determines the feature level that a message between nodes requires. `versions.rs` uses it for the check *feature
-//! level*: a node of the current version must never receive data that only the next version can read.
+//! level*: a node must never receive data that only a newer version can read.
 
 use prost::bytes::Bytes;
 use seedlog_api::raft_v1 as raft;

@@ -337,6 +337,7 @@ fn lower_limits(limits: &mut seedlog_state::limits::StateLimits, plan: &Plan) {
         producer_bytes,
         producer_idle_ms,
         groups,
+        group_bytes,
         exact_topics,
         extents,
         compaction_keys,
@@ -349,7 +350,9 @@ fn lower_limits(limits: &mut seedlog_state::limits::StateLimits, plan: &Plan) {
     }
     if groups > 0 {
         limits.groups = groups;
-        limits.group_bytes = Limits::GROUP_BYTES;
+    }
+    if group_bytes > 0 {
+        limits.group_bytes = group_bytes;
     }
     if exact_topics {
         limits.topics = plan.topics().len() - 1;

@@ -14,6 +14,8 @@ p, client, *, admin
 p, root, *, produce
 p, root, *, consume
 p, root, *, admin
+p, greedy, *, produce
+p, greedy, *, consume
 p, guest, *, consume
 p, tenant, orders, produce
 p, tenant, orders, consume

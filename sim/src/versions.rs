@@ -80,8 +80,8 @@ impl Versions for MixedVersions {
     }
 
     fn keep_common_fields(&self, call: Call<'_>, is_answer: bool, message: AnyMessage) -> Result<AnyMessage, Status> {
+        self.check_level(if is_answer { call.client } else { call.server }, &*message);
         if self.world.lock().to_next_version {
-            self.check_level(if is_answer { call.client } else { call.server }, &*message);
             return Ok(message);
         }
 

@@ -39,13 +39,13 @@ def fill_topics(cluster: SeedlogCluster, leader: Node) -> list[Partition]:
     return partitions
 
 
-def grow_until_refused(leader: Node, limit: str, grow: Callable[[], None], error: type[Exception]) -> None:
+def grow_until_refused(leader: Node, limit: str, grow: Callable[[], None], *errors: type[Exception]) -> None:
     """The metric of the limit must warn before the first refusal."""
     while share_used(leader, limit) < WARNING_SHARE:
         for _ in range(10):
             grow()
 
-    with pytest.raises(error):
+    with pytest.raises(errors):
         for _ in range(1000):
             grow()
     assert share_used(leader, limit) > 0.99
@@ -65,14 +65,14 @@ def fill_producers(leader: Node, partitions: list[Partition]) -> list[FirstWrite
     def add_producer() -> None:
         writes.extend(add_producers(leader, [next(targets)]))
 
-    grow_until_refused(leader, "producer_bytes", add_producer, CoordinatorNotAvailableError)
+    grow_until_refused(leader, "producer_bytes", add_producer, CoordinatorNotAvailableError, NotEnoughReplicasError)
     wait_for_logged_refusal(leader, "producer")
 
-    # The last quarter of the budget is for admitted producers that write to further partitions.
+    # The last sixteenth of the budget is for admitted producers that write to further partitions.
     with pytest.raises(NotEnoughReplicasError):
         for write in writes:
             produce(leader, partitions[-100:], batch(b"x", producer=write.producer))
-    assert share_used(leader, "producer_bytes") == pytest.approx(4 / 3, abs=0.02)
+    assert 1.03 < share_used(leader, "producer_bytes") <= 16 / 15
     return writes
 
 
@@ -89,11 +89,11 @@ def fill_groups(leader: Node, partitions: list[Partition]) -> dict[str, Offsets]
     grow_until_refused(leader, "group_bytes", add_group, InvalidCommitOffsetSizeError)
     wait_for_logged_refusal(leader, "group")
 
-    # Admitted groups may commit for further partitions up to seven eighths of the budget.
+    # The groups with another stem have their own share, within which they may commit for further partitions.
     with pytest.raises(InvalidCommitOffsetSizeError):
         for name in growing:
             commit_all(leader, {name: dict.fromkeys(partitions[:500], 0)})
-    assert share_used(leader, "group_bytes") == pytest.approx(7 / 6, abs=0.02)
+    assert share_used(leader, "group_bytes") > 1
     return groups
 
 

@@ -29,9 +29,9 @@ def test_a_leader_with_less_memory_keeps_what_exists_and_refuses_newcomers():
 
         restart(cluster)
         make_leader(cluster, small)
-        # Newcomers are refused at three quarters of a budget, so these two exceed the whole budget.
-        assert share_used(small, "producer_bytes") > 4 / 3
-        assert share_used(small, "group_bytes") > 4 / 3
+        # Newcomers are refused at fifteen sixteenths of a budget, so these two exceed the whole budget.
+        assert share_used(small, "producer_bytes") > 16 / 15
+        assert share_used(small, "group_bytes") > 16 / 15
 
         with pytest.raises(RuntimeError, match="memory"):
             cluster.seedlog("topic", "create", "third")

@@ -7,6 +7,7 @@ use crate::config::Config;
 use crate::names::{clusters, live_nodes, namesakes};
 use seedlog_gossip::Members;
 use seedlog_runtime::clock::Instant;
+use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -103,6 +104,17 @@ fn decide_bootstrap(config: &Config, gossip: &Members, now: Instant) -> Formatio
     FormationDecision::Bootstrap
 }
 
+/// The feature level of a cluster that this node bootstraps: the highest one that all live nodes support. If gossip has
+/// not reported one of the founders, its version is unknown, and the result is the first level.
+pub fn founding_level(config: &Config, gossip: &Members) -> FeatureLevel {
+    let is_known = |name: &String| *name == config.node_name || live_nodes(gossip).any(|node| node.name == *name);
+    if !config.bootstrap_expect.iter().all(is_known) {
+        return FeatureLevel::FIRST;
+    }
+    let lowest = live_nodes(gossip).map(|node| FeatureLevel(node.level)).fold(config.level, FeatureLevel::min);
+    lowest.max(FeatureLevel::FIRST)
+}
+
 /// Which addresses this node has asked, and their responses, as human-readable text. Empty if there is none to ask.
 pub fn describe_join_responses(config: &Config, gossip: &Members) -> String {
     let responses: Vec<String> =
@@ -182,6 +194,22 @@ mod tests {
 
     fn waits(config: &Config, members: &Members, what: &str) -> bool {
         matches!(decide(config, members, members.started), FormationDecision::Wait(waited) if waited.contains(what))
+    }
+
+    #[tokio::test]
+    async fn a_new_cluster_gets_the_highest_level_that_all_founders_support() {
+        let (mut config, mut members) = gossip(&[(2, 0), (3, 0)], &[]);
+        config.level = FeatureLevel(8);
+        config.bootstrap_expect = ["node-1", "node-2", "node-3"].map(String::from).into();
+        for (known, level) in members.others.values_mut().zip([9, 7]) {
+            known.member.level = level;
+        }
+        assert_eq!(founding_level(&config, &members), FeatureLevel(7));
+
+        members.others.remove(&3);
+        assert_eq!(founding_level(&config, &members), FeatureLevel::FIRST);
+        config.bootstrap_expect.pop();
+        assert_eq!(founding_level(&config, &members), FeatureLevel(8));
     }
 
     #[tokio::test]

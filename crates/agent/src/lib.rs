@@ -3,6 +3,9 @@
 //!
 //! The same [`Agent`] runs in production and in the simulation, where it has no HTTP.
 
+// The futures of a membership change nest deeply.
+#![recursion_limit = "256"]
+
 mod agent;
 mod autopilot;
 mod config;

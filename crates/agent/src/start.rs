@@ -136,7 +136,9 @@ async fn start_node(
     let identity = data_dir.identity();
 
     endpoints.set_starting_reason("it is reading its log".to_owned());
-    let node_config = node_config(config, &data_dir, advertised, bootstrap);
+    let members = gossip.as_ref().map(|gossip| gossip.members().borrow().clone());
+    let founding_level = members.map_or(config.level, |members| formation::founding_level(config, &members));
+    let node_config = NodeConfig { founding_level, ..node_config(config, &data_dir, advertised, bootstrap) };
     let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints).await?;
     let broker = Broker::start(node.clone());
     if !bootstrap && node.membership().is_pristine() && gossip.is_none() {

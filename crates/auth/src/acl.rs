@@ -183,6 +183,11 @@ impl Acl {
         permission.actions().iter().find_map(|action| cached_rules.rules.allowing_line(who.subject(), *action, object))
     }
 
+    /// The subjects and roles that the policy file names.
+    pub fn subjects(&self) -> Vec<String> {
+        self.cached_rules().rules.subjects()
+    }
+
     /// 12 hex digits that identify the model and the policy in effect. Comments and blank lines do not count.
     pub fn digest(&self) -> String {
         self.cached_rules().rules.digest.clone()

@@ -75,6 +75,12 @@ impl Rules {
         })
     }
 
+    /// The subjects and roles that the policy names.
+    pub fn subjects(&self) -> Vec<String> {
+        let lines = self.policy_text.lines().filter(|line| has_content(line));
+        lines.filter_map(|line| split_values(line).into_iter().nth(1)).collect()
+    }
+
     /// A line of the policy that allows the action, with its number. casbin does not report it, so this searches for
     /// the shortest beginning of the policy that is enough.
     pub fn allowing_line(&self, subject: &str, action: Action, object: &str) -> Option<String> {

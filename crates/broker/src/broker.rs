@@ -11,6 +11,7 @@ use seedlog_raft::{CoordinatorHandler, Node};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::Services;
 use seedlog_runtime::spawn;
+use seedlog_state::owners::PrincipalId;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -56,6 +57,12 @@ impl Broker {
     #[must_use]
     pub fn for_request(&self, received_at: Instant) -> Broker {
         Broker { node: self.node.for_request(received_at), inner: self.inner.clone() }
+    }
+
+    /// Makes `principal` the owner of the objects that this handle creates; see [`Node::on_behalf_of`].
+    #[must_use]
+    pub fn on_behalf_of(self, principal: Option<PrincipalId>) -> Broker {
+        Broker { node: self.node.on_behalf_of(principal), inner: self.inner }
     }
 
     pub fn node(&self) -> &Node {

@@ -4,10 +4,11 @@
 //! gets it back with the response.
 
 use crate::message::{Request, Response};
-use seedlog_state::groups::{GroupChange, Groups};
-use seedlog_state::limits::{StateGrowth, StateLimits};
+use seedlog_state::State;
+use seedlog_state::groups::GroupChange;
+use seedlog_state::limits::StateLimits;
+use seedlog_state::owners::PrincipalId;
 use seedlog_state::refusal::BadGroup;
-use seedlog_state::topics::Topics;
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -38,6 +39,8 @@ pub enum Action<R> {
     Propose {
         group: String,
         change: GroupChange,
+        /// Owns the group if the change creates it.
+        principal: Option<PrincipalId>,
     },
     /// Log a message that the coordinator has removed a member that did not ask to leave.
     LogRemoval {
@@ -52,8 +55,9 @@ pub enum Action<R> {
 pub(crate) struct EventContext<'a, R> {
     pub name: &'a str,
     pub now: Duration,
-    pub stored_groups: &'a Groups,
-    pub topics: &'a Topics,
+    pub state: &'a State,
+    /// See [`Group::creator`](crate::group::Group::creator).
+    pub creator: Option<PrincipalId>,
     pub limits: StateLimits,
     pub actions: &'a mut Vec<Action<R>>,
 }
@@ -61,7 +65,7 @@ pub(crate) struct EventContext<'a, R> {
 impl<R> EventContext<'_, R> {
     /// Checks that the limits allow the group to store `bytes` in addition to its current offsets.
     pub fn check_size(&self, bytes: usize) -> Result<(), BadGroup> {
-        self.limits.admit_group(self.stored_groups, self.name, bytes, StateGrowth::default()).map(drop)
+        self.limits.check_group(self.state, self.name, self.creator, bytes)
     }
 
     /// Responds to the `waiting` request, if there is one.

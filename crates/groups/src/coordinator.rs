@@ -69,14 +69,8 @@ impl<R> Coordinator<R> {
         };
         let mut event = Some(event);
         for name in &names {
-            let context = &mut EventContext {
-                name,
-                now,
-                stored_groups: &state.groups,
-                topics: &state.topics,
-                limits: self.limits,
-                actions: &mut actions,
-            };
+            let context =
+                &mut EventContext { name, now, state, creator: None, limits: self.limits, actions: &mut actions };
             self.handle_group_event(event.take().unwrap_or(Event::Tick), context);
         }
         actions
@@ -99,6 +93,12 @@ impl<R> Coordinator<R> {
         let all_bytes = self.bytes;
         let bytes_max = MEMORY_LIMIT_MIN.max(2 * self.limits.group_bytes);
         let (mut group, bytes) = self.take(context);
+        if let Event::Request(Request::Join(_, client), _) = &event
+            && group.sessions.is_empty()
+        {
+            group.creator = client.principal;
+        }
+        context.creator = group.creator;
         let leave_bytes = match &event {
             Event::Request(leave @ Request::Leave(_), _) if all_bytes <= bytes_max => Some(leave.bytes()),
             _ => None,
@@ -175,7 +175,8 @@ fn exceeds_share<R>(group: &Group<R>, bytes: usize, request: &JoinGroupRequest, 
     let sent: usize = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.subscription.len()).sum();
     let is_stored = group.stored.member(&request.member_id).is_some_and(|member| sent <= 4 * member.bytes());
     let share = context
-        .stored_groups
+        .state
+        .groups
         .get(context.name)
         .map_or(0, |stored| SHARE_FACTOR * stored.reserved_bytes + SHARE_BYTES_MIN);
     !is_stored && bytes + sent > share
@@ -197,7 +198,7 @@ fn finish_proposal<R>(group: &mut Group<R>, result: ProposalResult, context: &mu
 }
 
 fn stored_generation<R>(context: &EventContext<'_, R>) -> Arc<Generation> {
-    context.stored_groups.get(context.name).map(|group| group.generation().clone()).unwrap_or_default()
+    context.state.groups.get(context.name).map(|group| group.generation().clone()).unwrap_or_default()
 }
 
 /// Fails all pending requests and rebuilds the group from the replicated state, as after a leader change. The ids of

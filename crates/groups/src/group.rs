@@ -13,6 +13,7 @@ use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, LeftMember, SyncGroupRequest};
 use seedlog_state::groups::{Generation, GroupChange, GroupMember};
 use seedlog_state::invariants::{BrokenInvariant, require};
+use seedlog_state::owners::PrincipalId;
 use seedlog_state::refusal::BadGroup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub(crate) struct Group<R> {
     /// The current generation in the replicated state.
     pub stored: Arc<Generation>,
     pub protocol_type: String,
+    /// The principal of the first member, which owns the group unless it is stored already.
+    pub creator: Option<PrincipalId>,
     /// By member id.
     pub sessions: BTreeMap<String, Session<R>>,
     /// The ids that new members got with MEMBER_ID_REQUIRED, and until when they may join with them.
@@ -49,6 +52,7 @@ impl<R> Group<R> {
                 .collect(),
             is_rebalancing: stored.has_lost_members(),
             stored,
+            creator: None,
             offered_ids: BTreeMap::new(),
             waits_since: now,
             is_proposing: false,
@@ -263,7 +267,7 @@ impl<R> Group<R> {
 
     pub fn propose(&mut self, change: GroupChange, context: &mut EventContext<'_, R>) {
         self.is_proposing = true;
-        context.actions.push(Action::Propose { group: context.name.to_owned(), change });
+        context.actions.push(Action::Propose { group: context.name.to_owned(), change, principal: self.creator });
     }
 
     /// Responds to all waiting requests, so that the members send them again.

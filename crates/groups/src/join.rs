@@ -137,7 +137,7 @@ impl<R> Group<R> {
             return Err(BadGroup::TooManyMembers { max: MEMBERS_MAX });
         }
 
-        let forecast = self.forecast.with_session(session, protocol_type, context.topics);
+        let forecast = self.forecast.with_session(session, protocol_type, &context.state.topics);
         let sessions = || self.other_sessions(&session.member).chain([session]);
         let is_replacement = self.static_member_id(session.member.instance_id.as_deref()).is_some();
         let bytes = if !is_replacement && self.stored.member(&session.member.id).is_none() {

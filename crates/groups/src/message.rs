@@ -1,17 +1,18 @@
 //! The requests of members and their responses, and how a follower exchanges them with the leader:
 //!
 //! ```text
-//! | kind u8 | the fields of Kafka's message | for a join request: the client |
+//! | kind u8 | the fields of Kafka's message | for a join request: the client, and its principal if it has one |
 //! ```
 //!
 //! Each kind uses one fixed version of the Kafka message, in the classic encoding, so this format does not change when
-//! nodes offer newer versions to clients.
+//! nodes offer newer versions to clients. Version 0.1 ignores the principal.
 
 use seedlog_kafka::messages::{
     HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
     SyncGroupRequest, SyncGroupResponse,
 };
 use seedlog_kafka::{Decoder, ErrorCode, Version, Wire};
+use seedlog_state::owners::PrincipalId;
 use seedlog_state::refusal::BadGroup;
 
 const JOIN: u8 = 0;
@@ -49,6 +50,8 @@ pub struct JoiningClient {
     pub new_member_id: String,
     /// Whether the client can repeat its first join with the id from a MEMBER_ID_REQUIRED response (KIP-394).
     pub supports_member_id_required: bool,
+    /// Owns the group if this join creates it.
+    pub principal: Option<PrincipalId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,12 +95,18 @@ impl Request {
 
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Request::Join(request, JoiningClient { id, host, new_member_id, supports_member_id_required }) => {
+            Request::Join(
+                request,
+                JoiningClient { id, host, new_member_id, supports_member_id_required, principal },
+            ) => {
                 let mut out = encode_message(JOIN, request);
                 for text in [id, host, new_member_id] {
                     text.encode(version_of(JOIN), &mut out);
                 }
                 supports_member_id_required.encode(version_of(JOIN), &mut out);
+                if let Some(PrincipalId(bytes)) = principal {
+                    i64::from_be_bytes(*bytes).encode(version_of(JOIN), &mut out);
+                }
                 out
             }
             Request::Sync(request) => encode_message(SYNC, request),
@@ -118,6 +127,7 @@ impl Request {
                     host: decode_field(from)?,
                     new_member_id: decode_field(from)?,
                     supports_member_id_required: decode_field(from)?,
+                    principal: decode_field(from).map(i64::to_be_bytes).map(PrincipalId),
                 },
             ),
             SYNC => Request::Sync(decode_field(from)?),

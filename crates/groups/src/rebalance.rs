@@ -73,7 +73,7 @@ impl<R> Group<R> {
             return;
         }
 
-        if !self.is_rebalancing && self.needs_rebalance(context.topics) {
+        if !self.is_rebalancing && self.needs_rebalance(&context.state.topics) {
             self.begin_rebalance(context);
         }
         if self.is_rebalancing && self.have_all_joined(context.now) {

@@ -57,10 +57,10 @@ impl SizeForecast {
             sticky_members += usize::from(session.sticky_bytes.is_some());
         }
 
-        let stored = context.stored_groups.get(context.name);
+        let stored = context.state.groups.get(context.name);
         let lacks_offset = |id: &&u32| stored.is_none_or(|group| !group.offsets.contains_key(id));
         let mut offsets = 0;
-        for topic in self.topics.iter().filter_map(|id| context.topics.get(*id)) {
+        for topic in self.topics.iter().filter_map(|id| context.state.topics.get(*id)) {
             let partitions = topic.partitions.len();
             expected += partitions * PARTITION_BYTES;
             if sticky_members > 0 {

@@ -11,7 +11,8 @@ pub fn state_limits(budget: Budget) -> StateLimits {
         producer_bytes: budget.for_state() / 64,
         // 15 minutes, plus one time count (about a minute), which may have begun before the producer's last batch.
         producer_idle_ms: 15 * 60_000 + 61_000,
-        groups: budget.per_gib(2000),
+        // The share of a single application is a little over 2,000.
+        groups: budget.per_gib(2700),
         group_bytes: budget.for_state() / 128,
         extents: budget.per_gib(25_000),
         compaction_keys: crate::compact::key_map::capacity(budget.for_state() / 16),

@@ -29,6 +29,8 @@ pub struct NodeConfig {
     pub dialer: Dialer,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
+    /// The feature level of the cluster if this node bootstraps it. All founders must support it.
+    pub founding_level: FeatureLevel,
     pub log: seedlog_log::Config,
     /// How far this node lets the state grow while it leads.
     pub limits: StateLimits,
@@ -75,6 +77,7 @@ impl NodeConfig {
             rpc_addr: rpc_addr.into(),
             dialer: Dialer::default(),
             level: FeatureLevel::SUPPORTED,
+            founding_level: FeatureLevel::FIRST,
             log: seedlog_log::Config::default(),
             limits: seedlog_log::state_limits(Budget::current()),
             heartbeat: Duration::from_millis(150),

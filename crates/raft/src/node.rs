@@ -24,6 +24,7 @@ use seedlog_log::SegmentRepairer;
 use seedlog_runtime::{clock, select, watch};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
+use seedlog_state::owners::PrincipalId;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -41,6 +42,8 @@ pub struct Node {
     pub(crate) group: Arc<RaftGroup>,
     /// See [`Node::for_request`]. `None` for the node's own tasks.
     pub(crate) request_received_at: Option<clock::Instant>,
+    /// See [`Node::on_behalf_of`].
+    pub(crate) principal: Option<PrincipalId>,
 }
 
 // Both traits would be derived, but the compiler would walk all types of openraft again for each future that holds a
@@ -51,8 +54,8 @@ unsafe impl Send for Node {}
 unsafe impl Sync for Node {}
 
 #[expect(dead_code, reason = "a check at compile time")]
-fn fields_are_send_and_sync(Node { group, request_received_at }: Node) -> impl Send + Sync {
-    (group, request_received_at)
+fn fields_are_send_and_sync(Node { group, request_received_at, principal }: Node) -> impl Send + Sync {
+    (group, request_received_at, principal)
 }
 
 /// This node's part of the Raft group.

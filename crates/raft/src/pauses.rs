@@ -89,7 +89,7 @@ impl Node {
     /// if the process has paused since `received_at`, or just before. Records and transactions are not affected.
     #[must_use]
     pub fn for_request(&self, received_at: Instant) -> Node {
-        Node { group: self.group.clone(), request_received_at: Some(received_at) }
+        Node { request_received_at: Some(received_at), ..self.clone() }
     }
 
     /// Checks that the request of this handle (see [`Node::for_request`]) has not waited through a pause. Call this

@@ -96,6 +96,11 @@ impl Service {
         }
     }
 
+    /// Whether a warning may name the user or certificate that owns a share.
+    pub(crate) fn may_see_owners(&self) -> bool {
+        self.may(Permission::ALTER, CLUSTER)
+    }
+
     /// Waits until this node has applied all changes that were acknowledged before this call, which makes a subsequent
     /// read of local state linearizable. This contacts the leader, so the caller must have at least one permission.
     pub(crate) async fn confirm(&self) -> Result<(), ApiError> {

@@ -21,7 +21,7 @@ use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
 use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::Monitor;
-use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::clock::Instant;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
@@ -216,7 +216,7 @@ impl Service {
 
     /// Binds the service to one call, so that its proposals carry the trace and the arrival time of the request.
     pub(crate) fn in_call(self, call: &Call) -> Service {
-        let request_broker = self.guarded_broker().for_request(self.caller.received_at.unwrap_or_else(clock::now));
+        let request_broker = self.guarded_broker().for_request(&self.caller);
         Service { trace: call.trace().cloned(), request_broker: Some(request_broker), ..self }
     }
 

@@ -19,20 +19,25 @@ pub enum Allocation {
 /// The most that one owner may hold after an allocation, while all other owners together hold `held_by_others`. The
 /// arguments and the result have the same unit.
 pub fn share(budget: usize, held_by_others: usize, allocation: Allocation) -> usize {
+    let room = capacity(budget, allocation).saturating_sub(held_by_others);
     match allocation {
-        Allocation::NewObject => share_with_factor(4, room_for_new_objects(budget, held_by_others)),
-        Allocation::Growth => share_with_factor(7, budget.saturating_sub(held_by_others)),
+        Allocation::NewObject => share_with_factor(4, room),
+        Allocation::Growth => share_with_factor(7, room),
     }
 }
 
 /// The amount above which an owner's unused objects should be removed. It is a little below the share for new objects,
 /// so that the cleanup begins before anything is refused.
 pub fn cleanup_threshold(budget: usize, held_by_others: usize) -> usize {
-    share_with_factor(3, room_for_new_objects(budget, held_by_others))
+    share_with_factor(3, capacity(budget, Allocation::NewObject).saturating_sub(held_by_others))
 }
 
-fn room_for_new_objects(budget: usize, held_by_others: usize) -> usize {
-    (budget - budget / 16).saturating_sub(held_by_others)
+/// The most that all owners together can hold after an allocation.
+pub fn capacity(budget: usize, allocation: Allocation) -> usize {
+    match allocation {
+        Allocation::NewObject => budget - budget / 16,
+        Allocation::Growth => budget,
+    }
 }
 
 /// The largest `held` for which `held <= factor * (room - held)`.

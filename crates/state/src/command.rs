@@ -5,6 +5,7 @@ use crate::access::AccessUpdate;
 use crate::cleaner::Relocation;
 use crate::entry::BadPayload;
 use crate::groups::GroupChange;
+use crate::owners::PrincipalId;
 use crate::settings::{Retention, TopicChange};
 use crate::topics::{PartitionId, TopicId};
 use crate::transactions::TransactionChange;
@@ -14,6 +15,9 @@ use serde::{Deserialize, Serialize};
 
 /// The payload of a command entry, in postcard's encoding. Its first byte is the number of the variant, so a new
 /// variant goes to the end.
+///
+/// From level 6 on, a command that [can create an owned object](Command::can_create_owned_object) may be followed by the
+/// eight bytes of its sender's [`PrincipalId`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     CreateTopic {
@@ -161,19 +165,53 @@ impl Command {
         }
     }
 
+    /// Whether the command can create a producer, a group or a transactional id.
+    pub fn can_create_owned_object(&self) -> bool {
+        matches!(
+            self,
+            Command::RegisterProducer { .. }
+                | Command::Group { change: GroupChange::BeginGeneration(_) | GroupChange::CommitOffsets { .. }, .. }
+                | Command::Transaction {
+                    change: TransactionChange::Init { .. } | TransactionChange::Offsets { .. },
+                    ..
+                }
+        )
+    }
+
     pub fn encode(&self) -> Bytes {
-        codec::encode(self).into()
+        self.encode_with_principal(None)
+    }
+
+    /// Encodes the command, followed by `principal` if the command can create an owned object.
+    pub fn encode_with_principal(&self, principal: Option<PrincipalId>) -> Bytes {
+        let mut payload = codec::encode(self);
+        if let Some(PrincipalId(bytes)) = principal.filter(|_| self.can_create_owned_object()) {
+            payload.extend(bytes);
+        }
+        payload.into()
     }
 
     /// # Errors
     /// If the bytes are not a valid command.
     pub fn decode(payload: &[u8]) -> Result<Command, BadPayload> {
-        let is_whole = |(command, rest): &(Command, &[u8])| match command {
-            Command::Relocate(relocation) => rest.len() as u64 == relocation.bytes,
-            _ => rest.is_empty(),
-        };
-        let command = codec::decode_start(payload).filter(is_whole).map(|(command, _)| command);
-        command.ok_or(BadPayload { what: "command", length: payload.len() })
+        Command::decode_with_principal(payload).map(|(command, _)| command)
+    }
+
+    /// Decodes a command and the principal that follows it.
+    ///
+    /// # Errors
+    /// If the bytes are not a valid command.
+    pub fn decode_with_principal(payload: &[u8]) -> Result<(Command, Option<PrincipalId>), BadPayload> {
+        let bad = BadPayload { what: "command", length: payload.len() };
+        let Some((command, rest)) = codec::decode_start::<Command>(payload) else { return Err(bad) };
+        if let Ok(bytes) = rest.try_into()
+            && command.can_create_owned_object()
+        {
+            return Ok((command, Some(PrincipalId(bytes))));
+        }
+
+        let frame_bytes = if let Command::Relocate(relocation) = &command { relocation.bytes } else { 0 };
+        if rest.len() as u64 == frame_bytes { Ok((command, None)) } else { Err(bad) }
     }
 }
 
@@ -229,5 +267,19 @@ mod tests {
             assert!((0..bytes.len()).all(|end| Command::decode(&bytes[..end]).is_err()));
             assert!(Command::decode(&[bytes, &[0]].concat()).is_err());
         }
+    }
+
+    #[test]
+    fn only_a_command_that_can_create_an_object_has_a_principal() {
+        // The check value of CRC-64/NVME.
+        let principal = PrincipalId::of("123456789");
+        let bytes = 0xae8b_1486_0a79_9888_u64.to_le_bytes();
+        let register = Command::RegisterProducer { id: 9 };
+        let payload = register.encode_with_principal(Some(principal));
+        assert_eq!(payload, [&[5, 9][..], &bytes].concat());
+        assert_eq!(Command::decode_with_principal(&payload), Ok((register, Some(principal))));
+
+        assert_eq!(Command::DeleteTopic { topic: 9 }.encode_with_principal(Some(principal)), [2, 9][..]);
+        assert!(Command::decode(&[&[2, 9][..], &bytes].concat()).is_err());
     }
 }

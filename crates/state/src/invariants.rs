@@ -29,7 +29,8 @@ impl State {
         self.producers.check_invariants()?;
         self.transactions.check_invariants()?;
         self.groups.check_invariants(&self.topics)?;
-        self.check_open_transactions()
+        self.check_open_transactions()?;
+        self.check_ownership()
     }
 
     fn check_open_transactions(&self) -> Result<(), BrokenInvariant> {

@@ -7,6 +7,7 @@
 //! To change a format, add one to [`FeatureLevel::SUPPORTED`], and return the new level for whatever is new:
 //!
 //! - a command: [`Command::level`](crate::Command::level)
+//! - a field after a command: [`DecodedPayload::level`](crate::entry::DecodedPayload::level)
 //! - a flag of a batch: [`Conditions::level`](crate::entry::Conditions::level)
 //! - a section of the checkpoint: give it a new tag, and write it only if the state has the new level
 //! - a topic setting or another enum variant: append it, and return the new level for each command that contains or
@@ -23,11 +24,20 @@ use serde::{Deserialize, Serialize};
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of a new cluster. Development versions with other formats had the levels 1 to 4.
+    /// The level of version 0.1, and of a log that has no `RaiseLevel`. Development versions with other formats had the
+    /// levels 1 to 4.
     pub const FIRST: FeatureLevel = FeatureLevel(5);
+    /// The level of version 0.2.
+    pub const V0_2: FeatureLevel = FeatureLevel(6);
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 6 } else { 5 });
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 7 } else { 6 });
+
+    /// What a cluster gains with this level, for operators. `None` for the first level and for unknown ones.
+    pub fn benefits(self) -> Option<&'static str> {
+        (self == FeatureLevel::V0_2)
+            .then_some("each user and certificate gets its own share of the producers, groups and transactional ids")
+    }
 }
 
 impl Default for FeatureLevel {

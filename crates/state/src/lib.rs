@@ -15,6 +15,7 @@ pub mod history;
 pub mod invariants;
 mod level;
 pub mod limits;
+pub mod owners;
 pub mod producers;
 pub mod refusal;
 pub mod retention;

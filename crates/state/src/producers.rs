@@ -114,18 +114,23 @@ impl Producers {
         self.by_id.contains_key(&id)
     }
 
+    /// The ids of all producers, sorted.
+    pub(crate) fn ids(&self) -> impl ExactSizeIterator<Item = u64> {
+        self.by_id.keys().copied()
+    }
+
+    /// The partitions for which a producer has a row, sorted.
+    pub(crate) fn partitions_of(&self, id: u64) -> impl Iterator<Item = PartitionId> {
+        self.by_id.get(&id).into_iter().flat_map(|producer| &producer.rows).map(|row| row.partition)
+    }
+
     /// The bytes charged for all producers.
     pub fn bytes(&self) -> usize {
         self.sizes.all
     }
 
-    /// The bytes charged for the producers that have been active since the counted time `since_ms`.
-    pub fn active_bytes(&self, since_ms: u64) -> usize {
-        self.sizes.by_last_active_ms.range(since_ms..).map(|(_, bytes)| bytes).sum()
-    }
-
     /// The id and size of each producer that has been active since the counted time `since_ms`.
-    pub(crate) fn active(&self, since_ms: u64) -> impl Iterator<Item = (u64, usize)> {
+    pub fn active(&self, since_ms: u64) -> impl Iterator<Item = (u64, usize)> {
         self.by_id.iter().filter(move |(_, it)| it.last_active_ms >= since_ms).map(|(id, it)| (*id, it.bytes()))
     }
 
@@ -355,6 +360,6 @@ mod tests {
         assert_eq!([1, 2, 3].map(|id| producers.position(id, 99).is_some()), [true, false, true]);
         assert_eq!(producers.check(at(2, 0), 0, 1), Err(Refusal::ProducerForgotten { id: 2 }));
         assert_eq!(producers.bytes(), 2 * each);
-        assert_eq!(producers.active_bytes(3), each);
+        assert_eq!(Vec::from_iter(producers.active(3)), [(3, each)]);
     }
 }

@@ -35,7 +35,7 @@ pub enum Refusal {
     #[error("the batch has {bytes} bytes, the topic's max.message.bytes is {max}")]
     BatchTooLarge { bytes: usize, max: usize },
     #[error(
-        "the state of all idempotent producers would take {bytes} bytes, the limit for the leader's `memory` is {max}"
+        "the application's idempotent producers would take {bytes} bytes, its share of the leader's `memory` is {max}"
     )]
     ProducerLimit { bytes: usize, max: usize },
     #[error("expected claim number {expected}, the topic has {current}")]
@@ -80,10 +80,10 @@ pub enum BadTransaction {
     #[error("the request may be a delayed copy from an earlier epoch; send it again")]
     LateInit { index: u64 },
     #[error(
-        "the state of all transactional ids would take {bytes} bytes, the limit for the leader's `memory` is {max}"
+        "the application's transactional ids would take {bytes} bytes, its share of the leader's `memory` is {max}"
     )]
     IdLimit { bytes: usize, max: usize },
-    #[error("the partitions have {max} open or aborted transactions, which is the limit for the leader's `memory`")]
+    #[error("the topic has {max} open or aborted transactions, which is its share of the leader's `memory`")]
     RangeLimit { max: usize },
 }
 
@@ -108,7 +108,7 @@ pub enum BadGroup {
     PendingOffsets,
     #[error("the offset metadata has {bytes} bytes, the limit is {max}")]
     Metadata { bytes: usize, max: usize },
-    #[error("the cluster has {max} groups, which is the limit for the leader's `memory`")]
+    #[error("the application has {max} groups, which is its share of the leader's `memory`")]
     TooManyGroups { max: usize },
     #[error("the group has {max} members, which is the limit")]
     TooManyMembers { max: usize },
@@ -116,7 +116,7 @@ pub enum BadGroup {
         "the members and offsets of the group would take {bytes} bytes, the limit for the leader's `memory` is {max}"
     )]
     TooLarge { bytes: usize, max: usize },
-    #[error("all groups together would take {bytes} bytes, the limit for the leader's `memory` is {max}")]
+    #[error("the application's groups would take {bytes} bytes, its share of the leader's `memory` is {max}")]
     AllTooLarge { bytes: usize, max: usize },
     #[error("offset {given} is lower than the committed offset {committed}, and the commit may only move forward")]
     Backward { given: i64, committed: i64 },

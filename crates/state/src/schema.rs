@@ -9,6 +9,7 @@ use crate::checkpoint::HeadSection;
 use crate::cleaner::extents::ExtentPlace;
 use crate::groups::{Committer, GroupChange, Groups, Members};
 use crate::history::History;
+use crate::owners::CreatorsSection;
 use crate::producers::Producers;
 use crate::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 use crate::retention::EntryAges;
@@ -64,7 +65,7 @@ fn registry() -> Registry {
     trace_enum::<Refusal>(&mut tracer, "Refusal");
     trace_enum::<Outcome>(&mut tracer, "Outcome");
 
-    type Sections = (HeadSection, EntryAges, Topics, Producers, Groups, History, Transactions, Access);
+    type Sections = (HeadSection, EntryAges, Topics, Producers, Groups, History, Transactions, Access, CreatorsSection);
     tracer.trace_simple_type::<Sections>().unwrap();
     tracer.registry().expect("each enum needs a call of `trace_enum`")
 }

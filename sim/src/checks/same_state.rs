@@ -44,6 +44,8 @@ impl SameStateCheck {
             "groups"
         } else if state.transactions != other.transactions {
             "transactions"
+        } else if state.ownership != other.ownership {
+            "owners"
         } else if state.access != other.access {
             "users or ACLs"
         } else {

@@ -1,14 +1,13 @@
-//! The operator of an upgrade to the next version: raises the cluster's feature level when all nodes are upgraded, and
-//! sometimes tries it too early.
+//! The operator of an upgrade: raises the cluster's feature level when all nodes are upgraded, and sometimes
+//! tries it too early.
 
 use super::*;
 use crate::plan::Fault;
 use seedlog_runtime::rng::keyed;
-use seedlog_state::FeatureLevel;
 
 /// Tries to raise the level again and again.
 pub async fn raise(plan: Plan, world: World) {
-    if !plan.to_next_version {
+    if plan.previous_version.is_empty() {
         return;
     }
 
@@ -53,12 +52,13 @@ async fn remove_lost_members(caller: &mut Caller, world: &World) {
     }
 }
 
-/// Returns whether the cluster has the level of the next version.
+/// Returns whether the cluster has the level of the newer version.
 async fn try_to_raise(caller: &mut Caller, world: &World) -> bool {
     let raised = caller.client().raise_feature_level().await;
     world.event(format!("client {ADMIN} is told of the feature level: {raised:?}"));
+    let newest = world.lock().newest_level();
     match raised {
-        Ok(level) if level == FeatureLevel::SUPPORTED.0 => {
+        Ok(level) if level == newest.0 => {
             let older = world.lock().older_nodes.clone();
             if !older.is_empty() {
                 let what = format!("the feature level was raised although these nodes do not support it: {older:?}");

@@ -11,8 +11,9 @@ pub struct Limits {
     /// With `producer_bytes`: a producer may be forgotten after this counted time. With 0, also between two of its
     /// batches.
     pub producer_idle_ms: u64,
-    /// The number of groups. Only the workload `state_limits` can work with groups then.
+    /// The number of groups. With this limit or the next, only the workload that has set it can work with groups.
     pub groups: usize,
+    pub group_bytes: usize,
     /// Whether the limits leave room for exactly the topics and partitions of the plan.
     pub exact_topics: bool,
     pub extents: usize,
@@ -24,9 +25,6 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// The bytes of all groups, if their number is limited.
-    pub const GROUP_BYTES: usize = 4_000;
-
     /// Checks that the state is within twice its limits. It may exceed the limits themselves, because a new leader does
     /// not know which entries its predecessor has admitted.
     ///
@@ -41,6 +39,6 @@ impl Limits {
         within("ranges", state.topics.range_count(), self.ranges)?;
         within("bytes of transactional ids", state.transactions.bytes(), self.transaction_bytes)?;
         within("groups", state.groups.len(), self.groups)?;
-        within("bytes of groups", state.groups.bytes(), if self.groups > 0 { Limits::GROUP_BYTES } else { 0 })
+        within("bytes of groups", state.groups.bytes(), self.group_bytes)
     }
 }

@@ -87,7 +87,7 @@ impl Site {
         let stop = async {
             clients.wait_for_writers().await;
             clients.examine(last_writes::remove_restrictions(plan.clone(), world.clone())).await;
-            if plan.to_next_version {
+            if !plan.previous_version.is_empty() {
                 clients.examine(upgrader::raise_after_upgrade(Caller::new(plan, READER), world.clone())).await;
             }
         };

@@ -134,11 +134,12 @@ fn workloads(plan: &Plan) -> Vec<Plan> {
 
 /// Removes tiny limits, and reduces the traffic.
 fn limits_and_traffic(plan: &Plan) -> Vec<Plan> {
-    let changes: [fn(&mut Plan); 12] = [
+    let changes: [fn(&mut Plan); 13] = [
         |plan| plan.limits.compaction_keys = 0,
         |plan| plan.traffic.varied_records = false,
         |plan| plan.limits.producer_bytes = 0,
         |plan| plan.limits.groups = 0,
+        |plan| plan.limits.group_bytes = 0,
         |plan| plan.limits.exact_topics = false,
         |plan| plan.limits.extents = 0,
         |plan| plan.limits.ranges = 0,

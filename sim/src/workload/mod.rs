@@ -13,6 +13,7 @@ pub(crate) mod kafka_admin;
 pub(crate) mod kafka_groups;
 pub(crate) mod library;
 pub(crate) mod native;
+pub(crate) mod neighbours;
 mod registry;
 pub(crate) mod retention;
 pub(crate) mod search;
@@ -48,6 +49,7 @@ const BUILT_IN: &[Registration] = &[
     Registration::of::<search::Search>(),
     Registration::of::<backups::Backups>(),
     Registration::of::<access::AccessControl>(),
+    Registration::of::<neighbours::Neighbours>(),
     Registration::of::<state_limits::StateLimits>(),
 ];
 

@@ -25,8 +25,13 @@ impl WorldState {
 
     /// The newest feature level that the node supports.
     pub fn level_of(&self, number: u32) -> FeatureLevel {
-        let is_next = self.to_next_version && !self.older_nodes.contains(&number);
-        if is_next { FeatureLevel::SUPPORTED } else { FeatureLevel::FIRST }
+        let newest = self.newest_level();
+        if self.older_nodes.contains(&number) { FeatureLevel(newest.0 - 1) } else { newest }
+    }
+
+    /// The feature level that all nodes support at the end of the run.
+    pub fn newest_level(&self) -> FeatureLevel {
+        if self.to_next_version { FeatureLevel::SUPPORTED } else { FeatureLevel::V0_2 }
     }
 
     /// The machine that has this node id now.

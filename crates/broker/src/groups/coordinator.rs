@@ -126,7 +126,9 @@ impl TermCoordinator {
             match action {
                 // Sending fails if the member has disconnected, which is harmless.
                 Action::Respond(reply, response) => drop(reply.send(response)),
-                Action::Propose { group, change } => self.proposals.push(propose(node.clone(), group, change).boxed()),
+                Action::Propose { group, change, principal } => {
+                    self.proposals.push(propose(node.clone().on_behalf_of(principal), group, change).boxed());
+                }
                 Action::LogRemoval { group, member, reason } => {
                     tracing::warn!(group, member, "removed a member: {reason}")
                 }
@@ -139,7 +141,7 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<ReplyS
     if let GroupChange::BeginGeneration(next) = &change {
         tracing::debug!(group, generation = next.number, members = next.members.len(), "starting a new generation");
     }
-    let draft = Command::Group { name: group.clone(), change }.into();
+    let draft = node.draft_command(Command::Group { name: group.clone(), change });
     let outcome = match node.propose_here(None, &draft).await {
         Ok(pending) => pending.applied().await.map(|applied| applied.outcome),
         Err(error) => Err(error),

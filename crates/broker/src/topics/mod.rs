@@ -96,7 +96,7 @@ impl Topics {
             Some(topic) => Command::SetTopic { topic, change },
             None => Command::CreateTopic { name: name.to_owned(), settings: change },
         };
-        self.node.config().limits.admit_command(&state, &command, StateGrowth::default())?;
+        self.node.config().limits.admit(&state, &command.clone().into(), &StateGrowth::default())?;
         topic_of(state.dry_run(command)?)
     }
 

@@ -81,7 +81,10 @@ impl Partition {
             return Err(ProposeError::TooLarge { bytes, max });
         }
 
-        let Append { conditions, gap, batch, .. } = batch;
+        let Append { mut conditions, gap, batch, .. } = batch;
+        if conditions.any_start {
+            conditions.principal = self.node.principal();
+        }
         // The batch of an idempotent producer may be a retry, which is not refused.
         let will_be_refused = self.can_never_hold(&conditions) && batch.producer().is_none();
         // Propose a doomed batch without its records, to save space. The refusal must still come from the state

@@ -18,6 +18,7 @@ use seedlog_client::{
     Dialer, Error, Finding, GetServersResponse, Gossip, HeldBack, LimitWarning, Liveness, Role, Server,
 };
 use seedlog_runtime::clock;
+use seedlog_state::FeatureLevel;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -47,7 +48,8 @@ STATE      whether the node responded and is ready; for an unhealthy node,
 
 All topics share the segments of one log, and a node removes only its oldest segments. Topics whose old records
 prevent a lot of disk space from being reclaimed are listed below the table. Warnings also appear there when topics,
-producers or consumer groups reach 80 % of a limit, and when a node has less memory than the others.
+producers or consumer groups reach 80 % of a limit or of an application's share, when a node has less memory than
+the others, and when the feature level can be raised.
 
 `seedlog cluster nodes` shows the node ids. With --output json the result is an object with `is_healthy`, `verdict` and
 a `members` list, which has more fields than the table; unknown values are null.
@@ -86,6 +88,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
         text += &format!("\nDisk space cannot be reclaimed: {}.\nWhat to do: {}.\n", held.what, held.advice);
     }
     text += &limit_warnings_text(&members);
+    text += &raise_level_hint(&members).unwrap_or_default();
 
     output::result(format, &json, &text)?;
     for warning in members.iter().filter_map(|member| slow_disk_warning(member, &members)) {
@@ -402,6 +405,22 @@ fn limit_warnings_text(members: &[NodeStatus]) -> String {
         text += &format!("\nNear a limit: {}.\nWhat to do: {}.\n", warning.what, warning.advice);
     }
     text
+}
+
+/// Says what the cluster would gain from a higher feature level, if all members support one.
+fn raise_level_hint(nodes: &[NodeStatus]) -> Option<String> {
+    let members = || nodes.iter().filter(|node| node.is_member()).map(|member| &member.listed);
+    let current = members().map(|member| member.cluster_feature_level).max().filter(|level| *level > 0)?;
+    let supported = members().map(|member| member.feature_level).min().filter(|level| *level > current)?;
+
+    let mut text = format!("\nThe cluster has feature level {current}, and all nodes support level {supported}.\n");
+    for level in current + 1..=supported {
+        if let Some(benefits) = FeatureLevel(level).benefits() {
+            text += &format!("With level {level}, {benefits}.\n");
+        }
+    }
+    text += "What to do: run `seedlog cluster raise-level` when you are sure that you will not downgrade.\n";
+    Some(text)
 }
 
 /// The disk space that old records keep from being reclaimed. Only the leader reports it.

@@ -86,8 +86,13 @@ impl History {
             source_clean_end: Some(1),
         });
 
-        let conditions =
-            Conditions { expected_offset: Some(1), fencing_token: Some(7), mirror_claim: Some(1), any_start: true };
+        let conditions = Conditions {
+            expected_offset: Some(1),
+            fencing_token: Some(7),
+            mirror_claim: Some(1),
+            any_start: true,
+            principal: None,
+        };
         let batch = Batch::from_iter(["", "one", "two"]).filter(0, |record| record.offset_delta != 1).unwrap();
         self.apply(EntryKind::Records, Append { partition: 2, conditions, gap: 2, batch }.encode());
     }

@@ -225,6 +225,7 @@ fn payload(kind: EntryKind, input: &mut Input<'_>) -> Bytes {
                 expected_offset: (flags & 4 != 0).then(|| input.u8().into()),
                 fencing_token: (flags & 8 != 0).then(|| input.u8().into()),
                 any_start: false,
+                principal: None,
             };
             let count = input.u8() % 4;
             let record = |_| {

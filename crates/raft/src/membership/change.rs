@@ -223,6 +223,9 @@ impl Membership {
     }
 
     pub(super) fn try_lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
+        if self.node.pending_founding_level().is_some() {
+            return Err(ChangeError::InProgress);
+        }
         self.node.group.membership.change_lock.try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
     }
 

@@ -170,7 +170,8 @@ impl Node {
         if needed <= level {
             return Ok(());
         }
-        let reason = format!("this needs feature level {needed}, and the cluster has level {level}");
+        let advice = "upgrade all nodes, and run `seedlog cluster raise-level`";
+        let reason = format!("this needs feature level {needed}, and the cluster has level {level}: {advice}");
         Err(ProposeError::Unreadable { reason })
     }
 

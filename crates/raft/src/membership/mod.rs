@@ -5,6 +5,7 @@
 //! - `catch_up.rs`: says when a learner has caught up.
 //! - `successor.rs`: asks a voter whether it can take over the leadership.
 //! - `transfer.rs`: transfers the leadership away from a node with a full or stalled disk or a damaged log.
+//! - `founding.rs`: the feature level of a new cluster.
 //! - `level.rs`: the cluster's feature level, and which level each member supports.
 //! - `joint.rs`: builds the joint membership through which every change of the voters goes.
 //! - `lagging.rs`: decides for which lagging member the leader postpones rewrites and purges.
@@ -12,6 +13,7 @@
 
 pub mod catch_up;
 pub mod change;
+mod founding;
 mod joint;
 pub(crate) mod lagging;
 mod level;

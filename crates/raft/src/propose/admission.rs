@@ -21,7 +21,7 @@ impl EntryDraft {
     }
 
     pub fn is_command(&self) -> bool {
-        matches!(self.decoded, DecodedPayload::Command(_))
+        matches!(self.decoded, DecodedPayload::Command { .. })
     }
 
     pub(crate) fn requirements(&self) -> EntryRequirements {
@@ -31,13 +31,13 @@ impl EntryDraft {
     /// Whether the entry could undo later changes if it were appended late. Records and transactions have sequences and
     /// turns for that, and a producer with `acks=0` would not repeat refused records.
     pub fn must_be_fresh(&self) -> bool {
-        let DecodedPayload::Command(command) = &self.decoded else { return false };
+        let DecodedPayload::Command { command, .. } = &self.decoded else { return false };
         !matches!(**command, Command::Transaction { .. } | Command::RegisterProducer { .. })
     }
 
     /// The transactional id, if this is a command of a transaction.
     pub fn transactional_id(&self) -> Option<&str> {
-        let DecodedPayload::Command(command) = &self.decoded else { return None };
+        let DecodedPayload::Command { command, .. } = &self.decoded else { return None };
         let Command::Transaction { name, .. } = &**command else { return None };
         Some(name)
     }
@@ -45,7 +45,7 @@ impl EntryDraft {
 
 impl From<Command> for EntryDraft {
     fn from(command: Command) -> EntryDraft {
-        EntryDraft { payload: command.encode().into(), decoded: DecodedPayload::Command(command.into()) }
+        EntryDraft { payload: command.encode().into(), decoded: command.into() }
     }
 }
 
@@ -64,7 +64,7 @@ impl EntryRequirements {
         let purpose = match decoded {
             DecodedPayload::Records(_) => Some(WritePurpose::Records),
             DecodedPayload::Other => None,
-            DecodedPayload::Command(command) => match &**command {
+            DecodedPayload::Command { command, .. } => match &**command {
                 Command::CreateTopic { .. } | Command::RegisterProducer { .. } | Command::Group { .. } => {
                     Some(WritePurpose::Records)
                 }

@@ -2,14 +2,18 @@
 //! [`StateLimits`](seedlog_state::limits::StateLimits).
 //!
 //! The leader checks an entry before proposing it. The applied state does not include the entries in flight, so what
-//! they will add is reserved until they are applied.
+//! they will add is reserved until they are applied. The growth counts against the share of an
+//! [owner](seedlog_state::owners), so the entries of an authenticated client name its principal.
 
 use crate::error::ProposeError;
 use crate::node::Node;
+use crate::propose::admission::EntryDraft;
 use seedlog_runtime::{Mutex, clock, watch};
 use seedlog_state::entry::DecodedPayload;
 use seedlog_state::limits::StateGrowth;
+use seedlog_state::owners::PrincipalId;
 use seedlog_state::refusal::Refusal;
+use seedlog_state::{Command, FeatureLevel};
 use std::sync::Arc;
 
 /// What all proposed but unapplied entries may add to the state.
@@ -32,11 +36,11 @@ impl PendingGrowth {
     /// Adds the growth that `admit` returns for the present sum. `None` if there is no growth.
     pub fn add(
         self: &Arc<Self>,
-        admit: impl FnOnce(StateGrowth) -> Result<StateGrowth, Refusal>,
+        admit: impl FnOnce(&StateGrowth) -> Result<StateGrowth, Refusal>,
     ) -> Result<Option<GrowthReservation>, Refusal> {
         let mut sum = self.sum.lock();
-        let growth = admit(*sum)?;
-        *sum += growth;
+        let growth = admit(&sum)?;
+        *sum += &growth;
         Ok((growth != StateGrowth::default()).then(|| GrowthReservation { growth, pending: self.clone() }))
     }
 
@@ -48,12 +52,30 @@ impl PendingGrowth {
 
 impl Drop for GrowthReservation {
     fn drop(&mut self) {
-        *self.pending.sum.lock() -= self.growth;
+        *self.pending.sum.lock() -= &self.growth;
         self.pending.released.send(());
     }
 }
 
 impl Node {
+    /// Makes `principal` the owner of the producers, groups and transactional ids that this handle creates.
+    #[must_use]
+    pub fn on_behalf_of(self, principal: Option<PrincipalId>) -> Node {
+        Node { principal, ..self }
+    }
+
+    /// The principal for the entries of this handle. `None` also if the cluster's feature level is too low for it.
+    pub fn principal(&self) -> Option<PrincipalId> {
+        self.principal.filter(|_| self.progress().now().level >= FeatureLevel::V0_2)
+    }
+
+    /// Encodes a command, with the principal of this handle if the command can create an object.
+    pub fn draft_command(&self, command: Command) -> EntryDraft {
+        let principal = self.principal().filter(|_| command.can_create_owned_object());
+        let payload = command.encode_with_principal(principal).into();
+        EntryDraft { payload, decoded: DecodedPayload::Command { command: command.into(), principal } }
+    }
+
     /// Checks an entry against the limits and reserves its growth. Returns `None` if it adds nothing to the state.
     ///
     /// # Errors
@@ -90,7 +112,7 @@ impl Node {
                 Err(refusal) => refusal,
             };
 
-            self.config().limits.admit(&self.applied().state, entry, StateGrowth::default())?;
+            self.config().limits.admit(&self.applied().state, entry, &StateGrowth::default())?;
             if clock::timeout(deadline - clock::now(), releases.changed()).await.is_err() {
                 return Err(ProposeError::Busy { reason: format!("with the changes in progress, {refusal}") });
             }

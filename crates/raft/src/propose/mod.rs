@@ -82,7 +82,7 @@ impl Node {
     /// As [`Node::submit_command`], but also returns the entry's term and a bookmark that covers it.
     pub fn commit_command(&self, command: Command) -> BoxFuture<'_, ProposeResult> {
         Box::pin(async move {
-            let draft = EntryDraft::from(command);
+            let draft = self.draft_command(command);
             let applied = self.commit_entry(None, &draft).await;
             if applied.is_err() && self.check_fresh(&draft).is_err() {
                 // Some clients retry only a few times. Their next attempt must not look stale, too.

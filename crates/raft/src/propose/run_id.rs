@@ -10,7 +10,8 @@ use rand::Rng as _;
 use seedlog_runtime::{clock, select};
 use seedlog_state::Command;
 
-/// Waits until this node leads and proposes the run id. Retries until it is applied.
+/// Waits until this node leads, completes the founding of a new cluster, and proposes the run id.
+/// Retries until it is applied.
 pub(crate) async fn begin(node: Node) {
     let run_id = seedlog_runtime::rng("run id").next_u64();
     let mut metrics = node.raft().server_metrics();
@@ -21,8 +22,11 @@ pub(crate) async fn begin(node: Node) {
             }
         }
 
+        let commit = async {
+            node.complete_founding().await && node.write_without_admission(Command::NewRun { run_id }).await.is_ok()
+        };
         let is_applied = select! {
-            written = node.write_without_admission(Command::NewRun { run_id }) => written.is_ok(),
+            is_applied = commit => is_applied,
             () = node.wait_for_leader_change(&KnownLeader::ThisNode) => false,
         };
         if is_applied {

@@ -178,6 +178,7 @@ impl Monitor {
         let contact = self.node.peers().contact();
         let has_stopped = self.node.stop_reason().is_some();
         let applied = self.node.progress().now().last;
+        let is_founding = self.node.pending_founding_level().is_some();
         let is_leader_silent = self.node.group.readiness.is_leader_silent.load(Ordering::Relaxed);
 
         let metrics_watch = self.node.raft().metrics();
@@ -211,6 +212,7 @@ impl Monitor {
             stuck: heard.map_or_else(|| contact.hints().stuck, |heard| heard.stuck),
             term: metrics.current_term,
             applied,
+            is_founding,
         })
     }
 

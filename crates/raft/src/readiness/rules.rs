@@ -118,6 +118,8 @@ pub struct ReadinessInputs<'a> {
 
     pub term: u64,
     pub applied: Option<EntryId>,
+    /// The cluster is new, and does not have its feature level yet.
+    pub is_founding: bool,
     /// This node applies a leader's committed entries too late to serve reads.
     pub is_behind: bool,
 }
@@ -164,7 +166,7 @@ pub fn decide(inputs: &ReadinessInputs) -> Option<NotReadyReason> {
     }
 
     let has_applied_this_term = inputs.applied.is_some_and(|last| last.term == inputs.term);
-    if !has_applied_this_term || (follows && inputs.is_behind) {
+    if !has_applied_this_term || inputs.is_founding || (follows && inputs.is_behind) {
         return Some(NotReadyReason::CatchingUp);
     }
     if follows && !inputs.has_reached_a_peer {
@@ -237,6 +239,7 @@ mod tests {
             term: 7,
             applied: Some(EntryId { term: 7, index: 100 }),
             is_behind: false,
+            is_founding: false,
             has_reached_a_peer: true,
         }
     }

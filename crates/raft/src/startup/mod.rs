@@ -113,7 +113,7 @@ impl Node {
         let (ended_calls, traced_calls) = EndedCallQueue::new(config.tracer.clone());
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
         let group = new_raft_group(process, raft, storage, &opener, &stored, repaired);
-        let node = Node { group: Arc::new(group), request_received_at: None };
+        let node = Node { group: Arc::new(group), request_received_at: None, principal: None };
 
         node.spawn_until_stopped(purge::run(node.clone(), snapshot));
         spawn_tasks(&node);
@@ -366,7 +366,7 @@ async fn has_lost_its_voters(raft: &Raft, node_id: u64, stored: &StoredRaftState
 }
 
 async fn begin_cluster(raft: &Raft, config: &NodeConfig) -> Result<(), StartError> {
-    let me = Peer { name: config.node_name.clone(), rpc_addr: config.rpc_addr.clone(), level: config.level };
+    let me = Peer { name: config.node_name.clone(), rpc_addr: config.rpc_addr.clone(), level: config.founding_level };
     tracing::info!("the data directory has no log, so this node bootstraps a new cluster");
     let initialized = raft.initialize(BTreeMap::from([(config.node_id, me)])).await;
     initialized.map_err(|error| StartError::Raft(error.to_string()))

@@ -1,7 +1,9 @@
-//! Warns operators before the replicated state reaches one of its size limits. A warning names the largest "users" of
-//! the limit: the topics, groups, producers or transactional ids that take up most of it.
+//! Warns operators before the replicated state reaches one of its size limits, or an owner its share of one. A warning
+//! names the owner, and the largest "users" of the limit: topics, groups, producers or transactional ids.
 
+use super::owner_names::describe_owner;
 use seedlog_api::v1::LimitWarning;
+use seedlog_auth::Acl;
 use seedlog_raft::Monitor;
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
@@ -28,19 +30,28 @@ struct UsageSnapshot {
 /// A limit that is nearly reached, with its largest users and the amount that each takes.
 struct NearLimit {
     usage: LimitUsage,
+    /// The description of the owner whose share is nearly used up.
+    owner: Option<String>,
     largest: Vec<(LimitUser, usize)>,
 }
 
 impl LimitWarnings {
-    /// A warning for each limit that is nearly reached. It names only the users for which `may_see` is true.
-    pub fn current(&self, monitor: &Monitor, may_see: impl Fn(&LimitUser) -> bool) -> Vec<LimitWarning> {
+    /// A warning for each limit that is nearly reached. It names the owner only if `may_see_owners`, and only
+    /// the users for which `may_see` is true.
+    pub fn current(
+        &self,
+        monitor: &Monitor,
+        acl: Option<&Acl>,
+        may_see_owners: bool,
+        may_see: impl Fn(&LimitUser) -> bool,
+    ) -> Vec<LimitWarning> {
         let mut cached = self.cached.lock();
         cached.take_if(|snapshot| snapshot.at.elapsed() >= SNAPSHOT_AGE_MAX);
         cached
-            .get_or_insert_with(|| measure_usage(monitor))
+            .get_or_insert_with(|| measure_usage(monitor, acl))
             .near_limits
             .iter()
-            .map(|near| near.warning(&may_see))
+            .map(|near| near.warning(may_see_owners, &may_see))
             .collect()
     }
 
@@ -55,29 +66,43 @@ impl LimitWarnings {
     }
 }
 
-fn measure_usage(monitor: &Monitor) -> UsageSnapshot {
+fn measure_usage(monitor: &Monitor, acl: Option<&Acl>) -> UsageSnapshot {
     let state = monitor.state();
     let limits = monitor.limits();
     let near = limits.usage(&state).into_iter().filter(LimitUsage::needs_warning);
-    let near_limits =
-        near.map(|usage| NearLimit { usage, largest: limits.largest_users(&state, usage.limit, NAMED_USERS_MAX) });
+    let near_limits = near.map(|usage| NearLimit {
+        owner: usage.owner.as_ref().map(|owner| describe_owner(owner, &state, acl)),
+        largest: limits.largest_users(&state, usage.limit, NAMED_USERS_MAX),
+        usage,
+    });
     UsageSnapshot { at: clock::now(), near_limits: near_limits.collect() }
 }
 
 impl NearLimit {
-    fn warning(&self, may_see: impl Fn(&LimitUser) -> bool) -> LimitWarning {
-        let LimitUsage { limit, used, max } = self.usage;
+    fn warning(&self, may_see_owner: bool, may_see: impl Fn(&LimitUser) -> bool) -> LimitWarning {
+        let LimitUsage { limit, used, max, .. } = self.usage;
+        let owner = match &self.owner {
+            Some(owner) if may_see_owner => owner,
+            Some(_) => "one application",
+            None => "all applications",
+        };
         let mut what = match limit {
             Limit::Topics => format!("the cluster has {used} topics, and the limit is {max}"),
             Limit::Partitions => format!("the cluster has {used} partitions, and the limit is {max}"),
-            Limit::ProducerBytes => format!("active producers take {used} bytes, and new ones are refused at {max}"),
-            Limit::Groups => format!("the cluster has {used} consumer groups, and the limit is {max}"),
-            Limit::GroupBytes => format!("consumer groups take {used} bytes, and new ones are refused at {max}"),
+            Limit::ProducerBytes => {
+                format!("the active producers of {owner} take {used} bytes, and new ones are refused at {max}")
+            }
+            Limit::Groups => format!("there are {used} consumer groups of {owner}, and new ones are refused at {max}"),
+            Limit::GroupBytes => {
+                format!("the consumer groups of {owner} take {used} bytes, and new ones are refused at {max}")
+            }
             Limit::LargestGroupBytes => format!("a consumer group takes {used} bytes, and the limit for one is {max}"),
             Limit::Extents => format!("relocated records take {used} extents, and the limit is {max}"),
-            Limit::TransactionBytes => format!("open transactions take {used} bytes, and new ids are refused at {max}"),
+            Limit::TransactionBytes => {
+                format!("the open transactions of {owner} take {used} bytes, and new ids are refused at {max}")
+            }
             Limit::TransactionRanges => {
-                format!("the partitions have {used} open or aborted transactions, and new ones are refused at {max}")
+                format!("there are {used} open or aborted transactions of {owner}, and new ones are refused at {max}")
             }
         };
         let largest = self.largest.iter().filter(|(user, _)| may_see(user)).map(|(user, amount)| match user {

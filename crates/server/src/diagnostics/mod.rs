@@ -7,6 +7,7 @@ pub(crate) mod compaction;
 pub(crate) mod findings;
 pub(crate) mod held_back;
 pub(crate) mod limit_warnings;
+mod owner_names;
 pub(crate) mod program;
 #[cfg(any(feature = "http", not(madsim)))]
 pub(crate) mod readiness;
@@ -52,9 +53,12 @@ impl Service {
         response
             .findings
             .extend(crate::diagnostics::compaction::findings(&compaction, |topic| self.may_see_topic(topic)));
-        response
-            .findings
-            .extend(self.limit_warnings().current(self.monitor(), |_| true).into_iter().map(near_limit_finding));
+        response.findings.extend(
+            self.limit_warnings()
+                .current(self.monitor(), self.acl(), true, |_| true)
+                .into_iter()
+                .map(near_limit_finding),
+        );
         {
             let _permit = self.acquire_offset_scan_permit().await;
             let (groups, topics) = self.monitor().groups();

@@ -19,10 +19,11 @@ use seedlog_api::ApiError;
 use seedlog_auth::{Acl, Identity, Permission};
 use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::Monitor;
-use seedlog_runtime::clock::Instant;
+use seedlog_runtime::clock;
 use seedlog_runtime::memory::CallerRank;
 use seedlog_runtime::rpc::{self, Caller};
 use seedlog_state::access::Access;
+use seedlog_state::owners::PrincipalId;
 use std::future::pending;
 
 /// Wraps the [`Broker`], so that other modules can reach only its status without a permission check.
@@ -51,8 +52,11 @@ impl GuardedBroker {
         self.broker.status()
     }
 
-    pub fn for_request(&self, received_at: Instant) -> RequestBroker {
-        RequestBroker(self.broker.for_request(received_at))
+    /// The handle for a request of `caller`, who owns the producers, groups and transactional ids that it creates.
+    pub fn for_request(&self, caller: &Caller) -> RequestBroker {
+        let received_at = caller.received_at.unwrap_or_else(clock::now);
+        let principal = caller.identity.as_ref().map(|identity| PrincipalId::of(&identity.subject));
+        RequestBroker(self.broker.for_request(received_at).on_behalf_of(principal))
     }
 
     /// Returns the broker if the caller has `permission` for `object`. Handlers call this through `open.rs`.

@@ -39,6 +39,7 @@ pub async fn join(
         new_member_id: format!("{id}-{:016x}", seedlog_runtime::rng("member id").random::<u64>()),
         host: handler.service.caller().address.map(|it| it.ip().to_canonical().to_string()).unwrap_or_default(),
         supports_member_id_required: handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION,
+        principal: None,
         id,
     };
     let group = request.group.clone();

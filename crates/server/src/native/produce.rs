@@ -201,7 +201,7 @@ fn parse_append(request: ProduceRequest) -> Result<Append, ApiError> {
     // The handle of the partition fills in its id.
     Ok(Append {
         partition: 0,
-        conditions: Conditions { expected_offset, fencing_token, mirror_claim, any_start: false },
+        conditions: Conditions { expected_offset, fencing_token, mirror_claim, any_start: false, principal: None },
         gap,
         batch,
     })
@@ -335,7 +335,13 @@ mod tests {
         assert_eq!(batch.producer(), Some(ProducerSequence { id: 9, epoch: 2, sequence: 7 }));
         assert_eq!(
             conditions,
-            Conditions { expected_offset: Some(0), fencing_token: Some(3), mirror_claim: Some(1), any_start: false }
+            Conditions {
+                expected_offset: Some(0),
+                fencing_token: Some(3),
+                mirror_claim: Some(1),
+                any_start: false,
+                principal: None
+            }
         );
     }
 

@@ -46,8 +46,9 @@ impl Service {
                     });
                 server.problems.extend(compaction.into_iter().map(|finding| finding.what));
                 server.held_back = self.held_back();
+                let may_see = |user: &_| self.may_see_limit_user(user);
                 server.limit_warnings =
-                    self.limit_warnings().current(self.monitor(), |user| self.may_see_limit_user(user));
+                    self.limit_warnings().current(self.monitor(), self.acl(), self.may_see_owners(), may_see);
                 server.access_control = Some(AccessControl {
                     policy_digest: self.acl().map(Acl::digest).unwrap_or_default(),
                     accepts_passwords: self.accepts_passwords(),

@@ -105,7 +105,7 @@ impl Checkpoint {
 
     /// ```text
     /// | version u8 | feature level u32, little endian |
-    /// | sections: head, ages, topics, producers, groups, history, transactions, access |
+    /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators |
     /// ```
     /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
     /// read it and report that it needs an upgrade.
@@ -132,6 +132,9 @@ impl Checkpoint {
         sections::put(&mut out, SectionTag::History, &state.history);
         sections::put(&mut out, SectionTag::Transactions, &state.transactions);
         sections::put(&mut out, SectionTag::Access, &state.access);
+        if state.level >= FeatureLevel::V0_2 {
+            sections::put(&mut out, SectionTag::Creators, &state.creators_section());
+        }
         out.into()
     }
 
@@ -165,7 +168,11 @@ impl Checkpoint {
             history: sections::take(&mut rest, SectionTag::History)?,
             transactions: sections::take::<Transactions>(&mut rest, SectionTag::Transactions)?.with_derived()?.into(),
             access: sections::take(&mut rest, SectionTag::Access)?,
+            ownership: Default::default(),
         };
+        let has_creators = level >= FeatureLevel::V0_2;
+        let creators = if has_creators { Some(sections::take(&mut rest, SectionTag::Creators)?) } else { None };
+        let state = state.with_ownership(creators)?;
         let HeadSection { last, membership, membership_id, .. } = head;
         rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })
     }

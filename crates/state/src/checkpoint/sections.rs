@@ -24,6 +24,8 @@ pub(crate) enum SectionTag {
     History = 6,
     Transactions = 7,
     Access = 8,
+    /// From level 6 on.
+    Creators = 9,
 }
 
 /// Encodes `value` as a section, and appends it to `out`.

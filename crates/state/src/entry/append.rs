@@ -3,6 +3,7 @@
 
 use crate::FeatureLevel;
 use crate::entry::BadPayload;
+use crate::owners::PrincipalId;
 use crate::topics::{DEFAULT_PARTITION, PartitionId};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_records::{Batch, ProducerSequence};
@@ -11,7 +12,7 @@ use seedlog_records::{Batch, ProducerSequence};
 ///
 /// ```text
 /// | flags u8 | partition id u32 | flag 1: expected offset u64 | flag 2: fencing token u64 |
-/// | flag 4: mirror claim u32 | flag 16: gap u32 | record batch |
+/// | flag 4: mirror claim u32 | flag 16: gap u32 | flag 32: principal id, 8 bytes | record batch |
 /// ```
 /// The numbers are little endian. Flag 8 is [`Conditions::any_start`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub struct Conditions {
     /// If the state machine has lost track of the producer in this partition, the batch may have any sequence. Kafka
     /// clients expect this.
     pub any_start: bool,
+    /// The authenticated client that owns the producer, if `any_start` lets the batch create it. Needs level 6.
+    pub principal: Option<PrincipalId>,
 }
 
 /// The fields of an [`Append`] that the state machine needs. It never looks at the records themselves.
@@ -59,21 +62,23 @@ const FENCING_TOKEN: u8 = 2;
 const MIRROR_CLAIM: u8 = 4;
 const ANY_START: u8 = 8;
 const GAP: u8 = 16;
+const PRINCIPAL: u8 = 32;
 /// All flags that this version knows.
-const KNOWN_FLAGS: u8 = 31;
+const KNOWN_FLAGS: u8 = 63;
 
 impl Append {
     /// The maximum size of the fields that precede the batch.
-    pub const PREFIX_BYTES_MAX: usize = 29;
+    pub const PREFIX_BYTES_MAX: usize = 37;
 
     pub fn encode(&self) -> Bytes {
-        let Conditions { expected_offset, fencing_token, mirror_claim, any_start } = self.conditions;
+        let Conditions { expected_offset, fencing_token, mirror_claim, any_start, principal } = self.conditions;
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         let flags = flag(expected_offset.is_some(), EXPECTED_OFFSET)
             | flag(fencing_token.is_some(), FENCING_TOKEN)
             | flag(mirror_claim.is_some(), MIRROR_CLAIM)
             | flag(any_start, ANY_START)
-            | flag(self.gap > 0, GAP);
+            | flag(self.gap > 0, GAP)
+            | flag(principal.is_some(), PRINCIPAL);
 
         let mut out = BytesMut::with_capacity(Append::PREFIX_BYTES_MAX + self.batch.bytes().len());
         out.put_u8(flags);
@@ -86,6 +91,9 @@ impl Append {
         }
         if self.gap > 0 {
             out.put_u32_le(self.gap);
+        }
+        if let Some(PrincipalId(bytes)) = principal {
+            out.put_slice(&bytes);
         }
         out.put_slice(self.batch.bytes());
         out.freeze()
@@ -126,7 +134,7 @@ impl Append {
 impl Conditions {
     /// The feature level that is required to write these conditions.
     pub fn level(&self) -> FeatureLevel {
-        FeatureLevel::FIRST
+        if self.principal.is_some() { FeatureLevel::V0_2 } else { FeatureLevel::FIRST }
     }
 }
 
@@ -160,7 +168,8 @@ fn split_payload(mut payload: &[u8]) -> Option<RawAppend<'_>> {
     let fencing_token = if has(FENCING_TOKEN) { Some(payload.try_get_u64_le().ok()?) } else { None };
     let mirror_claim = if has(MIRROR_CLAIM) { Some(payload.try_get_u32_le().ok()?) } else { None };
     let gap = if has(GAP) { payload.try_get_u32_le().ok().filter(|gap| *gap > 0)? } else { 0 };
-    let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start: has(ANY_START) };
+    let principal = if has(PRINCIPAL) { Some(PrincipalId(payload.try_get_u64_le().ok()?.to_le_bytes())) } else { None };
+    let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start: has(ANY_START), principal };
     Some(RawAppend { partition, conditions, gap, batch: payload })
 }
 
@@ -185,8 +194,9 @@ mod tests {
         for (expected_offset, fencing_token, mirror_claim) in
             [(None, None, None), (Some(0), Some(7), None), (None, Some(1), Some(5))]
         {
-            let conditions =
-                Conditions { expected_offset, fencing_token, mirror_claim, any_start: mirror_claim.is_none() };
+            let any_start = mirror_claim.is_none();
+            let principal = expected_offset.map(|_| PrincipalId::of("user:ann"));
+            let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start, principal };
             let producer = fencing_token.map(|id| ProducerSequence { id, epoch: 2, sequence: 3 });
             let gap = mirror_claim.unwrap_or(0);
             let append =

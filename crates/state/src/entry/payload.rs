@@ -3,6 +3,7 @@
 use crate::command::unknown_tag;
 use crate::entry::append::unknown_flags;
 use crate::entry::{Append, AppendHeader, BadPayload, EntryKind};
+use crate::owners::PrincipalId;
 use crate::{Command, FeatureLevel};
 
 /// Why this version cannot read the payload of an entry.
@@ -18,7 +19,10 @@ pub enum UnreadablePayload {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DecodedPayload {
     Records(AppendHeader),
-    Command(Box<Command>),
+    Command {
+        command: Box<Command>,
+        principal: Option<PrincipalId>,
+    },
     /// A blank entry or a membership.
     Other,
 }
@@ -35,7 +39,10 @@ impl DecodedPayload {
             },
             EntryKind::Command => match unknown_tag(payload) {
                 Some(value) => Err(UnreadablePayload::Unknown { what: "command", value }),
-                None => Ok(DecodedPayload::Command(Command::decode(payload)?.into())),
+                None => {
+                    let (command, principal) = Command::decode_with_principal(payload)?;
+                    Ok(DecodedPayload::Command { command: command.into(), principal })
+                }
             },
         }
     }
@@ -44,8 +51,17 @@ impl DecodedPayload {
     pub fn changes_history(&self) -> bool {
         match self {
             DecodedPayload::Records(_) => true,
-            DecodedPayload::Command(command) => command.changes_history(),
+            DecodedPayload::Command { command, .. } => command.changes_history(),
             DecodedPayload::Other => false,
+        }
+    }
+
+    /// The authenticated client that owns the objects which the entry creates.
+    pub fn principal(&self) -> Option<PrincipalId> {
+        match self {
+            DecodedPayload::Records(append) => append.conditions.principal,
+            DecodedPayload::Command { principal, .. } => *principal,
+            DecodedPayload::Other => None,
         }
     }
 
@@ -53,9 +69,16 @@ impl DecodedPayload {
     pub fn level(&self) -> FeatureLevel {
         match self {
             DecodedPayload::Records(append) => append.conditions.level(),
-            DecodedPayload::Command(command) => command.level(),
+            DecodedPayload::Command { command, principal: None } => command.level(),
+            DecodedPayload::Command { command, principal: Some(_) } => command.level().max(FeatureLevel::V0_2),
             DecodedPayload::Other => FeatureLevel::FIRST,
         }
+    }
+}
+
+impl From<Command> for DecodedPayload {
+    fn from(command: Command) -> DecodedPayload {
+        DecodedPayload::Command { command: command.into(), principal: None }
     }
 }
 

@@ -1,9 +1,11 @@
 //! How much of each limit the state uses, for metrics and warnings.
 
 use crate::State;
-use crate::limits::{StateLimits, newcomer_limit};
+use crate::limits::StateLimits;
+use crate::owners::{Holdings, Owner};
 use crate::topics::Topic;
 use derive_more::Display;
+use seedlog_shares::{Allocation, capacity, share};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -25,18 +27,34 @@ pub enum Limit {
     TransactionRanges,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The use of a limit, or of the largest owner's share of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LimitUsage {
     pub limit: Limit,
     /// The amount in use, excluding idle producers and transactional ids that the leader could evict.
     pub used: usize,
     /// The amount at which the leader starts to refuse requests.
     pub max: usize,
+    /// `None` if the amounts are those of the whole cluster.
+    pub owner: Option<Owner>,
 }
 
 impl LimitUsage {
     pub fn needs_warning(&self) -> bool {
         self.used * 100 >= self.max * WARNING_PERCENT
+    }
+
+    fn unshared(limit: Limit, used: usize, max: usize) -> LimitUsage {
+        LimitUsage { limit, used, max, owner: None }
+    }
+
+    /// The use by the largest owner or by all owners together, whichever is closer to a refusal.
+    fn shared(limit: Limit, holdings: &Holdings, budget: usize, allocation: Allocation) -> LimitUsage {
+        let all = LimitUsage::unshared(limit, holdings.total(), capacity(budget, allocation));
+        let Some((owner, used)) = holdings.largest().filter(|_| all.used < all.max) else { return all };
+        let max = share(budget, all.used - used, allocation);
+        let is_closer = used as u128 * all.max as u128 >= all.used as u128 * max as u128;
+        if is_closer { LimitUsage { limit, used, max, owner: Some(owner.clone()) } } else { all }
     }
 }
 
@@ -50,26 +68,23 @@ pub enum LimitUser {
 }
 
 impl StateLimits {
-    /// The use of each limit. Visits all groups and all open transactions.
+    /// The use of each limit. Visits all producers, groups and open transactions.
     pub fn usage(&self, state: &State) -> [LimitUsage; 9] {
-        let State { topics, producers, groups, .. } = state;
-        let active_bytes = producers.active_bytes(self.active_since_ms(state));
+        let State { topics, groups, ownership, .. } = state;
+        let active_producers = state.count_producer_bytes(self.active_since_ms(state));
         let largest_group = groups.iter().map(|(_, group)| group.reserved_bytes).max().unwrap_or(0);
-        let open_bytes = open_transactions(state).map(|(_, bytes)| bytes).sum();
+        let open_ids = state.count_transaction_bytes(state.transactions.open().map(|(name, ..)| name));
+        let shared = |limit, holdings, budget| LimitUsage::shared(limit, holdings, budget, Allocation::NewObject);
         [
-            LimitUsage { limit: Limit::Topics, used: topics.created_topic_count(), max: self.topics },
-            LimitUsage { limit: Limit::Partitions, used: topics.created_partition_count(), max: self.partitions },
-            LimitUsage { limit: Limit::ProducerBytes, used: active_bytes, max: newcomer_limit(self.producer_bytes) },
-            LimitUsage { limit: Limit::Groups, used: groups.len(), max: self.groups },
-            LimitUsage { limit: Limit::GroupBytes, used: groups.bytes(), max: newcomer_limit(self.group_bytes) },
-            LimitUsage { limit: Limit::LargestGroupBytes, used: largest_group, max: self.one_group_bytes_max() },
-            LimitUsage { limit: Limit::Extents, used: topics.extent_count(), max: self.extents },
-            LimitUsage { limit: Limit::TransactionBytes, used: open_bytes, max: self.new_transactional_ids_bytes() },
-            LimitUsage {
-                limit: Limit::TransactionRanges,
-                used: topics.range_count(),
-                max: newcomer_limit(self.ranges),
-            },
+            LimitUsage::unshared(Limit::Topics, topics.created_topic_count(), self.topics),
+            LimitUsage::unshared(Limit::Partitions, topics.created_partition_count(), self.partitions),
+            shared(Limit::ProducerBytes, &active_producers, self.producer_bytes),
+            shared(Limit::Groups, &ownership.groups, self.groups),
+            shared(Limit::GroupBytes, &ownership.group_bytes, self.group_bytes),
+            LimitUsage::unshared(Limit::LargestGroupBytes, largest_group, self.one_group_bytes_max()),
+            LimitUsage::unshared(Limit::Extents, topics.extent_count(), self.extents),
+            shared(Limit::TransactionBytes, &open_ids, self.transaction_bytes),
+            LimitUsage::shared(Limit::TransactionRanges, topics.range_holdings(), self.ranges, Allocation::Growth),
         ]
     }
 

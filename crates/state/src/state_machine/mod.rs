@@ -9,6 +9,7 @@ use crate::access::Access;
 use crate::entry::{Append, AppendHeader, BadPayload, Entry, EntryId, EntryKind, FRAME_HEADER_BYTES, padded};
 use crate::groups::{ApplyTime, Groups};
 use crate::history::History;
+use crate::owners::{Ownership, PrincipalId};
 use crate::producers::Producers;
 use crate::refusal::{BadTransaction, Refusal};
 use crate::retention::EntryAges;
@@ -42,6 +43,7 @@ pub struct State {
     pub producers: Arc<Producers>,
     pub transactions: Arc<Transactions>,
     pub groups: Arc<Groups>,
+    pub ownership: Arc<Ownership>,
     pub access: Arc<Access>,
     pub ages: EntryAges,
     pub history: History,
@@ -90,6 +92,8 @@ pub struct EntryDecision {
     /// Append time of the entry.
     pub time_ms: u64,
     effect: EntryEffect,
+    /// Owns the objects that the entry creates.
+    principal: Option<PrincipalId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,11 +131,17 @@ impl State {
     /// As [`State::apply`].
     pub fn decide(&self, entry: &Entry) -> Result<EntryDecision, BadPayload> {
         let mut placement = Placement::NONE;
+        let mut principal = None;
         let effect = match entry.kind {
             EntryKind::Blank | EntryKind::Membership => EntryEffect::Unchanged(Outcome::Nothing),
-            EntryKind::Command => EntryEffect::Command(Command::decode(&entry.payload)?.into()),
+            EntryKind::Command => {
+                let command;
+                (command, principal) = Command::decode_with_principal(&entry.payload)?;
+                EntryEffect::Command(command.into())
+            }
             EntryKind::Records => {
                 let append = Append::inspect(&entry.payload)?;
+                principal = append.conditions.principal;
                 match self.decide_records(append).unwrap_or_else(Outcome::Refused) {
                     Outcome::Appended { first_offset, count: count @ 1.. } => {
                         placement = Placement { partition: append.partition, first_offset, count };
@@ -142,7 +152,7 @@ impl State {
                 }
             }
         };
-        Ok(EntryDecision { placement, time_ms: self.time_ms.max(entry.time_ms), effect })
+        Ok(EntryDecision { placement, time_ms: self.time_ms.max(entry.time_ms), effect, principal })
     }
 
     /// Decides whether a batch is appended. Duplicates are detected before the conditions and settings are checked, so
@@ -183,7 +193,7 @@ impl State {
 
     /// Applies the decision that [`State::decide`] computed from this state and `entry`.
     pub(crate) fn apply_decision(&mut self, entry: &Entry, decision: EntryDecision) -> Outcome {
-        let EntryDecision { placement, time_ms, effect } = decision;
+        let EntryDecision { placement, time_ms, effect, principal } = decision;
         assert!(time_ms >= self.time_ms, "entry {} moves the time from {} back to {time_ms}", entry.id, self.time_ms);
 
         self.time_ms = time_ms;
@@ -191,7 +201,7 @@ impl State {
             EntryEffect::Unchanged(outcome) => outcome,
             EntryEffect::Command(command) => {
                 let changes_history = command.changes_history();
-                let outcome = self.apply_command(*command, entry.id);
+                let outcome = self.apply_and_charge(*command, entry.id, principal);
                 if changes_history && outcome.is_ok() {
                     self.history.note_change(entry.id);
                 }
@@ -203,12 +213,16 @@ impl State {
                 if has_gap {
                     self.topics_mut().note_gap(placement.partition);
                 }
+                let growing = producer.and_then(|producer| self.object_of_batch(producer.id, placement.partition));
                 match producer {
                     Some(producer) if is_transactional => self.note_transactional_batch(producer, placement),
                     Some(producer) => {
                         Arc::make_mut(&mut self.producers).note_batch(producer, placement, self.ages.counted_ms());
                     }
                     None => {}
+                }
+                if let Some(object) = growing {
+                    self.charge_owner(object, principal);
                 }
 
                 self.history.note_change(entry.id);
@@ -224,7 +238,23 @@ impl State {
     /// # Errors
     /// If the state machine would refuse the command.
     pub fn dry_run(&mut self, command: Command) -> Result<Outcome, Refusal> {
-        self.apply_command(command, EntryId::default())
+        self.apply_and_charge(command, EntryId::default(), None)
+    }
+
+    /// Applies a command, and charges its effect to the owners of the objects.
+    fn apply_and_charge(
+        &mut self,
+        command: Command,
+        entry: EntryId,
+        principal: Option<PrincipalId>,
+    ) -> Result<Outcome, Refusal> {
+        let objects = self.objects_of_command(&command);
+        let outcome = self.apply_command(command, entry);
+        for object in objects {
+            self.charge_owner(object, principal);
+        }
+        self.recount_shrunk_tables();
+        outcome
     }
 
     fn apply_command(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {

@@ -77,7 +77,7 @@ fn append(word: &str, partition: u32) -> Append {
     let (word, sequence) = suffix(word, '@');
     let producer = sequence.map(|it| ProducerSequence::new(word.as_bytes()[0].into(), epoch.unwrap_or(0), it).unwrap());
     let batch: Batch = (0..count.unwrap_or_else(|| word.parse().unwrap())).map(|_| "").collect();
-    let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start };
+    let conditions = Conditions { expected_offset, fencing_token, mirror_claim, any_start, principal: None };
     Append { partition, conditions, gap: 0, batch: batch.with_producer(producer) }
 }
 

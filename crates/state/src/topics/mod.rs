@@ -15,6 +15,7 @@ use crate::cleaner::extents::{Extent, Extents};
 use crate::cleaner::{PartitionLocation, Relocation};
 use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
+use crate::owners::{Holdings, Owner};
 use crate::refusal::{BadTopic, Refusal};
 use crate::settings::{MirrorConditions, Settings, TopicChange};
 use crate::transactions::{TransactionEnding, TransactionRanges, TransactionStart};
@@ -53,7 +54,7 @@ pub struct Topics {
     #[serde(skip)]
     extent_count: usize,
     #[serde(skip)]
-    range_count: usize,
+    range_holdings: Holdings,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -86,7 +87,7 @@ impl Default for Topics {
             extents: OrdMap::new(),
             extent_count: 0,
             ranges: OrdMap::new(),
-            range_count: 0,
+            range_holdings: Holdings::default(),
         }
     }
 }
@@ -168,7 +169,12 @@ impl Topics {
 
     /// The sum of [`TransactionRanges::len`].
     pub fn range_count(&self) -> usize {
-        self.range_count
+        self.range_holdings.total()
+    }
+
+    /// Divides [`Topics::range_count`] among the topics.
+    pub(crate) fn range_holdings(&self) -> &Holdings {
+        &self.range_holdings
     }
 
     /// Notes the first batch of a transaction in a partition.
@@ -205,12 +211,12 @@ impl Topics {
     /// Applies `change` to a partition's ranges, and updates the total range count and the partition's stable end.
     fn change_ranges(&mut self, id: PartitionId, change: impl FnOnce(&mut TransactionRanges)) {
         let ranges = Arc::make_mut(self.ranges.entry(id).or_default());
-        self.range_count -= ranges.len();
+        let old_count = ranges.len();
         change(ranges);
-        self.range_count += ranges.len();
 
         if let Some(partition) = self.partitions.get_mut(&id) {
             partition.first_open_offset = ranges.oldest_open().map(|start| start.first_offset);
+            self.range_holdings.replace(&Owner::Topic(partition.topic), old_count, ranges.len());
         }
         if ranges.is_empty() {
             self.ranges.remove(&id);
@@ -361,7 +367,8 @@ impl Topics {
         for partition in &deleted.partitions {
             self.partitions.remove(&partition.id);
             self.set_extents(partition.id, Extents::default());
-            self.range_count -= self.ranges.remove(&partition.id).map_or(0, |ranges| ranges.len());
+            let range_count = self.ranges.remove(&partition.id).map_or(0, |ranges| ranges.len());
+            self.range_holdings.remove(&Owner::Topic(partition.topic), range_count);
             self.kept_records -= partition.kept_records();
         }
         Ok(deleted)
@@ -454,7 +461,7 @@ impl Topics {
         let kept = self.partitions().map(|it| it.next_offset.saturating_sub(it.first_offset));
         self.kept_records = kept.fold(0, u64::saturating_add);
         self.extent_count = self.extents.values().map(|extents| extents.list.len()).sum();
-        self.range_count = self.ranges.values().map(|ranges| ranges.len()).sum();
+        self.range_holdings = self.with_ranges().map(|(it, ranges)| (Owner::Topic(it.topic), ranges.len())).collect();
         self
     }
 

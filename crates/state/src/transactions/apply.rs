@@ -179,6 +179,7 @@ impl State {
         for (_, transactional, _) in old.open() {
             self.close_open_transaction(transactional, TransactionEnding::Abort);
         }
+        self.recount_shrunk_tables();
     }
 
     /// Ends the open transaction, if there is one, in all its partitions and groups. This needs no further space.

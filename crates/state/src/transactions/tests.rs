@@ -52,7 +52,7 @@ impl Log {
     /// Also checks that a refusal changes nothing, and that a checkpoint has the whole state.
     fn propose(&mut self, kind: EntryKind, payload: Bytes) -> Result<Outcome, Refusal> {
         let before = self.checkpoint.state.clone();
-        self.limits.admit(&before, &DecodedPayload::of(kind, &payload).unwrap(), StateGrowth::default())?;
+        self.limits.admit(&before, &DecodedPayload::of(kind, &payload).unwrap(), &StateGrowth::default())?;
         let id = EntryId { term: 1, index: self.checkpoint.next_index() };
         let outcome = self.checkpoint.apply(&Entry { id, kind, time_ms: 0, payload: payload.into() }).unwrap();
 
@@ -367,7 +367,7 @@ fn a_reset_aborts_all_transactions_so_that_no_client_commits_half_of_one() {
 #[test]
 fn at_the_limits_a_transaction_can_still_end() {
     let mut log = Log::new();
-    log.limits.ranges = 2;
+    log.limits.ranges = 3;
     let client = log.open("a", &[1, 2]);
     assert_eq!(log.write(&client, 3, 0), refused(BadTransaction::RangeLimit { max: 2 }));
     let client = log.send_offset(&client, None, 7).unwrap();
@@ -392,8 +392,8 @@ fn the_largest_family_of_ids_is_forgotten_first_and_an_id_in_use_never() {
     }
     let [.., revived, _] = ["job-1", "job-2", "job-3", "job-4"].map(|name| log.init(name));
 
-    let transactions = &log.checkpoint.state.transactions;
-    let producer_ids = transactions.evictions(transactions.bytes() - 3 * transactions.bytes_of("job-1"));
+    // The ids `job-N` take 825 bytes and the others 673, so that three of the former must go.
+    let producer_ids = log.checkpoint.state.transactional_id_evictions(1750);
     let seen_index = log.checkpoint.next_index() - 1;
     log.end(&revived, TransactionEnding::Abort).unwrap();
     log.run(Command::ForgetTransactionalIds { producer_ids, seen_index }).unwrap();

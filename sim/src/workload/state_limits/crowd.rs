@@ -4,7 +4,6 @@
 //! assignment and commit its offsets.
 
 use super::*;
-use crate::plan::Limits;
 use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset, TopicOffsets};
 use seedlog_client::kafka::consumer::{self, Subscription};
 use seedlog_client::kafka::messages::{
@@ -12,6 +11,8 @@ use seedlog_client::kafka::messages::{
     SyncGroupRequest,
 };
 
+/// The limit for the size of all groups.
+pub const GROUP_BYTES: usize = 4_000;
 /// The number of groups without members that together can reach the size limit for all groups.
 const FILLERS: usize = 4;
 
@@ -97,7 +98,7 @@ impl GroupFiller {
 
         // Three groups take most of the space. A binary search then finds what is left.
         for filler in 0..3 {
-            self.commit_as(filler, 740).await?;
+            self.commit_as(filler, 560).await?;
         }
 
         let mut bytes = 0;
@@ -121,7 +122,7 @@ impl GroupFiller {
         };
         self.check_refusal(&group, called_ns, metadata_bytes, &what);
         self.context.world.count(match () {
-            () if what.starts_with("the cluster has") => "too_many_groups",
+            () if what.starts_with("the application has") => "too_many_groups",
             () if what.starts_with("the members and offsets") => "large_group_refused",
             () if filler == FILLERS => "new_group_refused",
             () => "group_growth_refused",
@@ -139,11 +140,11 @@ impl GroupFiller {
         let Some((_, leader)) = world.leader() else { return };
         let groups = leader.node().monitor().state().groups;
         let is_right = match () {
-            () if what.starts_with("the cluster has") => groups.get(group).is_none(),
-            () if what.starts_with("the members and offsets") => metadata_bytes > Limits::GROUP_BYTES / 5,
+            () if what.starts_with("the application has") => groups.get(group).is_none(),
+            () if what.starts_with("the members and offsets") => metadata_bytes > GROUP_BYTES / 5,
             // Groups may have expired since.
             () if self.context.plan.config.group_retention_ms < self.context.plan.trouble_ms => true,
-            () => groups.bytes() + metadata_bytes > Limits::GROUP_BYTES / 2,
+            () => groups.bytes() + metadata_bytes > GROUP_BYTES / 2,
         };
         if !is_right {
             let used = format!("{} groups have {} bytes", groups.len(), groups.bytes());

@@ -41,7 +41,8 @@ impl Workload for StateLimits {
         }
 
         if fills_groups {
-            plan.limits.groups = rng.random_range(5..=7);
+            plan.limits.groups = rng.random_range(7..=9);
+            plan.limits.group_bytes = crowd::GROUP_BYTES;
         }
         plan.limits.exact_topics = exceeds_topics;
         Some(StateLimits { fills_groups, exceeds_topics })
@@ -49,7 +50,7 @@ impl Workload for StateLimits {
 
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
-        if self.fills_groups && plan.limits.groups > 0 {
+        if self.fills_groups && plan.limits.groups > 0 && plan.limits.group_bytes > 0 {
             clients.write_to((plan.topic_of_groups(), 0), GROUP_FILLER, crowd::fill_groups);
         }
         if self.exceeds_topics && plan.limits.exact_topics {

@@ -1,5 +1,5 @@
 //! An upgrade from the previous release, and the way back. `ci/steps/upgrade` runs this test with two programs: the
-//! previous release, and this version with a new feature level.
+//! previous release and this version.
 
 use super::rolling_restart::restart_all;
 use crate::fixtures::faults::cluster::{NODES, eventually};
@@ -66,6 +66,11 @@ fn a_cluster_is_upgraded_and_goes_back_until_its_feature_level_is_raised() {
         let upgraded = eventually("all nodes support the new level", || {
             Some(levels(trial)).filter(|levels| *levels != before && levels.iter().all(|level| *level == levels[0]))
         });
+        // No restart has raised the level, and the status says how to do it.
+        assert_eq!(upgraded[0], "5 of 6");
+        let status = text(&run(&["status", "--addr", &trial.cluster.address(0)], b"").stdout);
+        assert!(status.contains("With level 6, ") && status.contains("seedlog cluster raise-level"), "{status}");
+
         let raised = text(&must(&["cluster", "raise-level", "--addr", &trial.cluster.address(0)], b""));
         eprintln!("{before:?}, then {upgraded:?}; {raised}");
         trial.some_more();

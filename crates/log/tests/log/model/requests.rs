@@ -170,6 +170,7 @@ impl Client<'_> {
             fencing_token: self.token(target),
             mirror_claim: is_mirror.then(|| self.claim(target)),
             any_start: false,
+            principal: None,
         };
         let sequence = |next: u32| (i64::from(next) + self.error(Field::Sequence)).rem_euclid(1 << 31) as u32;
         let position = |id| self.model.sequences_of(id).and_then(|it| it.position(id, partition)).unwrap_or_default();

@@ -51,8 +51,9 @@ pub fn compare_sizes(state: &State, model: &Model) {
     assert_eq!(sizes(state), expected);
 
     let since_ms = model.counted_ms.saturating_sub(1);
-    let active = model.producers.values().filter(|it| it.active_ms >= since_ms);
-    assert_eq!(state.producers.active_bytes(since_ms), active.map(|it| it.bytes()).sum::<usize>(), "active producers");
+    let active = model.producers.iter().filter(|(_, it)| it.active_ms >= since_ms);
+    let active: Vec<_> = active.map(|(id, it)| (*id, it.bytes())).collect();
+    assert_eq!(Vec::from_iter(state.producers.active(since_ms)), active, "active producers");
     let idle = model.transactional_ids.values().filter(|it| it.open().is_none() && it.changed_ms < since_ms);
     assert_eq!(AMPLE.idle_transactional_ids(state), idle.map(|it| it.producer.id).collect::<Vec<_>>(), "idle ids");
 }
@@ -64,12 +65,13 @@ pub fn check_admission(before: &Version, entry: &Entry, after: &Version) {
         return;
     }
     let payload = DecodedPayload::of(entry.kind, &entry.payload).unwrap();
-    let admit = |limits: StateLimits| limits.admit(&before.checkpoint.state, &payload, Default::default());
+    let admit = |limits: StateLimits| limits.admit(&before.checkpoint.state, &payload, &Default::default());
+    // Whoever the owners are, each has a sufficient share of twice the sum.
     let StateLimits { topics, partitions, groups, ranges, .. } = new;
-    admit(StateLimits { topics, partitions, groups, ranges, ..AMPLE }).expect("the entry fits exactly");
+    admit(StateLimits { topics, partitions, groups: 2 * groups, ranges: 2 * ranges, ..AMPLE }).expect("the entry fits");
 
     // The limits never stop the last member from leaving a group.
-    if let DecodedPayload::Command(command) = &payload
+    if let DecodedPayload::Command { command, .. } = &payload
         && let Command::Group { change: GroupChange::BeginGeneration(next), .. } = &**command
         && next.members.is_empty()
     {

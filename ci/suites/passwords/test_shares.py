@@ -1,0 +1,72 @@
+"""One user takes all the groups and producers that it can get, and another one is not affected."""
+
+import itertools
+
+import pytest
+from kafka.errors import GroupMaxSizeReachedError, NotEnoughReplicasError
+
+from differential.batches import batch
+from differential.protocol import ask, connect, error_codes
+from differential.sasl import SHA_256, log_in
+from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.topics import unique_name
+from passwords.accounts import Account
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with SeedlogCluster(3, ["--passwords", "--memory=256MiB", STABLE_LEADER], policy="") as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def greedy(cluster) -> Account:
+    return Account.create(cluster, unique_name("greedy"))
+
+
+def connect_as(account: Account, node):
+    return log_in(connect(node, account.cluster.tls_context()), SHA_256, account.user, account.password)
+
+
+def wait_until_status_names(account: Account, resource: str) -> None:
+    expected = f'{resource} of user "{account.user}"'.encode()
+    until("`status` names the user", lambda: expected in account.cluster.try_seedlog("status").stdout)
+
+
+def test_the_groups_that_a_user_joins_through_a_follower_use_its_own_share(cluster, greedy, account):
+    def join(account: Account, group: str) -> int:
+        # The leader reserves space for the size of the subscription.
+        protocols = [{"name": "range", "metadata": bytes(40_000)}]
+        timeouts = {"session_timeout_ms": 300_000, "rebalance_timeout_ms": 300_000}
+        with connect_as(account, follower) as connection:
+            response = ask(
+                connection, "JoinGroup", 2, group_id=group, protocol_type="any", protocols=protocols, **timeouts
+            )
+        return response["error_code"]
+
+    follower = next(node for node in cluster.nodes if node is not cluster.leader())
+    for user in (greedy.user, account.user):
+        cluster.seedlog("acl", "allow", user, "--operation", "read", "--group", "job-*")
+
+    # All groups have the same stem, so only the user tells their owners apart.
+    errors = (join(greedy, f"job-{number}") for number in range(1, 200))
+    assert next(error for error in errors if error) == GroupMaxSizeReachedError.errno
+    wait_until_status_names(greedy, "consumer groups")
+    assert join(account, "job-0") == 0
+
+
+@pytest.mark.nightly
+def test_invented_producer_ids_use_the_share_of_their_user(cluster, greedy, account):
+    producer_ids = itertools.count(1)
+
+    def produce(account: Account, count: int) -> set[int]:
+        batches = [batch(producer_id=next(producer_ids), producer_epoch=0, base_sequence=0) for _ in range(count)]
+        topics = [{"name": greedy.topic, "partition_data": [{"index": 0, "records": it} for it in batches]}]
+        with connect_as(account, cluster.leader()) as connection:
+            return error_codes(ask(connection, "Produce", 3, acks=-1, topic_data=topics))
+
+    # Both users write to the same topic, so only the user tells their owners apart.
+    cluster.seedlog("acl", "allow", account.user, "--produce", "--topic", greedy.topic)
+    assert any(NotEnoughReplicasError.errno in produce(greedy, 1000) for _ in range(25))
+    wait_until_status_names(greedy, "active producers")
+    assert produce(account, 100) == set()
