@@ -2,12 +2,14 @@
 
 use crate::workload::access::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
 use crate::workload::neighbours::GREEDY;
+use crate::workload::quotas::{THROTTLED, THROTTLED_SUBJECT};
 use seedlog_runtime::rpc::Identity;
 use std::net::{IpAddr, SocketAddr};
 
 /// Nodes belong to `server` and clients to `client`. One client belongs to `guest`, which may only read, one to
-/// `tenant`, which may use only the topic `orders`, one to `nobody`, which has no permission, and one to `greedy`, which
-/// has its own shares. Users have no certificate, or that of `root`, which must not count beside a password.
+/// `tenant`, which may use only the topic `orders`, and one to `nobody`, which has no permission. `greedy` has its own
+/// shares, and `throttled` has quotas. Users have no certificate, or that of `root`, which must not count beside a
+/// password.
 pub fn identity(address: SocketAddr) -> Option<Identity> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let [_, second, high, low] = ip.octets();
@@ -18,6 +20,7 @@ pub fn identity(address: SocketAddr) -> Option<Identity> {
         INTRUDER => "nobody",
         GUEST => "guest",
         TENANT => "tenant",
+        THROTTLED => THROTTLED_SUBJECT,
         GREEDY => "greedy",
         USERS => return None,
         USERS_WITH_A_CERTIFICATE => "root",

@@ -16,6 +16,9 @@ p, root, *, consume
 p, root, *, admin
 p, greedy, *, produce
 p, greedy, *, consume
+p, throttled, *, produce
+p, throttled, *, consume
+p, throttled, *, admin
 p, guest, *, consume
 p, tenant, orders, produce
 p, tenant, orders, consume

@@ -6,7 +6,7 @@ use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 /// The top-level help fits on one screen. The help of each command lists the global options.
-const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\nCommands:\n{subcommands}{after-help}";
+const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\n{subcommands}{after-help}";
 const AFTER_HELP: &str = "Try `seedlog dev`. Options: `seedlog COMMAND --help`. Exit codes: `seedlog man`.";
 
 /// The end of the man page.
@@ -89,6 +89,9 @@ pub enum Command {
     /// Allow, remove, list or check access to topics and groups
     #[command(subcommand)]
     Acl(AclCommand),
+    /// Set, list or delete the byte-rate quotas of users and clients
+    #[command(subcommand)]
+    Quota(QuotaCommand),
     /// Manage cluster membership and leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -178,6 +181,17 @@ pub enum UserCommand {
     List(Connection),
     /// Delete a user and its ACLs, and disconnect its clients
     Delete(crate::commands::user::DeleteArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum QuotaCommand {
+    /// Limit how fast a user or a client id may write and read
+    Set(crate::commands::quota::SetArgs),
+    /// List the quotas
+    #[command(after_help = crate::commands::quota::LIST_HELP)]
+    List(Connection),
+    /// Remove the quota of a user or a client id
+    Delete(crate::commands::quota::DeleteArgs),
 }
 
 #[derive(Debug, Subcommand)]

@@ -35,14 +35,14 @@ mod stopped;
 mod table;
 
 use args::{
-    AclCommand, BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, TopicCommand,
-    TransactionCommand, UserCommand,
+    AclCommand, BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, QuotaCommand,
+    TopicCommand, TransactionCommand, UserCommand,
 };
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use commands::{
     acl, agent, backup, bench, certs, cluster, completions, consume, debug, dev, doctor, group, k8s_hook, mirror, node,
-    produce, status, topic, transaction, user,
+    produce, quota, status, topic, transaction, user,
 };
 use failure::Exit;
 use logs::{Logs, print_message};
@@ -130,6 +130,9 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::User(UserCommand::Add(args)) => runtime::run(user::add(args, format)),
         Command::User(UserCommand::List(args)) => runtime::run(user::list(args, format)),
         Command::User(UserCommand::Delete(args)) => runtime::run(user::delete(args, format)),
+        Command::Quota(QuotaCommand::Set(args)) => runtime::run(quota::set(args, format)),
+        Command::Quota(QuotaCommand::List(args)) => runtime::run(quota::list(args, format)),
+        Command::Quota(QuotaCommand::Delete(args)) => runtime::run(quota::delete(args, format)),
         Command::Acl(AclCommand::Allow(args)) => runtime::run(acl::change::allow(args, format)),
         Command::Acl(AclCommand::Remove(args)) => runtime::run(acl::change::remove(args, format)),
         Command::Acl(AclCommand::List(args)) => runtime::run(acl::show::list(args, format)),

@@ -46,6 +46,7 @@ pub mod mirror;
 mod options;
 mod produce_stream;
 mod produced;
+mod quotas;
 mod tail;
 mod target;
 mod topics;
@@ -67,9 +68,9 @@ pub use seedlog_api::v1::{
     AccessControl, Acl, BackupResponse, BlockingTransaction, Bookmark, Certainty, CheckAccessRequest,
     CheckAccessResponse, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse, Fencing, Finding,
     GetServersResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, LimitWarning,
-    ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset, ProducerPosition, Record,
-    ResourceType, Retention, Role, ScrubResponse, SearchRange, SearchRequest, SearchResponse, Server, SetUserResponse,
-    Setting, Topic, TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic, User,
+    ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset, ProducerPosition, Quota,
+    Record, ResourceType, Retention, Role, ScrubResponse, SearchRange, SearchRequest, SearchResponse, Server,
+    SetUserResponse, Setting, Topic, TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic, User,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,

@@ -56,6 +56,7 @@ macro_rules! with_apis {
                 ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
             OffsetDelete = 47, 0..=0, NEVER_FLEXIBLE, OffsetDeleteRequest, OffsetDeleteResponse;
             DescribeClientQuotas = 48, 0..=1, 1, DescribeClientQuotasRequest, DescribeClientQuotasResponse;
+            AlterClientQuotas = 49, 0..=1, 1, AlterClientQuotasRequest, AlterClientQuotasResponse;
             DescribeUserScramCredentials = 50, 0..=0, 0,
                 DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
             AlterUserScramCredentials = 51, 0..=0, 0,

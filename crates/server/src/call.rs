@@ -105,6 +105,8 @@ methods!(
     ListAcls,
     DeleteAcls,
     CheckAccess,
+    SetQuota,
+    ListQuotas,
     RemoveServer,
     ReplaceServer,
     TransferLeader,

@@ -38,6 +38,7 @@ mod kafka;
 mod limits;
 mod native;
 mod open;
+mod quotas;
 mod read;
 #[cfg(test)]
 mod reference;

@@ -14,6 +14,7 @@ use crate::guard::{GuardedBroker, PasswordSettings, RequestBroker};
 use crate::kafka::member_calls::MemberCalls;
 use crate::limits::Limits;
 use crate::native::partitioning::RoundRobin;
+use crate::quotas::QuotaBuckets;
 use crate::stopping::StopSignal;
 use crate::topics::auto_create::AutoCreate;
 use seedlog_api::ApiError;
@@ -82,6 +83,7 @@ struct SharedServiceState {
     search_permits: Arc<Semaphore>,
     member_calls: MemberCalls,
     limit_warnings: LimitWarnings,
+    quota_buckets: QuotaBuckets,
     /// Has one permit, so that diagnostic work, such as checking the node's files, occupies only one blocking thread.
     diagnosis_lock: Arc<Semaphore>,
     /// Has one permit. See [`Service::acquire_offset_scan_permit`].
@@ -125,6 +127,7 @@ impl Service {
             search_permits: Arc::new(Semaphore::new(crate::limits::SEARCHES_MAX)),
             member_calls: MemberCalls::default(),
             limit_warnings: LimitWarnings::default(),
+            quota_buckets: QuotaBuckets::default(),
             diagnosis_lock: Arc::new(Semaphore::new(1)),
             group_offset_scans: Semaphore::new(1),
             access_change_lock: Semaphore::new(1),
@@ -306,6 +309,10 @@ impl Service {
     #[cfg(feature = "http")]
     pub(crate) fn activity(&self) -> &crate::diagnostics::activity::ActivityHistory {
         &self.shared.activity
+    }
+
+    pub(crate) fn quota_buckets(&self) -> &QuotaBuckets {
+        &self.shared.quota_buckets
     }
 
     pub(crate) fn limit_warnings(&self) -> &LimitWarnings {

@@ -6,6 +6,7 @@ use crate::cleaner::Relocation;
 use crate::entry::BadPayload;
 use crate::groups::GroupChange;
 use crate::owners::PrincipalId;
+use crate::quotas::QuotaChange;
 use crate::settings::{Retention, TopicChange};
 use crate::topics::{PartitionId, TopicId};
 use crate::transactions::TransactionChange;
@@ -98,6 +99,8 @@ pub enum Command {
     ResetTransactions,
     /// Changes users or ACL bindings.
     Access(AccessUpdate),
+    /// Sets or removes byte-rate quotas. Needs level 6.
+    SetQuotas(Vec<QuotaChange>),
     /// A no-op that belongs to the next feature level. The simulation uses it to verify that a node never receives a
     /// format that it does not support.
     #[cfg(feature = "next_version")]
@@ -105,7 +108,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 19 } else { 18 };
+const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 20 } else { 19 };
 
 /// Returns the variant number of an encoded command if this version does not know it.
 pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -117,6 +120,7 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::RaiseLevel { level, .. } => *level,
+            Command::SetQuotas(_) => FeatureLevel::V0_2,
             #[cfg(feature = "next_version")]
             Command::Next => FeatureLevel::SUPPORTED,
             Command::CreateTopic { .. }
@@ -159,6 +163,7 @@ impl Command {
             | Command::ForgetProducers { .. }
             | Command::ForgetTransactionalIds { .. }
             | Command::Access(_)
+            | Command::SetQuotas(_)
             | Command::NewRun { .. } => false,
             #[cfg(feature = "next_version")]
             Command::Next => false,

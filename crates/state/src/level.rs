@@ -36,7 +36,7 @@ impl FeatureLevel {
     /// What a cluster gains with this level, for operators. `None` for the first level and for unknown ones.
     pub fn benefits(self) -> Option<&'static str> {
         (self == FeatureLevel::V0_2)
-            .then_some("each user and certificate gets its own share of the producers, groups and transactional ids")
+            .then_some("you can set quotas, and each user and certificate gets its own share of the cluster's limits")
     }
 }
 

@@ -17,6 +17,7 @@ mod level;
 pub mod limits;
 pub mod owners;
 pub mod producers;
+pub mod quotas;
 pub mod refusal;
 pub mod retention;
 #[cfg(test)]

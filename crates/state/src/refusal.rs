@@ -153,7 +153,7 @@ pub enum BadTopic {
     DefaultCompacted,
 }
 
-/// Why users or ACL bindings cannot be changed.
+/// Why users, ACL bindings or quotas cannot be changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum BadAccess {
     #[error("another administrator has changed the users or ACLs at the same time")]
@@ -162,4 +162,6 @@ pub enum BadAccess {
     TooManyUsers { wanted: usize, max: usize },
     #[error("the cluster would have {wanted} ACLs, the limit is {max}")]
     TooManyBindings { wanted: usize, max: usize },
+    #[error("the cluster would have quotas for {wanted} users and client ids, the limit is {max}")]
+    TooManyQuotas { wanted: usize, max: usize },
 }

@@ -11,6 +11,7 @@ use crate::groups::{Committer, GroupChange, Groups, Members};
 use crate::history::History;
 use crate::owners::CreatorsSection;
 use crate::producers::Producers;
+use crate::quotas::{EntityName, QuotaKind, Quotas};
 use crate::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 use crate::retention::EntryAges;
 use crate::settings::{ConfigChange, ConfigKey, Settings, TopicChange};
@@ -57,6 +58,8 @@ fn registry() -> Registry {
     trace_enum::<TransactionEnding>(&mut tracer, "Ending");
     trace_enum::<TransactionStatus>(&mut tracer, "TransactionStatus");
     trace_enum::<TransactionChange>(&mut tracer, "TransactionChange");
+    trace_enum::<EntityName>(&mut tracer, "EntityName");
+    trace_enum::<QuotaKind>(&mut tracer, "QuotaKind");
     trace_enum::<Command>(&mut tracer, "Command");
     trace_enum::<BadAccess>(&mut tracer, "BadAccess");
     trace_enum::<BadGroup>(&mut tracer, "BadGroup");
@@ -65,7 +68,8 @@ fn registry() -> Registry {
     trace_enum::<Refusal>(&mut tracer, "Refusal");
     trace_enum::<Outcome>(&mut tracer, "Outcome");
 
-    type Sections = (HeadSection, EntryAges, Topics, Producers, Groups, History, Transactions, Access, CreatorsSection);
+    type Sections =
+        (HeadSection, EntryAges, Topics, Producers, Groups, History, Transactions, Access, CreatorsSection, Quotas);
     tracer.trace_simple_type::<Sections>().unwrap();
     tracer.registry().expect("each enum needs a call of `trace_enum`")
 }

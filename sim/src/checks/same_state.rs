@@ -46,6 +46,8 @@ impl SameStateCheck {
             "transactions"
         } else if state.ownership != other.ownership {
             "owners"
+        } else if state.quotas != other.quotas {
+            "quotas"
         } else if state.access != other.access {
             "users or ACLs"
         } else {

@@ -14,6 +14,7 @@ pub(crate) mod kafka_groups;
 pub(crate) mod library;
 pub(crate) mod native;
 pub(crate) mod neighbours;
+pub(crate) mod quotas;
 mod registry;
 pub(crate) mod retention;
 pub(crate) mod search;
@@ -49,6 +50,7 @@ const BUILT_IN: &[Registration] = &[
     Registration::of::<search::Search>(),
     Registration::of::<backups::Backups>(),
     Registration::of::<access::AccessControl>(),
+    Registration::of::<quotas::Quotas>(),
     Registration::of::<neighbours::Neighbours>(),
     Registration::of::<state_limits::StateLimits>(),
 ];

@@ -1,14 +1,10 @@
-"""The administration of users: their SCRAM credentials and their quotas."""
+"""The administration of users: their SCRAM credentials."""
 
 from ..acls import ANY_ACL, on_cluster, on_topic
 from ..protocol import ask, succeeded
 from ..registry import case, tool_case
 from ..sasl import SHA_256, SHA_512, credential, credential_name
 from ..secured import PASSWORD, USER
-
-EXACT_NAME = 0
-DEFAULT_ENTITY = 1
-ANY_NAME = 2
 
 
 def names(*users: str) -> list[dict]:
@@ -83,14 +79,6 @@ def descriptions(run):
 def without_sasl(run):
     run.compare("all", users=None)
     run.compare("unknown user", users=names(run.missing))
-
-
-@case("DescribeClientQuotas", short=True)
-def no_quotas(run):
-    run.compare("all", components=[])
-    run.compare("one user", components=[{"entity_type": "user", "match_type": EXACT_NAME, "match": USER}], strict=True)
-    run.compare("default user", components=[{"entity_type": "user", "match_type": DEFAULT_ENTITY, "match": None}])
-    run.compare("any client", components=[{"entity_type": "client-id", "match_type": ANY_NAME, "match": None}])
 
 
 @tool_case("kafka-configs", secured=True)

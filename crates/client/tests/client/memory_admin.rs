@@ -39,6 +39,8 @@ admin_without! {
     abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
     set_user(SetUserRequest) -> SetUserResponse;
     list_users(ListUsersRequest) -> ListUsersResponse;
+    set_quota(SetQuotaRequest) -> SetQuotaResponse;
+    list_quotas(ListQuotasRequest) -> ListQuotasResponse;
     delete_user(DeleteUserRequest) -> DeleteUserResponse;
     create_acls(CreateAclsRequest) -> CreateAclsResponse;
     list_acls(ListAclsRequest) -> ListAclsResponse;

@@ -166,38 +166,4 @@ messages! {
         throttle_time_ms: i32,
         results: Vec<UserResult>,
     }
-
-    DescribeClientQuotasRequest {
-        components: Vec<QuotaFilter>,
-        is_strict: bool,
-    }
-
-    QuotaFilter {
-        entity_type: String,
-        match_type: i8,
-        name: Option<String>,
-    }
-
-    DescribeClientQuotasResponse {
-        throttle_time_ms: i32,
-        error: ErrorCode,
-        error_message: Option<String>,
-        entries: Option<Vec<QuotaEntry>>,
-    }
-
-    QuotaEntry {
-        entity: Vec<QuotaEntity>,
-        values: Vec<QuotaValue>,
-    }
-
-    QuotaEntity {
-        entity_type: String,
-        name: Option<String>,
-    }
-
-    QuotaValue {
-        key: String,
-        /// The bits of an `f64`.
-        value: i64,
-    }
 }

@@ -11,6 +11,7 @@ mod fetch;
 mod group_admin;
 mod groups;
 mod produce;
+mod quotas;
 mod topics;
 mod transactions;
 
@@ -22,5 +23,6 @@ pub use fetch::*;
 pub use group_admin::*;
 pub use groups::*;
 pub use produce::*;
+pub use quotas::*;
 pub use topics::*;
 pub use transactions::*;

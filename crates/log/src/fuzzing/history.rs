@@ -10,6 +10,8 @@ use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::cleaner::{CompactionSummary, PassEnd, Relocation};
 use seedlog_state::entry::{Append, Conditions, Entry, EntryId, EntryKind};
 use seedlog_state::groups::{Committer, Generation, GroupChange, GroupMember, GroupOffset, TransactionOffsets};
+use seedlog_state::owners::PrincipalId;
+use seedlog_state::quotas::{EntityName, QuotaChange, QuotaEntity, QuotaKind};
 use seedlog_state::settings::{ConfigKey, Retention, TopicChange};
 use seedlog_state::topics::PartitionId;
 use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding, TransactionProgress};
@@ -68,6 +70,10 @@ impl History {
         self.run(Command::RaiseLevel { term: 1, level: FeatureLevel::SUPPORTED });
         #[cfg(feature = "next_version")]
         self.run(Command::Next);
+        let entity = QuotaEntity { user: Some(EntityName::Named("ann".into())), client_id: Some(EntityName::Default) };
+        self.run(Command::SetQuotas(vec![QuotaChange { entity, kind: QuotaKind::Producer, bytes_per_s: Some(9) }]));
+        let register = Command::RegisterProducer { id: 77 }.encode_with_principal(Some(PrincipalId::of("user:ann")));
+        self.apply(EntryKind::Command, register);
         self.append(0, Batch::from_iter(["one"]));
         self.run(Command::CountTime { term: 1, ms: 60_000 });
     }

@@ -21,6 +21,7 @@ use seedlog_state::State;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::groups::Groups;
 use seedlog_state::limits::StateLimits;
+use seedlog_state::quotas::Quotas;
 use seedlog_state::topics::{TopicId, TopicInfo, Topics};
 use seedlog_trace::Tracer;
 use std::sync::Arc;
@@ -112,6 +113,11 @@ impl Monitor {
     /// The state after the last applied entry. The copy is cheap, and further entries do not wait for its holder.
     pub fn state(&self) -> State {
         self.node.applied().state.clone()
+    }
+
+    /// The quotas in [`Monitor::state`].
+    pub fn quotas(&self) -> Arc<Quotas> {
+        self.node.applied().state.quotas.clone()
     }
 
     /// As [`Monitor::state`], with the id of that entry.

@@ -74,7 +74,7 @@ impl EntryRequirements {
                 Command::Relocate(_) => Some(WritePurpose::Freeing),
                 Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(WritePurpose::TopicChange),
                 // An operator must be able to lock out the client that fills the disk.
-                Command::Access(_) => Some(WritePurpose::TopicChange),
+                Command::Access(_) | Command::SetQuotas(_) => Some(WritePurpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.
                 Command::Trim(points) => (!points.is_empty()).then_some(WritePurpose::Trim),
                 Command::DeleteTopic { .. }

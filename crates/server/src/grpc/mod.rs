@@ -249,6 +249,14 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::DeleteUser, request, Service::delete_user).await
     }
 
+    async fn set_quota(&self, request: Request<SetQuotaRequest>) -> Reply<SetQuotaResponse> {
+        self.unary_with_hint(Method::SetQuota, request, Service::set_quota).await
+    }
+
+    async fn list_quotas(&self, request: Request<ListQuotasRequest>) -> Reply<ListQuotasResponse> {
+        self.unary_with_hint(Method::ListQuotas, request, Service::list_quotas).await
+    }
+
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
         self.unary_with_hint(Method::CreateAcls, request, Service::create_acls).await
     }

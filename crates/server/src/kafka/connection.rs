@@ -4,18 +4,19 @@
 //! have their responses. A malformed request closes the connection, because the protocol has no response for it.
 
 use super::awaited_offsets::AwaitedOffsets;
-use super::fetch::{self, FetchState};
+use super::fetch::{self, FetchState, FetchingClient};
 use super::frame::{Frame, protocol_error};
 use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
 use super::produce::{self, ProducePipeline};
 use super::responses::{Response, ResponseQueue};
 use super::sasl::SaslState;
+use super::throttle::Throttle;
 use super::turns::ConnectionTurns;
 use super::versions::{self, ClientSoftware};
 use super::{
     acls, alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, groups,
-    members, metadata, offsets, topics, transactions, users,
+    members, metadata, offsets, quotas, topics, transactions, users,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
@@ -52,6 +53,7 @@ async fn serve(mut service: Service, mut reader: ByteReader, writer: ByteWriter)
         software: ClientSoftware::default(),
         sasl: SaslState::default(),
         awaited_offsets: None,
+        throttle: Throttle::default(),
     };
     let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
     let _ = clock::timeout(LINGER_MAX, discard_input(&mut reader)).await;
@@ -72,6 +74,7 @@ struct Connection {
     sasl: SaslState,
     turns: ConnectionTurns,
     awaited_offsets: Option<AwaitedOffsets>,
+    throttle: Throttle,
 }
 
 impl Connection {
@@ -121,7 +124,11 @@ impl Connection {
                 continue;
             }
 
-            let was_queued = reader.has_input();
+            let was_throttled = select! {
+                () = &mut ended => return Ok(()),
+                was_throttled = self.throttle.wait() => was_throttled,
+            };
+            let was_queued = was_throttled || reader.has_input();
             let frame = select! {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
@@ -147,7 +154,7 @@ impl Connection {
 
     /// Dispatches one request, and queues its response.
     async fn handle(&mut self, mut frame: Frame<'_>, leader_change: &LeaderChangeNotice) -> io::Result<()> {
-        let Connection { service, responses, writes, fetches, software, sasl, turns, awaited_offsets } = self;
+        let Connection { service, responses, writes, fetches, software, sasl, turns, awaited_offsets, throttle } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -195,8 +202,9 @@ impl Connection {
 
         let response = match api {
             Api::Produce => {
+                throttle.wait_before_produce(service, client_id.as_deref().unwrap_or_default()).await;
                 let handler = Handler::begin(service, api, version);
-                return writes.produce(handler, frame, responses, leader_change).await;
+                return writes.produce(handler, frame, responses, leader_change, throttle).await;
             }
             Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
             Api::SaslHandshake => respond!(|handler, request| sasl.handshake(handler, request)),
@@ -219,7 +227,8 @@ impl Connection {
             Api::DescribeProducers => respond!(describe_transactions::describe_producers),
             Api::Fetch => {
                 respond!(|handler, request| {
-                    fetch::fetch(handler, request, fetches, leader_change, software, frame.wait_for_input()).await
+                    let client = FetchingClient { id: client_id.as_deref().unwrap_or_default(), software, throttle };
+                    fetch::fetch(handler, request, fetches, leader_change, client, frame.wait_for_input()).await
                 })
             }
             Api::ListOffsets => respond!(offsets::list_offsets),
@@ -255,7 +264,8 @@ impl Connection {
             Api::DeleteAcls => respond!(acls::delete),
             Api::DescribeUserScramCredentials => respond!(users::describe),
             Api::AlterUserScramCredentials => respond!(users::alter),
-            Api::DescribeClientQuotas => respond!(users::describe_quotas),
+            Api::DescribeClientQuotas => respond!(quotas::describe),
+            Api::AlterClientQuotas => respond!(quotas::alter),
         };
         responses.push(ready(response)).await;
         Ok(())

@@ -10,6 +10,7 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
 use super::redirects::{REDIRECT_FROM_VERSION, Redirects, bytes_behind};
+use super::throttle::Throttle;
 use super::topic_id::resolve_uuid;
 use super::versions::ClientSoftware;
 use crate::limits::READ_RECORDS_MAX;
@@ -26,6 +27,7 @@ use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::select;
+use seedlog_state::quotas::QuotaKind;
 use seedlog_state::topics::{Isolation, PartitionId};
 use std::pin::pin;
 use std::time::Duration;
@@ -48,6 +50,13 @@ pub struct FetchState {
     /// The first partition for which the last response had no room. The next fetch begins there, so that none starves.
     first_unserved: Option<PartitionId>,
     redirects: Redirects,
+}
+
+/// The sender of a Fetch request.
+pub struct FetchingClient<'a> {
+    pub id: &'a str,
+    pub software: &'a ClientSoftware,
+    pub throttle: &'a mut Throttle,
 }
 
 /// The progress of a request in one partition.
@@ -95,7 +104,7 @@ pub async fn fetch(
     request: FetchRequest,
     fetches: &mut FetchState,
     leader_change: &LeaderChangeNotice,
-    software: &ClientSoftware,
+    client: FetchingClient<'_>,
     interruption: impl Future<Output = ()>,
 ) -> FetchResponse {
     if request.session_epoch > 0 {
@@ -103,15 +112,23 @@ pub async fn fetch(
         return FetchResponse { error: handler.report_code(error), ..FetchResponse::default() };
     }
 
+    // As in Kafka, a client that is over its quota gets an empty response.
+    let throttle_time_ms = client.throttle.charge(&handler.service, QuotaKind::Consumer, client.id, 0);
+    if throttle_time_ms > 0 {
+        return FetchResponse { throttle_time_ms, ..FetchResponse::default() };
+    }
+    let quota_bytes =
+        handler.service.quota(QuotaKind::Consumer, client.id).map_or(usize::MAX, |it| it.response_bytes_max());
+
     let requested_wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0);
     let wait_ms = requested_wait_ms.min(handler.service.limits().wait_ms_max);
     let deadline = clock::now() + Duration::from_millis(wait_ms.into());
 
     let mut parts = open_cursors(handler, &request, leader_change, &mut fetches.is_confirmed).await;
-    redirect_backlog(handler, software, &mut parts, &mut fetches.redirects);
+    redirect_backlog(handler, client.software, &mut parts, &mut fetches.redirects);
 
     let bytes_min = byte_limit(request.min_bytes);
-    let bytes_max = byte_limit(request.max_bytes).min(Budget::current().fetch_bytes());
+    let bytes_max = byte_limit(request.max_bytes).min(Budget::current().fetch_bytes()).min(quota_bytes);
     let mut size = ResponseSize { bytes: 0, max: bytes_max };
     let mut interruption = pin!(interruption);
     loop {
@@ -127,7 +144,8 @@ pub async fn fetch(
         }
     }
 
-    build_response(handler, &request, parts)
+    let throttle_time_ms = client.throttle.charge(&handler.service, QuotaKind::Consumer, client.id, size.bytes);
+    FetchResponse { throttle_time_ms, ..build_response(handler, &request, parts) }
 }
 
 /// Opens a cursor for each partition, in the order of the request.

@@ -14,6 +14,7 @@ use super::frame::{ELEMENT_BYTES, Frame, reserve};
 use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
 use super::responses::{Response, ResponseQueue};
+use super::throttle::Throttle;
 use super::transactions;
 use super::turns::ConnectionTurns;
 use crate::batches::valid_batch::ValidBatch;
@@ -34,6 +35,7 @@ use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
 use seedlog_runtime::memory::Reservation;
 use seedlog_state::entry::{Append, Conditions};
+use seedlog_state::quotas::QuotaKind;
 use seedlog_state::refusal::BadTransaction;
 use seedlog_state::topics::Isolation;
 use seedlog_state::transactions::ProducerEpoch;
@@ -94,7 +96,9 @@ impl ProducePipeline {
         mut frame: Frame<'_>,
         responses: &ResponseQueue,
         leader_change: &LeaderChangeNotice,
+        throttle: &mut Throttle,
     ) -> io::Result<()> {
+        let request_bytes = frame.bytes_left();
         let options: ProduceOptions = frame.read_field().await?;
         let mut refusal = check_options(&options, handler.version).err();
         if options.acks == 0 {
@@ -112,8 +116,10 @@ impl ProducePipeline {
         }
         frame.skip(frame.bytes_left()).await?;
 
+        let client_id = frame.header.client_id.as_deref().unwrap_or_default();
+        let throttle_time_ms = throttle.charge(&handler.service, QuotaKind::Producer, client_id, request_bytes);
         let correlation_id = if options.acks == 0 { None } else { Some(frame.header.correlation_id) };
-        let response = self.clone().respond(handler, topics, correlation_id);
+        let response = self.clone().respond(handler, topics, correlation_id, throttle_time_ms);
         responses.push(response).await;
         Ok(())
     }
@@ -229,11 +235,12 @@ impl ProducePipeline {
         mut handler: Handler,
         topics: Vec<ByTopic<PartitionWrite>>,
         correlation_id: Option<i32>,
+        throttle_time_ms: i32,
     ) -> Response {
         // `PartitionWrite::finish` needs a state that is newer than the outcomes of the earlier requests.
         handler.forget_confirmation();
 
-        let mut message = ProduceResponse::default();
+        let mut message = ProduceResponse { throttle_time_ms, ..ProduceResponse::default() };
         let mut has_failed = false;
         for topic in topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());

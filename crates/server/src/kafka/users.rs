@@ -1,4 +1,4 @@
-//! The requests of `kafka-configs --entity-type users`: SCRAM credentials (KIP-554), and quotas.
+//! The requests of `kafka-configs --entity-type users`: SCRAM credentials (KIP-554).
 
 use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
@@ -8,8 +8,8 @@ use seedlog_auth::{Permission, scram};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, CredentialDeletion, CredentialUpsertion,
-    DescribeClientQuotasRequest, DescribeClientQuotasResponse, DescribeUserScramCredentialsRequest,
-    DescribeUserScramCredentialsResponse, DescribedCredential, DescribedUser, UserResult,
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, DescribedCredential, DescribedUser,
+    UserResult,
 };
 use seedlog_state::access::{Access, AccessChange, Credentials, Mechanism, check_user_name};
 use std::collections::BTreeMap;
@@ -134,14 +134,6 @@ fn set_credential(upsertion: &CredentialUpsertion, iterations_min: u32) -> Resul
 
     let credential = scram::credential(mechanism, salted_password, salt, iterations.cast_unsigned());
     Ok(AccessChange::SetCredential { user: user.clone(), credential })
-}
-
-/// seedlog has no quotas, but `kafka-configs` asks for them before it describes a user.
-pub async fn describe_quotas(handler: &Handler, _: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-    let refusal = handler.check_cluster(Permission::DESCRIBE_CLUSTER_CONFIGS).err();
-    let entries = refusal.is_none().then(Vec::new);
-    let (error, error_message) = handler.report(refusal);
-    DescribeClientQuotasResponse { throttle_time_ms: 0, error, error_message, entries }
 }
 
 fn mechanism_with_number(number: i8) -> Result<Mechanism, KafkaError> {

@@ -2,6 +2,7 @@
 //! variant in `consume_stream.rs` builds on this module.
 
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
+use crate::quotas::ClientQuota;
 use crate::read::{ReadLimits, Reader, record_count_from};
 use crate::service::Service;
 use seedlog_api::ApiError;
@@ -10,6 +11,7 @@ use seedlog_auth::Permission;
 use seedlog_records::HEADER_BYTES;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{Task, clock};
+use seedlog_state::quotas::QuotaKind;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -148,7 +150,9 @@ impl Reader {
     }
 
     async fn fetch_in_task(&self, from: u64, shape: ResponseShape) -> Result<ChargedResponse, ApiError> {
-        let limits = ReadLimits::for_response(shape.records_max, shape.bytes_max);
+        let quota = self.service.wait_for_quota(QuotaKind::Consumer).await?;
+        let quota_bytes = quota.as_ref().map_or(usize::MAX, ClientQuota::response_bytes_max);
+        let limits = ReadLimits::for_response(shape.records_max, shape.bytes_max.min(quota_bytes));
         let account = &self.service.caller().account;
         // A read past the end asks the leader, and must not delay the other reads of the connection.
         let _permit = if from < self.end() { account.begin_read().await } else { None };
@@ -190,6 +194,9 @@ impl Reader {
         }
 
         self.service.traffic().consumed.add(record_count, bytes as u64);
+        if let Some(quota) = quota {
+            quota.charge(bytes);
+        }
         let headers: usize = response.records.iter().map(|record| record.headers.len()).sum();
         let elements = response.batches.len() + response.records.len() + headers;
         charge.set(bytes + elements * size_of::<Record>());

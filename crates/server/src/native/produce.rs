@@ -16,6 +16,7 @@ use seedlog_records::{Batch, Compression, ProducerSequence};
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::Charge;
 use seedlog_state::entry::{Append, Conditions};
+use seedlog_state::quotas::QuotaKind;
 use seedlog_state::topics::TopicId;
 
 /// With this limit, a gap and the span of a batch fit into 32 bits together.
@@ -86,6 +87,9 @@ impl Service {
 
         let _encoding_charge = self.caller().account.charge(16 * request.records.len());
         let append = parse_append(request)?;
+        if let Some(quota) = self.wait_for_quota(QuotaKind::Producer).await? {
+            quota.charge(append.batch.bytes().len());
+        }
         let has_gaps = append.gap > 0 || append.batch.span() != append.batch.count();
         if has_gaps && opened.name() == DEFAULT_TOPIC {
             return Err(malformed("the records leave a gap, but the topic `default` has consecutive offsets"));

@@ -105,7 +105,7 @@ impl Checkpoint {
 
     /// ```text
     /// | version u8 | feature level u32, little endian |
-    /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators |
+    /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators, quotas |
     /// ```
     /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
     /// read it and report that it needs an upgrade.
@@ -134,6 +134,7 @@ impl Checkpoint {
         sections::put(&mut out, SectionTag::Access, &state.access);
         if state.level >= FeatureLevel::V0_2 {
             sections::put(&mut out, SectionTag::Creators, &state.creators_section());
+            sections::put(&mut out, SectionTag::Quotas, &state.quotas);
         }
         out.into()
     }
@@ -153,7 +154,7 @@ impl Checkpoint {
 
     fn from_sections(level: FeatureLevel, mut rest: &[u8]) -> Option<Checkpoint> {
         let head: HeadSection = sections::take(&mut rest, SectionTag::Head)?;
-        let state = State {
+        let mut state = State {
             level,
             time_ms: head.time_ms,
             appended_records: head.appended_records,
@@ -169,9 +170,13 @@ impl Checkpoint {
             transactions: sections::take::<Transactions>(&mut rest, SectionTag::Transactions)?.with_derived()?.into(),
             access: sections::take(&mut rest, SectionTag::Access)?,
             ownership: Default::default(),
+            quotas: Default::default(),
         };
-        let has_creators = level >= FeatureLevel::V0_2;
-        let creators = if has_creators { Some(sections::take(&mut rest, SectionTag::Creators)?) } else { None };
+        let mut creators = None;
+        if level >= FeatureLevel::V0_2 {
+            creators = Some(sections::take(&mut rest, SectionTag::Creators)?);
+            state.quotas = sections::take(&mut rest, SectionTag::Quotas)?;
+        }
         let state = state.with_ownership(creators)?;
         let HeadSection { last, membership, membership_id, .. } = head;
         rest.is_empty().then(|| Checkpoint { last, membership: membership.into(), membership_id, state })

@@ -26,6 +26,8 @@ pub(crate) enum SectionTag {
     Access = 8,
     /// From level 6 on.
     Creators = 9,
+    /// From level 6 on.
+    Quotas = 10,
 }
 
 /// Encodes `value` as a section, and appends it to `out`.

@@ -123,7 +123,7 @@ impl Admission<'_> {
             }
             Command::Transaction { name, change } => self.admit_transaction(name, change)?,
             // These limits do not depend on memory, so the state machine checks them.
-            Command::Access(_) => {}
+            Command::Access(_) | Command::SetQuotas(_) => {}
             // The leader keeps to the limit of extents when it plans a relocation.
             Command::Relocate(_)
             | Command::DeleteTopic { .. }

@@ -11,6 +11,7 @@ use crate::groups::{ApplyTime, Groups};
 use crate::history::History;
 use crate::owners::{Ownership, PrincipalId};
 use crate::producers::Producers;
+use crate::quotas::Quotas;
 use crate::refusal::{BadTransaction, Refusal};
 use crate::retention::EntryAges;
 use crate::topics::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicInfo, Topics};
@@ -45,6 +46,7 @@ pub struct State {
     pub groups: Arc<Groups>,
     pub ownership: Arc<Ownership>,
     pub access: Arc<Access>,
+    pub quotas: Arc<Quotas>,
     pub ages: EntryAges,
     pub history: History,
 }
@@ -365,6 +367,10 @@ impl State {
                 self.access = Arc::new(self.access.updated(update)?);
                 Outcome::Nothing
             }
+            Command::SetQuotas(changes) => {
+                self.quotas = Arc::new(self.quotas.updated(changes)?);
+                Outcome::Nothing
+            }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,
         })
@@ -405,7 +411,7 @@ impl State {
         let topics = 64 * (self.topics.created_topic_count() + self.topics.created_partition_count())
             + 24 * self.topics.extent_count();
         let transactions = self.transactions.bytes() / 3 + 20 * self.topics.range_count();
-        let access = self.access.estimated_bytes();
+        let access = self.access.estimated_bytes() + self.quotas.estimated_bytes();
         (topics + transactions + access + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64
     }
 

@@ -1,0 +1,100 @@
+//! Byte-rate quotas. `admin.rs` reads and changes them, and this file enforces them for the clients of this node.
+//!
+//! A client that exceeds its quota is never refused. It runs up a *debt*, and waits until its rate has paid that off.
+
+mod admin;
+mod buckets;
+
+pub(crate) use buckets::QuotaBuckets;
+
+use crate::service::Service;
+use buckets::BucketKey;
+use seedlog_api::ApiError;
+use seedlog_auth::Identity;
+use seedlog_runtime::{clock, select};
+use seedlog_state::quotas::{QUOTA_NAME_BYTES_MAX, QuotaKind};
+use std::time::Duration;
+
+/// The user of a client that is not authenticated, as in Kafka.
+const ANONYMOUS: &str = "ANONYMOUS";
+/// The client id of gRPC and HTTP clients, which send none.
+const NATIVE_CLIENT_ID: &str = "";
+/// A waiting call notices a changed quota within this time.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The quota of one client on this node.
+pub(crate) struct ClientQuota<'a> {
+    buckets: &'a QuotaBuckets,
+    key: BucketKey,
+    bytes_per_s: u64,
+}
+
+impl ClientQuota<'_> {
+    /// Counts `bytes` against the quota, and returns how long the client must wait now.
+    pub fn charge(&self, bytes: usize) -> Duration {
+        self.buckets.charge(&self.key, self.bytes_per_s, bytes, clock::now())
+    }
+
+    /// How long the client must wait for its earlier requests.
+    pub fn delay(&self) -> Duration {
+        self.charge(0)
+    }
+
+    /// The size of a response that delays the client by a second.
+    pub fn response_bytes_max(&self) -> usize {
+        usize::try_from(self.bytes_per_s).unwrap_or(usize::MAX)
+    }
+}
+
+impl Service {
+    /// The quota of the caller when it uses `client_id`, according to the applied state of this node.
+    pub(crate) fn quota(&self, kind: QuotaKind, client_id: &str) -> Option<ClientQuota<'_>> {
+        let quotas = self.monitor().quotas();
+        if quotas.is_empty() {
+            return None;
+        }
+
+        let user = self.quota_user();
+        // A longer id cannot have a quota of its own, and must not make the bucket large.
+        let client_id = &client_id[..client_id.ceil_char_boundary(QUOTA_NAME_BYTES_MAX + 1)];
+        let applied = quotas.applied_to(kind, &user, client_id)?;
+        let key = BucketKey {
+            kind,
+            user: applied.is_by_user.then_some(user),
+            client_id: applied.is_by_client_id.then(|| client_id.to_owned()),
+        };
+        Some(ClientQuota { buckets: self.quota_buckets(), key, bytes_per_s: applied.bytes_per_s })
+    }
+
+    /// Waits until a gRPC or HTTP caller has no debt, and returns its quota.
+    ///
+    /// # Errors
+    /// If the node shuts down meanwhile.
+    pub(crate) async fn wait_for_quota(&self, kind: QuotaKind) -> Result<Option<ClientQuota<'_>>, ApiError> {
+        loop {
+            let quota = self.quota(kind, NATIVE_CLIENT_ID);
+            let delay = quota.as_ref().map(ClientQuota::delay).unwrap_or_default();
+            if delay.is_zero() {
+                return Ok(quota);
+            }
+            // Boxing keeps the future small for the calls that do not wait.
+            Box::pin(self.sleep_unless_stopping(delay.min(RECHECK_INTERVAL))).await?;
+        }
+    }
+
+    async fn sleep_unless_stopping(&self, duration: Duration) -> Result<(), ApiError> {
+        select! {
+            () = self.stopping().wait() => Err(ApiError::ShuttingDown),
+            () = clock::sleep(duration) => Ok(()),
+        }
+    }
+
+    /// The caller's name in quotas: that of its principal in ACLs, without `User:`.
+    fn quota_user(&self) -> String {
+        let Some(identity) = &self.caller().identity else { return ANONYMOUS.to_owned() };
+        match Identity::new(&identity.subject).user_name() {
+            Some(name) => name.to_owned(),
+            None => format!("CN={}", identity.subject),
+        }
+    }
+}
