@@ -17,11 +17,13 @@ pub mod clock;
 #[cfg(not(madsim))]
 mod dial;
 pub mod disk;
+mod fair_semaphore;
 pub mod histogram;
 mod lock;
 pub mod member_ips;
 pub mod memory;
 pub mod network;
+mod owner;
 mod probe;
 pub mod process;
 pub mod rng;
@@ -39,7 +41,9 @@ pub mod watched_files;
 
 pub use blocking::{BlockingThread, blocking};
 pub use blocking_limit::blocking_with_permit;
+pub use fair_semaphore::{FairPermit, FairSemaphore};
 pub use lock::{Mutex, RwLock};
+pub use owner::ResourceOwner;
 pub use probe::probe;
 pub use rng::rng;
 pub use spawn::{JoinHandle, Task, spawn, yield_now};

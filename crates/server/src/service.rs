@@ -228,6 +228,11 @@ impl Service {
         self.caller.received_at = Some(received_at);
     }
 
+    /// See [`Caller::note_client_id`].
+    pub(crate) fn note_client_id(&mut self, client_id: &str) {
+        self.caller.note_client_id(client_id);
+    }
+
     pub(crate) fn request_broker(&self) -> Option<&RequestBroker> {
         self.request_broker.as_ref()
     }

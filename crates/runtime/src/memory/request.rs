@@ -4,6 +4,7 @@
 //! decoder until it has a [`Reservation`]. Meanwhile, HTTP/2 flow control stops the client from sending more.
 
 use super::{Account, CallerRank, Charge, NoMemory, RESERVED_FROM_BYTES, Reservation, TransportMemory, reservations};
+use crate::ResourceOwner;
 use crate::rpc::MESSAGE_BYTES_MAX;
 use crate::spawn::Task;
 use bytes::Bytes;
@@ -31,6 +32,7 @@ pub type FirstReservation = OnceLock<Arc<Reservation>>;
 
 /// Decides when the bytes of gRPC messages may pass to the decoder.
 struct MessageGate {
+    owner: ResourceOwner,
     framing: MessageFraming,
     /// Bytes that have arrived and are not passed on yet.
     rest: Bytes,
@@ -60,11 +62,13 @@ impl RequestBody {
     pub(crate) fn with_grpc_messages(
         mut self,
         account: &Account,
+        owner: ResourceOwner,
         first_reservation: &Arc<FirstReservation>,
         refuse: fn(NoMemory) -> Status,
         is_single: bool,
     ) -> RequestBody {
         self.grpc = Some(MessageGate {
+            owner,
             framing: MessageFraming::default(),
             rest: Bytes::new(),
             reservation_task: None,
@@ -196,9 +200,12 @@ impl MessageGate {
 
         let reservation_task = match &mut self.reservation_task {
             Some(reservation_task) => reservation_task,
-            None => match reservations().try_reserve(account, bytes) {
+            None => match reservations().try_reserve(account, &self.owner, bytes) {
                 Some(reservation) => return Poll::Ready(Ok(reservation)),
-                None => self.reservation_task.insert(Task::spawn(reservations().reserve(account.clone(), bytes))),
+                None => {
+                    let reserving = reservations().reserve(account.clone(), self.owner.clone(), bytes);
+                    self.reservation_task.insert(Task::spawn(reserving))
+                }
             },
         };
 

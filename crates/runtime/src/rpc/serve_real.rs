@@ -226,6 +226,7 @@ impl CallDispatcher {
             Err(status) => return ready(Ok(error_response(status, &account))).boxed(),
         };
         account.promote(rank);
+        let owner = caller.owner();
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
         request.extensions_mut().insert(caller);
 
@@ -237,7 +238,8 @@ impl CallDispatcher {
             None => {
                 let refuse = services.no_memory.unwrap_or(|error| Status::unavailable(error.to_string()));
                 let is_single = services.has_one_request.is_some_and(|has_one| has_one(request.uri().path()));
-                let messages = |body| counted(body).with_grpc_messages(&account, &reservation, refuse, is_single);
+                let messages =
+                    |body| counted(body).with_grpc_messages(&account, owner, &reservation, refuse, is_single);
                 services.routes.clone().call(request.map(messages).map(Body::new)).boxed()
             }
         };

@@ -55,7 +55,8 @@ async fn collect(body: Body, content_length: Option<u64>, service: &Service) -> 
 
         if bytes >= RESERVED_FROM_BYTES && buffer.reservation.is_none() {
             let length = content_length.map_or(MESSAGE_BYTES_MAX, |bytes| bytes as usize);
-            match reservations().reserve(service.caller().account.clone(), length).await {
+            let caller = service.caller();
+            match reservations().reserve(caller.account.clone(), caller.owner(), length).await {
                 Ok(reservation) => buffer.reservation = Some(reservation),
                 Err(refused) => {
                     drop((buffer, chunk));

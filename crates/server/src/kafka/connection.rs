@@ -138,6 +138,7 @@ impl Connection {
             if !was_queued {
                 self.service.set_received_at(clock::now());
             }
+            self.service.note_client_id(frame.header.client_id.as_deref().unwrap_or_default());
             self.handle(frame, &leader_change).await?;
         }
         Ok(())

@@ -181,10 +181,7 @@ pub async fn reserve(service: &Service, bytes: usize) -> Result<Option<Reservati
     if bytes < RESERVED_FROM_BYTES {
         return Ok(None);
     }
-    let account = &service.caller().account;
-    let reserved = match reservations().try_reserve(account, bytes) {
-        Some(reservation) => Ok(reservation),
-        None => reservations().reserve(account.clone(), bytes).await,
-    };
+    let caller = service.caller();
+    let reserved = reservations().reserve(caller.account.clone(), caller.owner(), bytes).await;
     reserved.map(Some).map_err(|error| ApiError::NotReady { what: error.to_string() })
 }

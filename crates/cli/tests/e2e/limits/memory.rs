@@ -6,7 +6,7 @@ use crate::fixtures::node::{Node, SOON, members, must, seedlog};
 use crate::fixtures::ports::free_ports;
 use crate::fixtures::preloaded::compile;
 use crate::fixtures::process::Process;
-use crate::fixtures::raw_connection::{PREFACE, frame};
+use crate::fixtures::raw_connection::{METADATA, PREFACE, PRODUCE, frame, kafka_head};
 use crate::fixtures::wait::within;
 use futures_util::future::join_all;
 use futures_util::{Stream, StreamExt as _, stream};
@@ -130,13 +130,27 @@ async fn produce(addr: String, lengths: impl Stream<Item = usize> + Send + 'stat
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kafka_clients_that_stop_inside_a_batch_lose_their_memory_too() {
     let small = Small::start();
-    // Produce of version 3 without a client id and a transaction, with one batch for partition 0 of `default`.
-    let head = b"\0\0\0\x03\0\0\0\0\xff\xff\xff\xff\0\x01\0\0\0\0\0\0\0\x01\0\x07default\0\0\0\x01\0\0\0\0";
-    let [request, batch] = [5_000_000, 4_000_000].map(u32::to_be_bytes);
-    let _held = hold(&small.node.rpc, 2, &[&request[..], head, &batch, &[0; 20_000]].concat());
+    // The beginning of a Produce request without a transaction, with one batch for partition 0 of `default`.
+    let body = b"\xff\xff\0\x01\0\0\0\0\0\0\0\x01\0\x07default\0\0\0\x01\0\0\0\0";
+    let batch_length = 4_000_000_u32.to_be_bytes();
+    let _held = ["first", "second"].map(|client_id| {
+        let head = kafka_head(PRODUCE, 3, client_id, 5_000_000);
+        hold(&small.node.rpc, 1, &[&head[..], body, &batch_length, &[0; 20_000]].concat())
+    });
     small.holds_after(16e6, "request_memory_bytes");
     assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
     small.holds_after(1.0, "memory_connections_total");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_application_that_announces_large_requests_leaves_memory_for_the_others() {
+    let small = Small::start();
+    // Each takes 2 MiB of the 16 MiB for requests. Together they also overfill the queue.
+    let _held = hold(&small.node.rpc, 60, &kafka_head(METADATA, 1, "viewer", 1 << 20));
+    small.holds_after(1.0, "memory_refusals_total");
+    let reserved_bytes = Metrics::of(&small.node.http).unwrap().get("request_memory_bytes");
+    assert!(reserved_bytes <= f64::from(14 << 20), "{reserved_bytes}");
+    assert_eq!(write_at_once(&small.node.rpc, 1).await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
