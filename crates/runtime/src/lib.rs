@@ -36,6 +36,7 @@ pub mod text;
 #[cfg_attr(madsim, path = "tls/absent.rs")]
 pub mod tls;
 pub mod udp;
+mod warnings;
 pub mod watch;
 pub mod watched_files;
 

@@ -3,11 +3,16 @@
 //! Each connection has an [`Account`]. Code that holds memory for the connection keeps a [`Charge`] on this account. A
 //! charge never waits or fails. Instead, [`Accounts`] evicts the most costly connections, preferring unauthenticated
 //! and inactive ones. Connections from other nodes are exempt.
+//!
+//! A connection counts as unauthenticated until `admission.rs` has found room for it.
 
 use super::Budget;
+use super::admission::{ConnectionAdmission, ConnectionPermit, ConnectionUsage, TooManyConnections};
 use super::excess::MemoryExcess;
-use crate::Mutex;
 use crate::clock::{self, Instant};
+use crate::disk::open_files_max;
+use crate::warnings::warn;
+use crate::{Mutex, ResourceOwner};
 use futures_util::task::AtomicWaker;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,6 +29,8 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 const UNAUTHENTICATED_DIVISOR: usize = 8;
 /// A closed connection frees its memory within this time.
 const CLOSING_TIME_MAX: Duration = Duration::from_millis(500);
+/// Connections leave a quarter of the file descriptors free, plus this number.
+const RESERVED_DESCRIPTORS: usize = 24;
 
 #[cfg(not(madsim))]
 const MEASURE_EVERY: Duration = Duration::from_millis(10);
@@ -31,12 +38,19 @@ const MEASURE_EVERY: Duration = Duration::from_millis(10);
 /// The kind of caller at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallerRank {
-    /// No call on the connection has passed a permission check yet, even if the client has a valid certificate.
+    /// No call on the connection has passed a permission check yet, even if the client has a valid certificate. Or the
+    /// node has had no room for the connection.
     Unauthenticated,
     /// Another node. Raft limits its messages, so its connection is neither counted nor closed.
     Node,
     /// A client, or a node that has made a client call on this connection.
     Client,
+}
+
+/// How many connections the process's limit on open files allows.
+pub(crate) fn connections_max() -> usize {
+    let files_max = open_files_max().ok().and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX);
+    (files_max - files_max / 4).saturating_sub(RESERVED_DESCRIPTORS).max(8)
 }
 
 /// The accounts of all connections of the process.
@@ -64,6 +78,8 @@ pub struct Accounts {
     last_eviction: Mutex<Option<Instant>>,
     opened_count: AtomicU64,
     evicted: AtomicU64,
+    refused: AtomicU64,
+    admission: ConnectionAdmission,
     /// A thread locks this map before it locks an account.
     open: Mutex<BTreeMap<u64, Arc<AccountInner>>>,
 }
@@ -76,6 +92,10 @@ pub struct Account(Option<(&'static Accounts, Arc<AccountInner>)>);
 struct AccountInner {
     number: u64,
     state: Mutex<AccountState>,
+    /// The part of the charges that lasts as long as the connection.
+    idle_bytes: AtomicUsize,
+    /// Held from the admission of the connection until it is closed.
+    permit: Mutex<Option<ConnectionPermit>>,
     connection_waker: AtomicWaker,
     /// Has a permit for each read that may run.
     reads: Semaphore,
@@ -123,6 +143,8 @@ impl Accounts {
         let inner = Arc::new(AccountInner {
             number: self.opened_count.fetch_add(1, Relaxed),
             state,
+            idle_bytes: 0.into(),
+            permit: Mutex::default(),
             connection_waker: AtomicWaker::new(),
             reads: Semaphore::new(Budget::current().concurrent_reads_max()),
             unsent_bytes: 0.into(),
@@ -140,6 +162,11 @@ impl Accounts {
     /// How many connections were closed to free memory.
     pub fn evicted_count(&self) -> u64 {
         self.evicted.load(Relaxed)
+    }
+
+    /// How often [`Account::admit_client`] has failed.
+    pub fn refused_count(&self) -> u64 {
+        self.refused.load(Relaxed)
     }
 
     /// Closes connections if more than `max` are open, and returns their number.
@@ -221,10 +248,16 @@ impl Accounts {
         evicted
     }
 
+    fn record_refusal(&self, refusal: &TooManyConnections) {
+        self.refused.fetch_add(1, Relaxed);
+        warn("share", &format!("refused a connection: {refusal}"));
+    }
+
     /// Returns whether the account was open.
     fn close(&self, open: &mut BTreeMap<u64, Arc<AccountInner>>, number: u64) -> bool {
         let Some(inner) = open.remove(&number) else { return false };
         self.update_account(&inner, |state| state.is_closed = true);
+        *lock(&inner.permit) = None;
         inner.connection_waker.wake();
         true
     }
@@ -275,8 +308,53 @@ impl Account {
         }
     }
 
+    /// Sets the bytes that the connection needs while it is idle, which count for the share of its owner.
+    pub fn set_idle_bytes(&self, bytes: usize) {
+        if let Some((_, inner)) = &self.0 {
+            inner.idle_bytes.store(bytes, Relaxed);
+        }
+    }
+
+    /// Makes this a client's connection, and charges it to `owner` unless it is admitted already. Beyond the owner's
+    /// share, it can use a small allowance if `is_administrator`.
+    ///
+    /// # Errors
+    /// If there is no room. The connection stays open with its previous rank, and may try again.
+    pub fn admit_client(
+        &self,
+        owner: impl FnOnce() -> ResourceOwner,
+        is_administrator: impl FnOnce() -> bool,
+    ) -> Result<(), TooManyConnections> {
+        let Some((accounts, inner)) = &self.0 else { return Ok(()) };
+        let mut permit = lock(&inner.permit);
+        if permit.is_none() {
+            let limits = ConnectionUsage { descriptors: connections_max(), idle_bytes: accounts.bytes_max };
+            let admission = &accounts.admission;
+            let mut admitted = admission.admit_client(owner(), inner.idle_bytes.load(Relaxed), limits);
+            if admitted.is_err() && is_administrator() {
+                admitted = admission.admit_administrator().map_or(admitted, Ok);
+            }
+            *permit = Some(admitted.inspect_err(|refusal| accounts.record_refusal(refusal))?);
+        }
+        self.promote(CallerRank::Client);
+        Ok(())
+    }
+
+    /// Makes this another node's connection, unless it is a client's. Beyond the allowance for nodes, it continues to
+    /// work, but as an unauthenticated connection.
+    pub fn admit_node(&self) {
+        let Some((accounts, inner)) = &self.0 else { return };
+        let mut permit = lock(&inner.permit);
+        if permit.is_none() {
+            *permit = accounts.admission.admit_node();
+        }
+        if permit.is_some() {
+            self.promote(CallerRank::Node);
+        }
+    }
+
     /// Raises the rank of the connection to at least `rank`.
-    pub fn promote(&self, rank: CallerRank) {
+    pub(crate) fn promote(&self, rank: CallerRank) {
         if let Some((accounts, inner)) = &self.0 {
             accounts.update_account(inner, |state| state.rank = state.rank.max(rank));
         }
@@ -468,6 +546,28 @@ mod tests {
             panic!("the handler continued");
         };
         assert_eq!(account.while_open(Box::pin(handler)).now_or_never(), Some(None::<()>));
+    }
+
+    #[test]
+    fn administrators_and_nodes_have_bounded_allowances_on_a_full_node() {
+        let accounts = &*Box::leak(Box::new(Accounts::new(1_000)));
+        let open = || {
+            let account = accounts.open();
+            account.set_idle_bytes(1_000);
+            account
+        };
+        let admitted = |account: &Account| account.admit_client(ResourceOwner::default, || true).is_ok();
+
+        let client = open();
+        assert!(client.admit_client(ResourceOwner::default, || false).is_err());
+        assert_eq!(client.rank(), Unauthenticated);
+        let administrators: Vec<_> = std::iter::repeat_with(open).take(1_000).filter(admitted).collect();
+        assert_eq!(administrators.len(), 8);
+        let nodes = std::iter::repeat_with(open).take(1_000).inspect(Account::admit_node);
+        assert_eq!(nodes.filter(|account| account.rank() == Node).count(), 200);
+
+        administrators[0].close();
+        assert!(admitted(&client));
     }
 
     #[test]

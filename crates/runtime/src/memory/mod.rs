@@ -4,11 +4,14 @@
 //! - All else that a client makes the node hold is a [`Charge`] on the [`Account`] of its connection: the connection
 //!   itself, its calls, and bytes that one side has not read. Beyond the budget, the node closes connections.
 //!
+//! Idle connections alone never reach the budget, because the node refuses a new one whose owner has used up its share.
+//!
 //! Charges are estimates. So the node also measures its memory, and allows fewer charges while it has too much.
 //!
 //! The budget applies to the process, as the memory does. The simulation has no sockets, so it counts nothing.
 
 mod account;
+mod admission;
 mod budget;
 #[cfg(not(madsim))]
 mod counted;
@@ -25,7 +28,10 @@ pub mod socket;
 #[cfg(not(madsim))]
 mod transport;
 
+#[cfg(not(madsim))]
+pub(crate) use account::connections_max;
 pub use account::{Account, Accounts, CallerRank, Charge, accounts};
+pub use admission::TooManyConnections;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub use counted::ChargedSocket;

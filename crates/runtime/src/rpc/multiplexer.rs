@@ -5,10 +5,11 @@ use super::caller::Caller;
 use super::coalescing_socket::CoalescingSocket;
 use super::socket::{Socket, peek, server_name, tcp};
 use super::{KafkaHandler, stream};
-use crate::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, WarningLimiter, accept};
+use crate::accept::{FIRST_REQUEST_DEADLINE, HTTP_CONNECTION_BYTES, OpenConnection, accept};
 use crate::clock;
 use crate::memory::socket::limit_unread_bytes;
 use crate::tls::{Handshakes, ServerTls};
+use crate::warnings::WarningLimiter;
 use std::io;
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -50,7 +51,10 @@ impl Multiplexer {
                     Ok(Some((..=KAFKA_FIRST_BYTE_MAX, accepted))) => if let Some(kafka) = kafka() {
                         drop(crate::spawn(accepted.serve_kafka(kafka)));
                     },
-                    Ok(Some((_, http))) => return CoalescingSocket::new(http.socket, http.connection, http.caller),
+                    Ok(Some((_, mut http))) => {
+                        http.connection.charge_idle_bytes(HTTP_CONNECTION_BYTES);
+                        return CoalescingSocket::new(http.socket, http.connection, http.caller);
+                    }
                     Ok(None) | Err(_) => {}
                 },
                 accepted = self.source.next() => drop(self.undecided.spawn(accepted.with_first_byte())),

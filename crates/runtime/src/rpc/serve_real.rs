@@ -225,7 +225,12 @@ impl CallDispatcher {
             Ok(rank) => rank,
             Err(status) => return ready(Ok(error_response(status, &account))).boxed(),
         };
-        account.promote(rank);
+        if rank == CallerRank::Node {
+            account.admit_node();
+        } else {
+            // The guard has admitted a client's connection.
+            account.promote(rank);
+        }
         let owner = caller.owner();
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
         request.extensions_mut().insert(caller);
@@ -271,7 +276,7 @@ fn closing_response() -> Response<Body> {
 
 impl Listener {
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Listener> {
-        let listener = TcpListener::bind(address).await?;
+        let listener = crate::accept::listen(address).await?;
         Ok(Listener { local_addr: listener.local_addr()?, listener, tls: None, http: None })
     }
 

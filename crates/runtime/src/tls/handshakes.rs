@@ -4,9 +4,10 @@ use super::ServerTls;
 use super::explain::server_error_message;
 use super::plaintext::speaks_tls;
 use super::refusal::HandshakeFailure;
-use crate::accept::{OpenConnection, accept, warn};
+use crate::accept::{KAFKA_TLS_CONNECTION_BYTES, OpenConnection, accept};
 use crate::clock;
 use crate::rpc::Identity;
+use crate::warnings::warn;
 use rustls::server::Acceptor;
 use std::collections::VecDeque;
 use std::io;
@@ -64,7 +65,8 @@ impl Handshakes {
         }
     }
 
-    fn begin(&mut self, socket: TcpStream, connection: OpenConnection) {
+    fn begin(&mut self, socket: TcpStream, mut connection: OpenConnection) {
+        connection.charge_idle_bytes(KAFKA_TLS_CONNECTION_BYTES);
         if self.by_age.len() >= HANDSHAKES_MAX {
             self.by_age.retain(|handshake| !handshake.task.is_finished());
             for has_client_hello in [false, true] {

@@ -16,11 +16,11 @@ pub use grpc::{authenticator, guard};
 pub use login::{PasswordSettings, ScramLogin};
 
 use seedlog_api::ApiError;
-use seedlog_auth::{Acl, Identity, Permission};
+use seedlog_auth::{ANY_TOPIC, Acl, CLUSTER, Identity, Permission};
 use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::Monitor;
 use seedlog_runtime::clock;
-use seedlog_runtime::memory::CallerRank;
+use seedlog_runtime::memory::{CallerRank, TooManyConnections};
 use seedlog_runtime::rpc::{self, Caller};
 use seedlog_state::access::Access;
 use seedlog_state::owners::PrincipalId;
@@ -59,7 +59,21 @@ impl GuardedBroker {
         RequestBroker(self.broker.for_request(received_at).on_behalf_of(principal))
     }
 
-    /// Returns the broker if the caller has `permission` for `object`. Handlers call this through `open.rs`.
+    /// Admits the connection of a Kafka client that has any permission. The protocol has no error for a full node, so
+    /// this precedes the request. Kafka clients do not get the allowance for administrators: without access control,
+    /// they would leave nothing of it for `seedlog status`.
+    ///
+    /// # Errors
+    /// If the owner of the connection has used up its share.
+    pub fn admit_kafka_connection(&self, caller: &Caller) -> Result<(), TooManyConnections> {
+        if caller.account.rank() == CallerRank::Unauthenticated && self.allows(caller, Permission::ANY, ANY_TOPIC) {
+            caller.account.admit_client(|| caller.owner(), || false)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the broker if the caller has `permission` for `object`, and the node has room for its connection.
+    /// Handlers call this through `open.rs`.
     pub fn admit<'a>(
         &'a self,
         caller: &Caller,
@@ -77,7 +91,9 @@ impl GuardedBroker {
                 return Err(ApiError::PermissionDenied { what: refused.to_string() });
             }
         }
-        caller.account.promote(CallerRank::Client);
+        let is_administrator = || self.allows(caller, Permission::ALTER, CLUSTER);
+        let admitted = caller.account.admit_client(|| caller.owner(), is_administrator);
+        admitted.map_err(|refusal| ApiError::NotReady { what: refusal.to_string() })?;
         Ok(request.map_or(&self.broker, |RequestBroker(broker)| broker))
     }
 

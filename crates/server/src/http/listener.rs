@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, OpenConnection, accept};
+use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, HTTP_CONNECTION_BYTES, OpenConnection, accept, listen};
 use seedlog_runtime::memory::{self, ChargedSocket, ResponseBody, call_bytes};
 use seedlog_runtime::rpc::Caller;
 use seedlog_runtime::{clock, watch};
@@ -54,7 +54,7 @@ impl HttpListener {
     /// # Errors
     /// The error of the operating system, for example that the address is in use.
     pub async fn bind(addr: SocketAddr, names: &[String]) -> io::Result<HttpListener> {
-        let listener = TcpListener::bind(addr).await?;
+        let listener = listen(addr).await?;
         let local_addr = listener.local_addr()?;
         Ok(HttpListener { listener, local_addr, hosts: Arc::new(AllowedHosts::new(local_addr, names)) })
     }
@@ -93,11 +93,12 @@ impl HttpListener {
 
 async fn serve_connection(
     socket: TcpStream,
-    connection: OpenConnection,
+    mut connection: OpenConnection,
     stage: watch::Receiver<NodeStage>,
     hosts: Arc<AllowedHosts>,
     stopping: StopSignal,
 ) {
+    connection.charge_idle_bytes(HTTP_CONNECTION_BYTES);
     let requests = Arc::new(RequestCounters::default());
     let counters = requests.clone();
     let account = connection.account().clone();

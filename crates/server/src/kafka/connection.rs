@@ -83,7 +83,8 @@ impl Connection {
         if self.service.needs_login() {
             let late =
                 |_| protocol_error(format!("the client has no certificate, and did not log in within {LOGIN_MAX:?}"));
-            clock::timeout(LOGIN_MAX, self.serve_caller(reader)).await.map_err(late)??;
+            // Without the box, every connection would keep room for two copies of this future.
+            clock::timeout(LOGIN_MAX, Box::pin(self.serve_caller(reader))).await.map_err(late)??;
         } else {
             self.serve_caller(reader).await?;
         }
@@ -176,23 +177,28 @@ impl Connection {
                 )));
             }
             *sasl = SaslState::IdentityFinal;
+            service.guarded_broker().admit_kafka_connection(service.caller()).map_err(io::Error::other)?;
         }
         frame.finish_header(api.version(version)).await?;
         if matches!(api, Api::Heartbeat | Api::OffsetCommit | Api::EndTxn) {
             leader_change.record_leader_request(service);
         }
 
-        // Waits for all earlier responses, decodes the request, runs its handler, and encodes the response.
+        // Waits for all earlier responses, decodes the request, runs its handler, and encodes the response. The
+        // async block lets the variables of all APIs share their memory, which every idle connection keeps.
         macro_rules! respond {
-            (|$handler:ident, $request:pat_param| $response:expr) => {{
-                responses.wait_until_drained().await?;
-                let mut handler = Handler::begin(service, api, version);
-                let ($request, _charge) = frame.read_message(service).await?;
-                let $handler = &mut handler;
-                let response = Response::new(api, &$response, version, correlation_id, account);
-                handler.end();
-                response
-            }};
+            (|$handler:ident, $request:pat_param| $response:expr) => {
+                async {
+                    responses.wait_until_drained().await?;
+                    let mut handler = Handler::begin(service, api, version);
+                    let ($request, _charge) = frame.read_message(service).await?;
+                    let $handler = &mut handler;
+                    let response = Response::new(api, &$response, version, correlation_id, account);
+                    handler.end();
+                    io::Result::Ok(response)
+                }
+                .await?
+            };
             ($handle:path) => {
                 respond!(|handler, request| Box::pin($handle(handler, request)).await)
             };
@@ -270,5 +276,21 @@ impl Connection {
         };
         responses.push(ready(response)).await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn future_bytes<F>(_: fn(Service, ByteReader, ByteWriter) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    /// `runtime::accept` charges each connection a fixed amount, which includes this future.
+    #[test]
+    fn the_task_of_a_connection_stays_within_its_charge() {
+        let bytes = future_bytes(serve);
+        assert!(bytes <= 16 << 10, "{bytes}");
     }
 }

@@ -1,6 +1,9 @@
-//! More connections than the node has file descriptors for.
+//! More connections than the node has file descriptors or memory for.
 
-use crate::fixtures::node::{HttpResponse, Node, SOON, text};
+use crate::fixtures::metrics::Metrics;
+use crate::fixtures::node::{HttpResponse, Node, SOON, must, text};
+use crate::fixtures::raw_connection::{METADATA, kafka_head};
+use crate::fixtures::wait::within;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
@@ -31,6 +34,67 @@ impl Client {
         }
         text(&answer)
     }
+}
+
+/// A Kafka connection that has had a response.
+struct KafkaClient(TcpStream);
+
+impl KafkaClient {
+    /// Returns `None` if the node refuses the connection.
+    fn connect(node: &Node, client_id: &str) -> Option<KafkaClient> {
+        let socket = TcpStream::connect(&node.rpc).unwrap();
+        socket.set_read_timeout(Some(SOON)).unwrap();
+        let mut client = KafkaClient(socket);
+        client.ask_for_brokers(client_id).ok()?;
+        Some(client)
+    }
+
+    fn ask_for_brokers(&mut self, client_id: &str) -> std::io::Result<()> {
+        let no_topics = [0; 4];
+        self.0.write_all(&[&kafka_head(METADATA, 1, client_id, no_topics.len())[..], &no_topics].concat())?;
+        let mut length = [0; 4];
+        self.0.read_exact(&mut length)?;
+        self.0.read_exact(&mut vec![0; u32::from_be_bytes(length) as usize])
+    }
+}
+
+/// One application connects until the node refuses it. Returns how many connections it got.
+fn fill_with_one_application(node: &Node) -> usize {
+    seedlog_runtime::disk::raise_open_files_max().unwrap();
+    let connect = |number| KafkaClient::connect(node, &format!("greedy-{number}"));
+    let mut greedy: Vec<_> = (0..2_000).map_while(connect).collect();
+    assert!(greedy.len() < 2_000, "the node refused no connection");
+    within(SOON, || node.stderr().contains("refused a connection: the client \"greedy\" at 127.0.0.1").then_some(()));
+
+    assert!(KafkaClient::connect(node, "modest").is_some());
+    must(&["produce", "--addr", &node.rpc], b"a\n");
+    assert_eq!(node.curl("GET", "/readyz", "").status, 200);
+    for client in &mut greedy {
+        client.ask_for_brokers("greedy").expect("the node keeps the connections that it has admitted");
+    }
+    let metrics = Metrics::of(&node.http).unwrap();
+    assert_eq!((metrics.get("refused_connections_total"), metrics.get("memory_connections_total")), (1.0, 0.0));
+
+    let count = greedy.len();
+    drop(greedy);
+    within(SOON, || connect(0));
+    count
+}
+
+#[test]
+fn an_application_gets_only_its_share_of_the_memory_for_connections() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::agent(&["--data-dir", dir.path().to_str().unwrap(), "--bootstrap", "--memory=192MiB"], &[]);
+    let count = fill_with_one_application(&node);
+    assert!(count > 400, "{count}");
+}
+
+#[test]
+fn an_application_gets_only_its_share_of_the_file_descriptors() {
+    let dir = tempfile::tempdir().unwrap();
+    let args = ["--bootstrap", "--bind-addr", "127.0.0.1:0", "--data-dir", dir.path().to_str().unwrap()];
+    let node = Node::start_limited("-n 256", "agent", &args);
+    assert_eq!(fill_with_one_application(&node), 95);
 }
 
 #[test]

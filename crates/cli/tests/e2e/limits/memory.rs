@@ -207,8 +207,8 @@ fn bytes_that_wait_in_the_kernel_count_for_their_connection() {
     must(&["topic", "create", "quiet", "--addr", &small.node.rpc], b"");
     // The node reads little behind a request that waits. Without their sockets, these connections fit into the limit.
     let waiting = b"GET /v1/topics/quiet/records?wait_ms=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    let mut held = hold(&small.node.http, 200, waiting);
-    small.holds_after(24e6, "connection_memory_bytes");
+    let mut held = hold(&small.node.http, 180, waiting);
+    small.holds_after(22e6, "connection_memory_bytes");
     assert_eq!(Metrics::of(&small.node.http).unwrap().get("memory_connections_total"), 0.0);
     for socket in &mut held {
         socket.set_nonblocking(true).unwrap();

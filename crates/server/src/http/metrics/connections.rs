@@ -34,7 +34,8 @@ pub fn add(page: &mut MetricsPage) {
 
 fn add_connections(page: &mut MetricsPage, counts: ConnectionCounts) {
     page.gauge("open_connections", "Open connections from clients and other nodes", counts.open);
-    page.counter("refused_connections", "Connections closed because too many were open", counts.refused);
+    let help = "Connections closed or refused because too many were open, in all or of one application";
+    page.counter("refused_connections", help, counts.refused);
     page.counter("silent_connections", "Connections closed because no request arrived within 30 s", counts.silent);
     let help = "Connections closed because the client reset too many calls or sent too many headers";
     page.counter("flooding_connections", help, counts.flooding);
