@@ -10,7 +10,7 @@ use crate::{cleaner, housekeeping};
 use seedlog_raft::{CoordinatorHandler, Node};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::Services;
-use seedlog_runtime::spawn;
+use seedlog_runtime::{ResourceOwner, spawn};
 use seedlog_state::owners::PrincipalId;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -59,10 +59,16 @@ impl Broker {
         Broker { node: self.node.for_request(received_at), inner: self.inner.clone() }
     }
 
-    /// Makes `principal` the owner of the objects that this handle creates; see [`Node::on_behalf_of`].
+    /// Makes `principal` the owner of the objects that this handle creates; see [`Node::with_principal`].
     #[must_use]
-    pub fn on_behalf_of(self, principal: Option<PrincipalId>) -> Broker {
-        Broker { node: self.node.on_behalf_of(principal), inner: self.inner }
+    pub fn with_principal(self, principal: Option<PrincipalId>) -> Broker {
+        Broker { node: self.node.with_principal(principal), ..self }
+    }
+
+    /// Returns a handle whose writes and reads use the shares of `owner`; see [`Node::on_behalf_of`].
+    #[must_use]
+    pub fn on_behalf_of(self, owner: ResourceOwner) -> Broker {
+        Broker { node: self.node.on_behalf_of(owner), ..self }
     }
 
     pub fn node(&self) -> &Node {

@@ -21,7 +21,7 @@ use crate::types::TypeConfig;
 use openraft::errors::Fatal;
 use openraft::type_config::alias::WatchReceiverOf;
 use seedlog_log::SegmentRepairer;
-use seedlog_runtime::{clock, select, watch};
+use seedlog_runtime::{FairPermit, ResourceOwner, clock, select, watch};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use seedlog_state::owners::PrincipalId;
@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
@@ -43,6 +43,8 @@ pub struct Node {
     /// See [`Node::for_request`]. `None` for the node's own tasks.
     pub(crate) request_received_at: Option<clock::Instant>,
     /// See [`Node::on_behalf_of`].
+    pub(crate) owner: ResourceOwner,
+    /// See [`Node::with_principal`].
     pub(crate) principal: Option<PrincipalId>,
 }
 
@@ -54,8 +56,8 @@ unsafe impl Send for Node {}
 unsafe impl Sync for Node {}
 
 #[expect(dead_code, reason = "a check at compile time")]
-fn fields_are_send_and_sync(Node { group, request_received_at, principal }: Node) -> impl Send + Sync {
-    (group, request_received_at, principal)
+fn fields_are_send_and_sync(Node { group, request_received_at, owner, principal }: Node) -> impl Send + Sync {
+    (group, request_received_at, owner, principal)
 }
 
 /// This node's part of the Raft group.
@@ -80,6 +82,13 @@ pub(crate) struct RaftGroup {
 }
 
 impl Node {
+    /// The same node for one application. The writes and disk reads of this handle, and of the topics and partitions
+    /// that it opens, use the shares of `owner` in the node's queues.
+    #[must_use]
+    pub fn on_behalf_of(self, owner: ResourceOwner) -> Node {
+        Node { owner, ..self }
+    }
+
     /// Waits until the node has stopped, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
         self.group.process.stop.stopped().await
@@ -198,8 +207,8 @@ impl Node {
     }
 
     /// Waits until a further read of a client may use the disk.
-    pub(crate) async fn read_permit(&self) -> OwnedSemaphorePermit {
-        self.group.process.reads.clone().acquire_owned().await.expect("it is never closed")
+    pub(crate) async fn read_permit(&self) -> FairPermit {
+        self.group.process.reads.acquire(&self.owner, 1).await
     }
 
     /// Reads the disk for a client. The read continues if its caller stops waiting, so the read holds the permit.

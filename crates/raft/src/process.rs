@@ -9,16 +9,15 @@ use crate::stop::StopSignal;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::sync_latency::SyncLatency;
 use crate::telemetry::EndedCallQueue;
-use seedlog_runtime::watch;
+use seedlog_runtime::{FairSemaphore, watch};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 pub(crate) struct ProcessState {
     pub config: NodeConfig,
     pub addresses: Addresses,
     pub disk_space: Arc<DiskSpace>,
     /// Limits the number of concurrent disk reads for clients.
-    pub reads: Arc<Semaphore>,
+    pub reads: FairSemaphore,
     /// Allows one measurement of the disk usage at a time. It is separate from `reads`, so that status calls and
     /// metrics do not wait behind consumers.
     pub measuring: Arc<tokio::sync::Mutex<()>>,

@@ -55,7 +55,7 @@ pub struct Service {
     other_cluster: Option<Arc<str>>,
     /// The trace of the current call, if tracing is enabled.
     trace: Option<Arc<trace::Call>>,
-    /// The broker handle for the current request. `None` if this value serves a whole connection or produce stream.
+    /// The broker handle for the current request or produce stream. `None` if this value serves a whole connection.
     request_broker: Option<RequestBroker>,
 }
 
@@ -217,10 +217,15 @@ impl Service {
         Call::begin(self.calls().clone(), &self.caller, method, header)
     }
 
-    /// Binds the service to one call, so that its proposals carry the trace and the arrival time of the request.
+    /// Binds the service to one call, so that its proposals carry the trace, arrival time and owner of the request.
     pub(crate) fn in_call(self, call: &Call) -> Service {
         let request_broker = self.guarded_broker().for_request(&self.caller);
         Service { trace: call.trace().cloned(), request_broker: Some(request_broker), ..self }
+    }
+
+    /// Binds the service to a produce stream, so that its proposals carry the owner.
+    pub(crate) fn in_stream(self) -> Service {
+        Service { request_broker: Some(self.guarded_broker().for_stream(&self.caller)), ..self }
     }
 
     /// Sets [`Caller::received_at`] for the next calls of a connection.

@@ -127,7 +127,7 @@ impl TermCoordinator {
                 // Sending fails if the member has disconnected, which is harmless.
                 Action::Respond(reply, response) => drop(reply.send(response)),
                 Action::Propose { group, change, principal } => {
-                    self.proposals.push(propose(node.clone().on_behalf_of(principal), group, change).boxed());
+                    self.proposals.push(propose(node.clone().with_principal(principal), group, change).boxed());
                 }
                 Action::LogRemoval { group, member, reason } => {
                     tracing::warn!(group, member, "removed a member: {reason}")

@@ -13,7 +13,7 @@ use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::rpc::node_wire as as_encoded;
-use seedlog_runtime::{clock, select};
+use seedlog_runtime::{ResourceOwner, clock, select};
 use seedlog_state::entry::{self, CheckedBytes};
 use seedlog_trace::{Call, SpanKind, Tracer};
 use std::sync::Arc;
@@ -46,6 +46,7 @@ async fn serve_stream(
     requests: impl Stream<Item = Result<v1::ForwardRequest, Status>> + Send + 'static,
     responses: mpsc::Sender<Result<v1::ForwardResponse, Status>>,
 ) {
+    let node = node.on_behalf_of(ResourceOwner::Follower { node_id: from });
     let mut requests = Box::pin(requests.fuse());
     let mut awaiting_outcome: FuturesUnordered<BoxFuture<'static, v1::ForwardResponse>> = FuturesUnordered::new();
     // The proposal that waits for memory. Responses must continue meanwhile, because they release memory.

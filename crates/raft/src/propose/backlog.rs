@@ -7,24 +7,44 @@
 //!
 //! The limit follows from Little's law: if an entry with `n` bytes in the queue took the time `t`, the queue may have
 //! `n * target / t` bytes.
+//!
+//! Admission is fair, but an admitted entry still waits for all entries before it. So the target is much shorter while
+//! several applications write.
 
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::{FairPermit, FairSemaphore, Mutex, ResourceOwner};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The limit stays above this size, because a shorter queue does not help against a long round trip or a slow sync.
 const LIMIT_BYTES_MIN: usize = 512 << 10;
+/// The target latency while several applications write.
+const SHARED_TARGET_LATENCY: Duration = Duration::from_millis(250);
+/// The target is at least this multiple of the latency without a queue. Otherwise a long round trip or a slow sync
+/// would keep the limit at its minimum.
+const UNLOADED_LATENCY_FACTOR: u32 = 4;
+/// How long the backlog counts as shared after two applications have written in succession.
+const SHARED_FOR: Duration = Duration::from_secs(10);
 
 pub(crate) struct Backlog {
     /// Has a fixed total of `bytes_max` permits. An entry takes `bytes * bytes_max / limit` of them, so the limit can
     /// change without resizing the semaphore.
-    shares: Arc<Semaphore>,
+    shares: FairSemaphore,
     bytes: AtomicUsize,
     limit: AtomicUsize,
     bytes_max: usize,
-    target_latency: Duration,
+    target_latency_max: Duration,
+    recent: Mutex<RecentWrites>,
+}
+
+/// What the target latency depends on.
+#[derive(Default)]
+struct RecentWrites {
+    last_owner: Option<ResourceOwner>,
+    owner_changed_at: Option<Instant>,
+    /// The latency of the last entry that had almost no queue before it.
+    unloaded_latency: Duration,
 }
 
 /// Counts an uncommitted entry towards the backlog until it is dropped.
@@ -34,20 +54,28 @@ pub(crate) struct BacklogPermit {
     /// The bytes of this entry and of those before it.
     queued_bytes: usize,
     since: Instant,
-    _share: OwnedSemaphorePermit,
+    _share: FairPermit,
 }
 
 impl Backlog {
-    /// The backlog never has more than `bytes_max`. An entry should be committed within `target_latency`.
-    pub fn new(bytes_max: usize, target_latency: Duration) -> Arc<Backlog> {
-        let shares = Arc::new(Semaphore::new(bytes_max));
-        Arc::new(Backlog { shares, bytes: 0.into(), limit: bytes_max.into(), bytes_max, target_latency })
+    /// The backlog never has more than `bytes_max`. An entry should be committed within `target_latency_max`.
+    pub fn new(bytes_max: usize, target_latency_max: Duration) -> Arc<Backlog> {
+        Arc::new(Backlog {
+            shares: FairSemaphore::new(bytes_max),
+            bytes: 0.into(),
+            limit: bytes_max.into(),
+            bytes_max,
+            target_latency_max,
+            recent: Mutex::default(),
+        })
     }
 
-    /// Waits until the entry fits. An entry that is larger than the limit waits until the backlog is empty.
-    pub async fn enter(self: &Arc<Backlog>, bytes: usize) -> BacklogPermit {
-        let share = (bytes.saturating_mul(self.bytes_max) / self.limit.load(Relaxed)).min(self.bytes_max);
-        let share = self.shares.clone().acquire_many_owned(share as u32).await.expect("it is never closed");
+    /// Waits until the entry fits into the share of `owner`. An entry that is larger than the limit waits until the
+    /// backlog is empty.
+    pub async fn enter(self: &Arc<Backlog>, owner: &ResourceOwner, bytes: usize) -> BacklogPermit {
+        self.note_writer(owner);
+        let share = bytes.saturating_mul(self.bytes_max) / self.limit.load(Relaxed);
+        let share = self.shares.acquire(owner, share).await;
         let queued_bytes = self.bytes.fetch_add(bytes, Relaxed) + bytes;
         BacklogPermit { backlog: self.clone(), bytes, queued_bytes, since: clock::now(), _share: share }
     }
@@ -56,11 +84,34 @@ impl Backlog {
         self.bytes.load(Relaxed)
     }
 
-    fn adjust_limit(&self, queued_bytes: usize, latency: Duration) {
-        let new_limit = (queued_bytes as f64 * self.target_latency.div_duration_f64(latency)) as usize;
-        let new_limit = new_limit.clamp(LIMIT_BYTES_MIN.min(self.bytes_max / 8), self.bytes_max);
+    fn note_writer(&self, owner: &ResourceOwner) {
+        let mut recent = self.recent.lock();
+        if recent.last_owner.replace(owner.clone()).is_some_and(|last| last != *owner) {
+            recent.owner_changed_at = Some(clock::now());
+        }
+    }
+
+    fn target_latency(&self) -> Duration {
+        let recent = self.recent.lock();
+        let is_shared = recent.owner_changed_at.is_some_and(|changed_at| changed_at.elapsed() < SHARED_FOR);
+        if !is_shared {
+            return self.target_latency_max;
+        }
+        SHARED_TARGET_LATENCY.max(recent.unloaded_latency * UNLOADED_LATENCY_FACTOR).min(self.target_latency_max)
+    }
+
+    /// Learns from the commit of an entry of `bytes` bytes. `queued_bytes` includes the entries before it.
+    fn adjust_limit(&self, bytes: usize, queued_bytes: usize, latency: Duration) {
+        let limit_min = LIMIT_BYTES_MIN.min(self.bytes_max / 8);
+        if queued_bytes <= limit_min.max(bytes) {
+            self.recent.lock().unloaded_latency = latency;
+        }
+
+        let target_latency = self.target_latency();
+        let new_limit = (queued_bytes as f64 * target_latency.div_duration_f64(latency)) as usize;
+        let new_limit = new_limit.clamp(limit_min, self.bytes_max);
         // A fast commit never lowers the limit, because the queue may just have been short.
-        if latency > self.target_latency {
+        if latency > target_latency {
             self.limit.store(new_limit, Relaxed);
         } else {
             self.limit.fetch_max(new_limit, Relaxed);
@@ -71,7 +122,7 @@ impl Backlog {
 impl BacklogPermit {
     /// Releases the permit, and adjusts the limit to the time that the commit took.
     pub fn note_committed(self) {
-        self.backlog.adjust_limit(self.queued_bytes, self.since.elapsed());
+        self.backlog.adjust_limit(self.bytes, self.queued_bytes, self.since.elapsed());
     }
 }
 
@@ -86,18 +137,47 @@ mod tests {
     use super::*;
     use futures_util::FutureExt as _;
 
+    const MIB: usize = 1 << 20;
+    const BACKFILL: ResourceOwner = ResourceOwner::Follower { node_id: 1 };
+    const MODEST: ResourceOwner = ResourceOwner::Follower { node_id: 2 };
+
+    fn fill(backlog: &Arc<Backlog>) -> Vec<BacklogPermit> {
+        Vec::from_iter(std::iter::from_fn(|| backlog.enter(&BACKFILL, MIB).now_or_never()))
+    }
+
+    /// How many MiB one owner can add after the commit of an entry of 1 MiB.
+    fn fitting_after(backlog: &Arc<Backlog>, queued_mib: usize, took_ms: u64) -> usize {
+        backlog.adjust_limit(MIB, queued_mib * MIB, Duration::from_millis(took_ms));
+        fill(backlog).len()
+    }
+
     #[tokio::test]
     async fn the_backlog_takes_what_the_leader_commits_within_the_target() {
-        const MIB: usize = 1 << 20;
         let backlog = Backlog::new(32 * MIB, Duration::from_secs(3));
-        let fitting_after = |queued_mib: usize, took_ms| {
-            backlog.adjust_limit(queued_mib * MIB, Duration::from_millis(took_ms));
-            Vec::from_iter(std::iter::from_fn(|| backlog.enter(MIB).now_or_never())).len()
-        };
-        assert_eq!(fitting_after(1, 1000), 32);
-        assert_eq!(fitting_after(32, 24_000), 4);
-        assert_eq!(fitting_after(1, 60_000), 1);
-        assert_eq!(fitting_after(1, 10), 32);
+        assert_eq!(fitting_after(&backlog, 1, 1000), 28);
+        assert_eq!(fitting_after(&backlog, 32, 12_000), 7);
+        assert_eq!(fitting_after(&backlog, 1, 60_000), 1);
+        assert_eq!(fitting_after(&backlog, 1, 10), 28);
         assert_eq!(backlog.bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_second_writer_enters_at_once_and_shortens_the_queue() {
+        let backlog = Backlog::new(32 * MIB, Duration::from_secs(3));
+        assert_eq!(fitting_after(&backlog, 32, 1000), 28);
+        let full = fill(&backlog);
+        assert!(backlog.enter(&MODEST, MIB).now_or_never().is_some());
+        drop(full);
+        assert_eq!(fitting_after(&backlog, 32, 1000), 7);
+    }
+
+    #[tokio::test]
+    async fn a_long_round_trip_does_not_keep_a_shared_backlog_at_its_minimum() {
+        let backlog = Backlog::new(32 * MIB, Duration::from_secs(3));
+        drop(backlog.enter(&MODEST, MIB).await);
+        drop(backlog.enter(&BACKFILL, MIB).await);
+        assert_eq!(fitting_after(&backlog, 2, 500), 1);
+        assert_eq!(fitting_after(&backlog, 1, 500), 3);
+        assert_eq!(fitting_after(&backlog, 4, 500), 14);
     }
 }

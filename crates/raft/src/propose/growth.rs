@@ -60,7 +60,7 @@ impl Drop for GrowthReservation {
 impl Node {
     /// Makes `principal` the owner of the producers, groups and transactional ids that this handle creates.
     #[must_use]
-    pub fn on_behalf_of(self, principal: Option<PrincipalId>) -> Node {
+    pub fn with_principal(self, principal: Option<PrincipalId>) -> Node {
         Node { principal, ..self }
     }
 

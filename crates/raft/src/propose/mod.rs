@@ -31,13 +31,13 @@ use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::select;
+use seedlog_runtime::{FairPermit, select};
 use seedlog_state::{Command, Outcome};
 use seedlog_trace::Call;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 /// The most disk space that an entry needs beside its records: the headers of batch and frame, padding, an index row
 /// and the call's conditions. The space check counts it, because many tiny records need more space than their bytes.
@@ -65,7 +65,7 @@ enum OutcomeReceiver {
 
 /// What an entry holds before it is proposed or forwarded.
 struct AdmissionPermits {
-    memory: OwnedSemaphorePermit,
+    memory: FairPermit,
     /// `None` if the entry bypasses the backlog.
     backlog_permit: Option<BacklogPermit>,
 }
@@ -216,7 +216,7 @@ impl Node {
     async fn enter_backlog(&self, payload: &[u8], deadline: Instant) -> Result<BacklogPermit, ProposeError> {
         let backlog = &self.group.proposer.backlog;
         let bytes = payload.len() + ENTRY_OVERHEAD_BYTES;
-        match clock::timeout(deadline - clock::now(), backlog.enter(bytes)).await {
+        match clock::timeout(deadline - clock::now(), backlog.enter(&self.owner, bytes)).await {
             Ok(backlog_permit) => Ok(backlog_permit),
             Err(_) if self.monitor().is_ready() => Err(ProposeError::Busy {
                 reason: format!(
@@ -243,7 +243,7 @@ impl Node {
         Ok(AdmissionPermits { memory, backlog_permit: Some(backlog_permit) })
     }
 
-    async fn reserve_memory(&self, draft: &EntryDraft) -> Result<OwnedSemaphorePermit, ProposeError> {
+    async fn reserve_memory(&self, draft: &EntryDraft) -> Result<FairPermit, ProposeError> {
         self.check_level(draft.requirements().level)?;
 
         // The other nodes could never get a larger entry.
@@ -260,24 +260,22 @@ impl Node {
             (&proposer.in_flight, self.config().in_flight_bytes_max)
         };
 
-        let permits = (bytes + ENTRY_OVERHEAD_BYTES).min(max) as u32;
         let timeout = self.config().leader_wait_max;
-        match clock::timeout(timeout, memory.clone().acquire_many_owned(permits)).await {
-            Ok(Ok(memory)) => Ok(memory),
-            Ok(Err(_closed)) => Err(ProposeError::Stopped(self.stop_reason_or_shutdown())),
-            Err(_late) => {
-                let reason =
-                    format!("the memory for pending requests ({max} bytes) has been exhausted for {timeout:?}");
-                Err(ProposeError::Busy { reason })
-            }
-        }
+        let acquired = select! {
+            () = proposer.closed() => return Err(ProposeError::Stopped(self.stop_reason_or_shutdown())),
+            acquired = clock::timeout(timeout, memory.acquire(&self.owner, bytes + ENTRY_OVERHEAD_BYTES)) => acquired,
+        };
+        acquired.map_err(|_late| {
+            let reason = format!("the memory for pending requests ({max} bytes) has been exhausted for {timeout:?}");
+            ProposeError::Busy { reason }
+        })
     }
 
     /// Reserves the entry's growth of the state and its disk space, and hands the entry to openraft.
     async fn append(
         &self,
         draft: &EntryDraft,
-        mut memory: OwnedSemaphorePermit,
+        mut memory: FairPermit,
         backlog_permit: Option<BacklogPermit>,
     ) -> Result<PendingProposal, ProposeError> {
         let growth = self.admit_growth(&draft.decoded).await?;
@@ -293,7 +291,8 @@ impl Node {
         if draft.requirements().purpose != Some(WritePurpose::Freeing) {
             self.group.proposer.client_bytes.fetch_add(payload.len() as u64, Ordering::Relaxed);
         }
-        let (responder, response) = Responder::new_pair(memory.split(ENTRY_OVERHEAD_BYTES), backlog_permit, growth);
+        let responder_memory = memory.split(ENTRY_OVERHEAD_BYTES);
+        let (responder, response) = Responder::new_pair(responder_memory, backlog_permit, growth);
         let reserved = EntryReservation::new(Some(memory), disk_space);
         let proposal = Proposal {
             command: draft.is_command(),

@@ -7,17 +7,16 @@ use super::backlog::Backlog;
 use super::growth::PendingGrowth;
 use crate::config::NodeConfig;
 use crate::peer::{Forwarder, Peers};
-use seedlog_runtime::watch;
+use seedlog_runtime::{FairSemaphore, ResourceOwner, watch};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::Semaphore;
 
 pub(crate) struct Proposer {
-    in_flight_bytes_max: usize,
-    /// Has a permit for each byte that uncommitted entries may take in memory.
-    pub(super) in_flight: Arc<Semaphore>,
+    /// The bytes that uncommitted entries may take in memory.
+    pub(super) in_flight: FairSemaphore,
     /// A separate memory pool for commands that free disk space, so that they never wait behind records.
-    pub(super) freeing: Arc<Semaphore>,
+    pub(super) freeing: FairSemaphore,
+    is_closed: watch::Sender<bool>,
     pub(super) forwarder: Forwarder,
     /// The uncommitted entries that this node has proposed or forwarded.
     pub(super) backlog: Arc<Backlog>,
@@ -37,9 +36,9 @@ pub(crate) struct Proposer {
 impl Proposer {
     pub fn new(config: &NodeConfig, peers: Peers) -> Proposer {
         Proposer {
-            in_flight_bytes_max: config.in_flight_bytes_max,
-            in_flight: Arc::new(Semaphore::new(config.in_flight_bytes_max)),
-            freeing: Arc::new(Semaphore::new(FREEING_BYTES_MAX)),
+            in_flight: FairSemaphore::new(config.in_flight_bytes_max),
+            freeing: FairSemaphore::new(FREEING_BYTES_MAX),
+            is_closed: watch::channel(false).0,
             forwarder: Forwarder::new(peers, config.response_timeout),
             backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
             pending_growth: PendingGrowth::new(),
@@ -53,17 +52,23 @@ impl Proposer {
 
     /// The memory of the uncommitted entries.
     pub fn in_flight_bytes(&self) -> usize {
-        self.in_flight_bytes_max.saturating_sub(self.in_flight.available_permits())
+        self.in_flight.held()
     }
 
     /// Returns when all open proposals have their responses, and so have returned their permits.
     pub async fn drained(&self) {
-        drop(self.in_flight.acquire_many(self.in_flight_bytes_max as u32).await);
+        drop(self.in_flight.acquire(&ResourceOwner::ThisNode, usize::MAX).await);
     }
 
-    /// Refuses further proposals of clients.
+    /// Refuses further proposals.
     pub fn close(&self) {
-        self.in_flight.close();
+        self.is_closed.send(true);
+    }
+
+    /// Returns when [`Proposer::close`] was called.
+    pub(super) async fn closed(&self) {
+        // The channel cannot close, because this value has the sender.
+        let _ = self.is_closed.subscribe().wait_for(|is_closed| *is_closed).await;
     }
 
     /// The bytes that this leader has appended since the last call, without relocations and compactions.

@@ -7,14 +7,14 @@ use crate::types::TypeConfig;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
+use seedlog_runtime::FairPermit;
 use std::any::Any;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The channel to an entry's caller, together with the permits that the entry holds until its outcome is known.
 pub struct Responder<T: Send + 'static> {
     sender: OneshotResponder<TypeConfig, T>,
     /// The permit limits the number of responders that a leader keeps while it cannot commit.
-    _memory: Option<OwnedSemaphorePermit>,
+    _memory: FairPermit,
     backlog_permit: Option<BacklogPermit>,
     growth: Option<GrowthReservation>,
 }
@@ -22,7 +22,7 @@ pub struct Responder<T: Send + 'static> {
 impl<T: Send + 'static> Responder<T> {
     /// `memory` is the part of the entry's memory that stays reserved until the outcome is known.
     pub(crate) fn new_pair(
-        memory: Option<OwnedSemaphorePermit>,
+        memory: FairPermit,
         backlog_permit: Option<BacklogPermit>,
         growth: Option<GrowthReservation>,
     ) -> (Responder<T>, OneshotReceiverOf<TypeConfig, T>) {

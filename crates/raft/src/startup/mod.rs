@@ -37,12 +37,11 @@ use rand::Rng as _;
 use seedlog_log::{Config, Identity, OpenedLog, SegmentRepairer};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
-use seedlog_runtime::{blocking, buggify, select, spawn, watch};
+use seedlog_runtime::{FairSemaphore, ResourceOwner, blocking, buggify, select, spawn, watch};
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// Checkpoints of at least this size are written in the background. A smaller one takes hardly longer than the syncs
 /// that each new segment needs anyway.
@@ -113,7 +112,8 @@ impl Node {
         let (ended_calls, traced_calls) = EndedCallQueue::new(config.tracer.clone());
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
         let group = new_raft_group(process, raft, storage, &opener, &stored, repaired);
-        let node = Node { group: Arc::new(group), request_received_at: None, principal: None };
+        let node =
+            Node { group: Arc::new(group), request_received_at: None, owner: ResourceOwner::ThisNode, principal: None };
 
         node.spawn_until_stopped(purge::run(node.clone(), snapshot));
         spawn_tasks(&node);
@@ -161,7 +161,7 @@ fn new_process(
         addresses: context.addresses.clone(),
         disk_space: storage.disk_space.clone(),
         measuring: Arc::default(),
-        reads: Arc::new(Semaphore::new(Budget::current().concurrent_reads_max())),
+        reads: FairSemaphore::new(Budget::current().concurrent_reads_max()),
         pauses: PauseDetector::new(),
         peer_streams_end: watch::channel(false).0,
         stop,

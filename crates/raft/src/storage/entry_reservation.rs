@@ -5,21 +5,21 @@
 //! other voters still commit the entries. A small part of the memory stays with the entry's responder until the commit.
 
 use super::disk_space::DiskReservation;
+use seedlog_runtime::FairPermit;
 use std::fmt;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The memory and disk space of an entry. They are released when the last clone is dropped.
 #[derive(Clone, Default)]
 pub struct EntryReservation(Option<Arc<HeldResources>>);
 
 struct HeldResources {
-    _memory: Option<OwnedSemaphorePermit>,
+    _memory: Option<FairPermit>,
     _disk_space: Option<DiskReservation>,
 }
 
 impl EntryReservation {
-    pub fn new(memory: Option<OwnedSemaphorePermit>, disk_space: Option<DiskReservation>) -> EntryReservation {
+    pub fn new(memory: Option<FairPermit>, disk_space: Option<DiskReservation>) -> EntryReservation {
         let is_empty = memory.is_none() && disk_space.is_none();
         EntryReservation((!is_empty).then(|| Arc::new(HeldResources { _memory: memory, _disk_space: disk_space })))
     }

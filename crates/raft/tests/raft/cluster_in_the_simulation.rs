@@ -209,7 +209,7 @@ async fn a_leader_that_cannot_commit_takes_a_limited_backlog_although_its_caller
     let node = cut.node().await;
     NetSim::current().clog_node(cut.id);
     let proposing = Handle::current().get_node(cut.id).unwrap().spawn(async move {
-        let fitting = NodeConfig::new(1, 7, "").in_flight_bytes_max >> 20;
+        let fitting = (NodeConfig::new(1, 7, "").in_flight_bytes_max >> 20) / 8 * 7;
         let mut taken = 0;
         while taken <= fitting
             && Partition::of_default_topic(&node).propose(vec![Bytes::from(vec![0; 1 << 20])]).await.is_ok()

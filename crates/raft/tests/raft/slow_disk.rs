@@ -4,7 +4,7 @@
 use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{Node, NodeConfig, NotReadyReason, ProposeError};
 use seedlog_runtime::disk::{Disk, File, Lock, Map, OpenMode, RealDisk};
-use seedlog_runtime::{blocking, clock};
+use seedlog_runtime::{ResourceOwner, blocking, clock};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, RwLock};
@@ -122,7 +122,7 @@ async fn start(dir: &Path, disk: &SlowDisk, segment_bytes_max: u64) -> Node {
 }
 
 #[tokio::test]
-async fn hundreds_of_slow_reads_do_not_delay_a_write() {
+async fn hundreds_of_slow_reads_delay_neither_a_write_nor_the_reads_of_others() {
     let dir = tempfile::tempdir().unwrap();
     let disk = SlowDisk::default();
     let node = start(dir.path(), &disk, 64 << 20).await;
@@ -145,6 +145,9 @@ async fn hundreds_of_slow_reads_do_not_delay_a_write() {
         clock::timeout(Duration::from_secs(20), Partition::of_default_topic(&node).produce(vec!["second".into()]))
             .await;
     assert_eq!(written.expect("the write does not wait for the reads").unwrap().first_offset, 1);
+    let other = node.clone().on_behalf_of(ResourceOwner::Principal("other".into()));
+    let read = clock::timeout(Duration::from_secs(20), other.read_log(|reader| Ok(reader.first_index()))).await;
+    read.expect("another owner gets a permit").unwrap();
 
     drop(stalled);
     for reader in readers {

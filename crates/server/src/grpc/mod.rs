@@ -172,7 +172,7 @@ impl Log for GrpcHandler {
         &self,
         request: Request<Streaming<ProduceRequest>>,
     ) -> Reply<ResponseStream<ProduceResponse>> {
-        let service = self.called_by(&request);
+        let service = self.called_by(&request).in_stream();
         let requests = wire_stream(request.into_inner()).map_err(malformed_if_undecodable);
         let (sender, responses) = mpsc::channel(QUEUED_RESPONSES_MAX.get());
         seedlog_runtime::spawn(run_produce_stream(service.clone(), requests, sender));

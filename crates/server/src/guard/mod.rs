@@ -52,11 +52,17 @@ impl GuardedBroker {
         self.broker.status()
     }
 
-    /// The handle for a request of `caller`, who owns the producers, groups and transactional ids that it creates.
+    /// The handle for a request of `caller`, whose shares it uses.
     pub fn for_request(&self, caller: &Caller) -> RequestBroker {
         let received_at = caller.received_at.unwrap_or_else(clock::now);
         let principal = caller.identity.as_ref().map(|identity| PrincipalId::of(&identity.subject));
-        RequestBroker(self.broker.for_request(received_at).on_behalf_of(principal))
+        RequestBroker(self.broker.for_request(received_at).on_behalf_of(caller.owner()).with_principal(principal))
+    }
+
+    /// As [`GuardedBroker::for_request`], for a produce stream. Its requests are never refused as stale, and create no
+    /// objects.
+    pub fn for_stream(&self, caller: &Caller) -> RequestBroker {
+        RequestBroker(self.broker.clone().on_behalf_of(caller.owner()))
     }
 
     /// Admits the connection of a Kafka client that has any permission. The protocol has no error for a full node, so
