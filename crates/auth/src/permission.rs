@@ -55,6 +55,8 @@ impl Permission {
     // The following permissions are checked with the object `CLUSTER`.
     /// To see users and ACLs.
     pub const DESCRIBE_ACCESS: Permission = Permission::new(&[Admin], Operation::Describe);
+    /// To see quotas, which name users.
+    pub const DESCRIBE_QUOTAS: Permission = Permission::new(&[Admin], Operation::DescribeConfigs);
     pub const BACKUP: Permission = Permission { actions: &[Admin], grant: RequiredBinding::Never };
     pub const PEER: Permission = Permission { actions: &[Peer], grant: RequiredBinding::Never };
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 impl Service {
     /// The quotas with all changes that were acknowledged before this call.
     pub(crate) async fn read_quotas(&self) -> Result<Arc<Quotas>, ApiError> {
-        let monitor = self.open_status_for(Permission::DESCRIBE_CLUSTER_CONFIGS)?;
+        let monitor = self.open_cluster_for(Permission::DESCRIBE_QUOTAS)?.node().monitor();
         self.confirm().await?;
         Ok(monitor.quotas())
     }

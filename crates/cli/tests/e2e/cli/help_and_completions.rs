@@ -5,7 +5,9 @@ use crate::fixtures::node::{must, run, text};
 /// The commands below `path`, as the help lists them.
 fn commands(path: &[&str]) -> Vec<String> {
     let help = text(&must(&[path, &["--help"]].concat(), b""));
-    let listed = help.split("Commands:\n").nth(1).unwrap_or_default().split("\n\n").next().unwrap();
+    // The top-level help has no room for a heading, so its list follows the usage line.
+    let before_list = if path.is_empty() { "<COMMAND>\n" } else { "Commands:\n" };
+    let listed = help.split(before_list).nth(1).unwrap_or_default().split("\n\n").next().unwrap();
     // A long description continues in a line with more spaces.
     let first = listed.lines().filter(|line| !line.starts_with("   "));
     let names: Vec<String> = first.map(|line| line.split_whitespace().next().unwrap().to_owned()).collect();

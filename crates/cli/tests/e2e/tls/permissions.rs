@@ -74,7 +74,7 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/DeleteAcls", b"", &[]),
     (ADMIN, "log.v1.AdminService/CheckAccess", b"", &[]),
     (ADMIN, "log.v1.AdminService/SetQuota", b"", &[]),
-    (ANY, "log.v1.AdminService/ListQuotas", b"", &[]),
+    (ADMIN, "log.v1.AdminService/ListQuotas", b"", &[]),
     (ADMIN, "log.v1.AdminService/Scrub", b"", &[]),
     (ADMIN, "log.v1.AdminService/Backup", b"", &[]),
     (ADMIN, "log.v1.AdminService/Diagnose", b"", &[("GET /v1/doctor", "")]),
