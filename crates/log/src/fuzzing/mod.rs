@@ -47,9 +47,9 @@ pub fn payloads(payload: &[u8]) {
         }
         (decoded, inspected) => assert_eq!(decoded.unwrap_err(), inspected.unwrap_err()),
     }
-    if let Ok(command) = Command::decode(&payload) {
+    if let Ok((command, principal)) = Command::decode_with_principal(&payload) {
         let body_bytes = if let Command::Relocate(relocation) = &command { relocation.bytes as usize } else { 0 };
-        assert_eq!(command.encode(), payload[..payload.len() - body_bytes]);
+        assert_eq!(command.encode_with_principal(principal), payload[..payload.len() - body_bytes]);
     }
 }
 
