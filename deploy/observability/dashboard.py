@@ -93,7 +93,7 @@ ROWS: dict[str, list[tuple[str, str | dict[int, tuple[str, str]], str, dict[str,
         (
             "File descriptor usage",
             "percentunit",
-            "From about 40% the node can refuse connections. Raise `ulimit -n`, or find the clients that open too many.",
+            "From 40% the node can refuse connections. Raise `ulimit -n`, or find the clients that open too many.",
             {NODE: "process_open_fds{NODES} / process_max_fds{NODES}"},
         ),
         (
