@@ -115,11 +115,18 @@ groups:
 
       - alert: SeedlogLimitNear
         # Any node can become the leader, so the one with the least memory counts.
-        expr: max without (instance, pod) (seedlog_limit_used / seedlog_limit_max) >= 0.8
+        # The label `owner` is absent if no single application is the cause.
+        expr: >-
+          max without (instance, pod) (
+            seedlog_limit_used / seedlog_limit_max * ignoring (owner) group_left (owner) seedlog_limit_owner
+            or ignoring (owner) seedlog_limit_used / seedlog_limit_max
+          ) >= 0.8
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The cluster uses {{ $value | humanizePercentage }} of its limit for {{ $labels.limit }}
+          summary: >-
+            The limit for {{ $labels.limit }} is {{ $value | humanizePercentage }} used
+            {{- with $labels.owner }} in the share of {{ . }}{{ end }}
           runbook_url: docs/guides/runbook.md#seedloglimitnear
       - alert: SeedlogCompactionBehind
         # Only the leader reports these values.

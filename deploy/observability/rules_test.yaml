@@ -231,6 +231,21 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogLimitNear"}' }
 
+  - name: one application is near its share of a node's connections
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_limit_used{instance="a", limit="connections"}', values: 900x5 }
+      - { series: 'seedlog_limit_max{instance="a", limit="connections"}', values: 1000x5 }
+      - { series: 'seedlog_limit_owner{instance="a", limit="connections", owner="user \"billing\""}', values: 1x5 }
+    alert_rule_test:
+      - alertname: SeedlogLimitNear
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: warning, limit: connections, owner: 'user "billing"' }
+            exp_annotations:
+              summary: The limit for connections is 90% used in the share of user "billing"
+              runbook_url: docs/guides/runbook.md#seedloglimitnear
+
   - name: a transaction stays open for half an hour, and a node that is cut off does not learn of its end
     interval: 1m
     input_series:

@@ -1,6 +1,7 @@
 """One user takes all the groups and producers that it can get, and another one is not affected."""
 
 import itertools
+import json
 
 import pytest
 from kafka.errors import GroupMaxSizeReachedError, NotEnoughReplicasError
@@ -53,6 +54,11 @@ def test_the_groups_that_a_user_joins_through_a_follower_use_its_own_share(clust
     assert next(error for error in errors if error) == GroupMaxSizeReachedError.errno
     wait_until_status_names(greedy, "consumer groups")
     assert join(account, "job-0") == 0
+
+    with connect_as(greedy, follower) as connection:
+        ask(connection, "Metadata", 1, topics=[])
+        first = json.loads(cluster.seedlog("client", "list", "--output=json"))["clients"][0]
+    assert (first["user"], first["largest_share"]["limit"]) == (greedy.user, "group_bytes")
 
 
 @pytest.mark.nightly

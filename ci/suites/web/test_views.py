@@ -27,6 +27,7 @@ def test_the_demo_fills_the_views(connect, tmp_path):
             "topics/orders/partitions": "Partition 1",
             "topics/orders/groups": "billing",
             "topics/orders/settings": "Cleanup policy",
+            "clients": "ANONYMOUS",
             "nodes": "this node",
             "overview": re.compile(r"\d msp99.*Growing"),
             "topics/orders": "50 records",
@@ -57,7 +58,7 @@ def test_views_without_data(ui):
 
 @pytest.mark.parametrize(
     "path",
-    ["overview", "topics", "topics/default", "groups", "groups/billing", "transactions", "nodes", "users", "acls"],
+    "overview topics topics/default groups groups/billing transactions clients nodes users acls".split(),
 )
 def test_a_view_that_loads_and_fails(ui, path):
     held = []
@@ -89,6 +90,20 @@ def test_a_search_points_to_the_transaction_that_holds_records_back(ui, node, to
     ui.screenshot("transactions")
     producer.commit_transaction(60)
     expect(ui.main).to_contain_text("No open transactions")
+
+
+def test_a_throttled_client_comes_first(connect):
+    with SeedlogCluster(1) as cluster:
+        cluster.seedlog("quota", "set", "--for-client-id=<b>backfill", "--producer-rate=100")
+        producers = [Producer({"bootstrap.servers": cluster.brokers, "client.id": it}) for it in ("a", "<b>backfill")]
+        for producer in producers:
+            producer.produce("default", os.urandom(100_000))
+            assert producer.flush(60) == 0
+
+        ui = connect(f"http://{cluster.nodes[0].http_address}")
+        ui.open("clients")
+        expect(ui.rows.first).to_contain_text(re.compile(r"ANONYMOUS<b>backfill127\.0\.0\.1.*16 min"))
+        ui.screenshot("clients")
 
 
 def test_failed_nodes_and_stale_data_are_marked(connect):

@@ -155,7 +155,9 @@ errors! {
     DiskFull { wanted_bytes: u64, free_bytes: u64, reserve_bytes: u64 } = "DISK_FULL", ResourceExhausted, 507;
     /// The state of active idempotent producers has reached its memory limit. Space is freed once other producers have
     /// been idle for 16 minutes.
-    #[error("the application's idempotent producers would take {bytes} bytes, its share of the leader's `memory` is {max}")]
+    #[error(
+        "the application's idempotent producers would take {bytes} bytes, its share of the leader's `memory` is {max}"
+    )]
     ProducerLimit { bytes: usize, max: usize } = "PRODUCER_LIMIT", ResourceExhausted, 507;
     /// A Kafka producer has reached a transaction limit. Space is freed once transactions have ended and the leader has
     /// cleaned up after them.

@@ -2,6 +2,7 @@
 //! table of all errors.
 
 mod bookmark;
+mod clients;
 #[cfg(not(madsim))]
 mod codec;
 mod declare;
@@ -13,6 +14,7 @@ mod topic;
 mod topic_limits;
 
 pub use bookmark::{BOOKMARK, BOOKMARKS_MAX};
+pub use clients::{ClientImportance, WARNING_FRACTION};
 pub use declare::Fact;
 pub use error::ApiError;
 

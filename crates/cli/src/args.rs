@@ -89,6 +89,9 @@ pub enum Command {
     /// Allow, remove, list or check access to topics and groups
     #[command(subcommand)]
     Acl(AclCommand),
+    /// List the connected applications with their rates and shares
+    #[command(subcommand)]
+    Client(ClientCommand),
     /// Set, list or delete the byte-rate quotas of users and clients
     #[command(subcommand)]
     Quota(QuotaCommand),
@@ -184,6 +187,13 @@ pub enum UserCommand {
 }
 
 #[derive(Debug, Subcommand)]
+pub enum ClientCommand {
+    /// List the clients of all nodes by user, client id and host
+    #[command(after_help = crate::commands::client::LIST_HELP)]
+    List(Connection),
+}
+
+#[derive(Debug, Subcommand)]
 pub enum QuotaCommand {
     /// Limit how fast a user or a client id may write and read
     Set(crate::commands::quota::SetArgs),
@@ -261,7 +271,10 @@ pub enum DebugCommand {
 
 /// The command line with its help texts. clap wraps each line for the terminal, so a paragraph becomes one line.
 pub fn command() -> clap::Command {
-    with_joined_paragraphs(Cli::command())
+    let mut command = with_joined_paragraphs(Cli::command());
+    // Building adds the subcommand `help`, for which the first screen has no room.
+    command.build();
+    command.mut_subcommand("help", |help| help.hide(true))
 }
 
 fn with_joined_paragraphs(mut command: clap::Command) -> clap::Command {

@@ -35,14 +35,14 @@ mod stopped;
 mod table;
 
 use args::{
-    AclCommand, BackupCommand, Cli, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand, QuotaCommand,
-    TopicCommand, TransactionCommand, UserCommand,
+    AclCommand, BackupCommand, Cli, ClientCommand, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand,
+    QuotaCommand, TopicCommand, TransactionCommand, UserCommand,
 };
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use commands::{
-    acl, agent, backup, bench, certs, cluster, completions, consume, debug, dev, doctor, group, k8s_hook, mirror, node,
-    produce, quota, status, topic, transaction, user,
+    acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
+    mirror, node, produce, quota, status, topic, transaction, user,
 };
 use failure::Exit;
 use logs::{Logs, print_message};
@@ -130,6 +130,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::User(UserCommand::Add(args)) => runtime::run(user::add(args, format)),
         Command::User(UserCommand::List(args)) => runtime::run(user::list(args, format)),
         Command::User(UserCommand::Delete(args)) => runtime::run(user::delete(args, format)),
+        Command::Client(ClientCommand::List(args)) => runtime::run(client::list(args, format)),
         Command::Quota(QuotaCommand::Set(args)) => runtime::run(quota::set(args, format)),
         Command::Quota(QuotaCommand::List(args)) => runtime::run(quota::list(args, format)),
         Command::Quota(QuotaCommand::Delete(args)) => runtime::run(quota::delete(args, format)),

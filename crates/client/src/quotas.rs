@@ -1,8 +1,8 @@
-//! Calls that manage the byte-rate quotas of the cluster. Any node accepts them.
+//! Calls that manage the byte-rate quotas of the cluster, and show what its clients use. Any node accepts them.
 
 use crate::client::Client;
 use crate::error::Error;
-use seedlog_api::v1::{ListQuotasRequest, Quota, SetQuotaRequest};
+use seedlog_api::v1::{ListClientsRequest, ListClientsResponse, ListQuotasRequest, Quota, SetQuotaRequest};
 
 impl Client {
     /// Sets the rates that `quota` names, in bytes per second. A rate of 0 removes that quota.
@@ -22,5 +22,14 @@ impl Client {
     pub async fn list_quotas(&self) -> Result<Vec<Quota>, Error> {
         let call = |request| async { self.admin.clone().list_quotas(request).await };
         Ok(self.unary(ListQuotasRequest {}, call).await?.quotas)
+    }
+
+    /// Returns the applications that use this node, with their connections, rates, shares and throttling.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn list_clients(&self) -> Result<ListClientsResponse, Error> {
+        let call = |request| async { self.admin.clone().list_clients(request).await };
+        self.unary(ListClientsRequest {}, call).await
     }
 }

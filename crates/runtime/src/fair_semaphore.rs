@@ -2,13 +2,14 @@
 //!
 //! - An owner may hold only its share, by the rule of the crate `shares`. Beyond that it waits, and blocks nobody.
 //! - An owner that holds nothing is exempt from the rule, so that even a request for the whole capacity is served.
-//! - The owner that holds least is served first. Each owner's requests are served in order of arrival.
+//! - The owner that holds least is served first, and owners that hold the same take turns. Each owner's requests are
+//!   served in order of arrival.
 //!
-//! No request starves: while it waits, its owner gets nothing else, and so eventually holds nothing. Such owners are
-//! served in order of arrival, and before all others.
+//! No request starves: while it waits, its owner gets nothing else, and so eventually holds nothing. It then waits for
+//! at most one request of each other owner, however long their queues are.
 
 use crate::{Mutex, ResourceOwner};
-use seedlog_shares::{Allocation, share};
+use seedlog_shares::{Allocation, BudgetUsage, share};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -30,6 +31,8 @@ struct Ledger {
 struct OwnerEntry {
     held: usize,
     waiters_by_ticket: BTreeMap<u64, Waiter>,
+    /// The ticket that was next when the owner's first waiter reached the head of its queue.
+    turn: u64,
 }
 
 struct Waiter {
@@ -92,6 +95,18 @@ impl FairSemaphore {
     pub fn held_by(&self, owner: &ResourceOwner) -> usize {
         self.0.lock().owners.get(owner).map_or(0, |entry| entry.held)
     }
+
+    /// How many requests of `owner` are waiting.
+    pub fn waiter_count_of(&self, owner: &ResourceOwner) -> usize {
+        self.0.lock().owners.get(owner).map_or(0, |entry| entry.waiters_by_ticket.len())
+    }
+
+    /// What each owner holds.
+    pub fn usage(&self) -> BudgetUsage<ResourceOwner> {
+        let ledger = self.0.lock();
+        let holdings = ledger.owners.iter().map(|(owner, entry)| (owner.clone(), entry.held)).collect();
+        BudgetUsage { budget: ledger.capacity, allocation: Allocation::Growth, holdings }
+    }
 }
 
 impl Ledger {
@@ -113,7 +128,11 @@ impl Ledger {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         self.waiter_count += 1;
-        self.owners.entry(owner.clone()).or_default().waiters_by_ticket.insert(ticket, waiter);
+        let entry = self.owners.entry(owner.clone()).or_default();
+        if entry.waiters_by_ticket.is_empty() {
+            entry.turn = ticket;
+        }
+        entry.waiters_by_ticket.insert(ticket, waiter);
         ticket
     }
 
@@ -123,8 +142,7 @@ impl Ledger {
                 let (&ticket, &Waiter { amount, .. }) = entry.waiters_by_ticket.first_key_value()?;
                 entry.may_take(amount, self.capacity, self.held).then_some((entry, ticket, amount))
             });
-            let Some((entry, ticket, amount)) = candidates.min_by_key(|(entry, ticket, _)| (entry.held, *ticket))
-            else {
+            let Some((entry, ticket, amount)) = candidates.min_by_key(|(entry, ..)| (entry.held, entry.turn)) else {
                 return;
             };
             // Smaller requests must not overtake this one, or it might never fit.
@@ -134,6 +152,8 @@ impl Ledger {
 
             let waiter = entry.waiters_by_ticket.remove(&ticket).expect("it is the first waiter");
             entry.held += amount;
+            entry.turn = self.next_ticket;
+            self.next_ticket += 1;
             self.held += amount;
             self.waiter_count -= 1;
             // If the request is just being cancelled, its permit returns the amount.
@@ -231,6 +251,17 @@ mod tests {
         let _requests = [waiting(&semaphore, "large", 30), waiting(&semaphore, "small", 30)];
         drop(rest);
         assert_eq!(["large", "small"].map(|name| semaphore.held_by(&owner(name))), [20, 40]);
+    }
+
+    #[test]
+    fn a_long_queue_of_large_requests_delays_another_owner_by_one_of_them() {
+        let semaphore = FairSemaphore::new(80);
+        let held = take(&semaphore, "greedy", 80);
+        let [first, _second] = [waiting(&semaphore, "greedy", 80), waiting(&semaphore, "greedy", 80)];
+        let modest = waiting(&semaphore, "modest", 1);
+        drop(held);
+        drop(first.now_or_never().expect("it has waited longest"));
+        assert!(modest.now_or_never().is_some());
     }
 
     #[test]

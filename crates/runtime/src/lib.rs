@@ -44,7 +44,7 @@ pub use blocking::{BlockingThread, blocking};
 pub use blocking_limit::blocking_with_permit;
 pub use fair_semaphore::{FairPermit, FairSemaphore};
 pub use lock::{Mutex, RwLock};
-pub use owner::ResourceOwner;
+pub use owner::{ClientName, ResourceOwner};
 pub use probe::probe;
 pub use rng::rng;
 pub use spawn::{JoinHandle, Task, spawn, yield_now};

@@ -107,6 +107,7 @@ methods!(
     CheckAccess,
     SetQuota,
     ListQuotas,
+    ListClients,
     RemoveServer,
     ReplaceServer,
     TransferLeader,

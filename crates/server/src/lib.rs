@@ -11,6 +11,7 @@
 //! | `kafka/` | the connections and handlers of the Kafka protocol |
 //! | `guard/` | logins and permission checks |
 //! | `access/` | the administration of users and ACLs |
+//! | `quotas/`, `clients/` | byte-rate quotas, and what each client uses of this node |
 //! | `batches/` | validating, decoding and scanning record batches |
 //! | `topics/` | topic settings and automatic topic creation |
 //! | `diagnostics/` | readiness, traffic counters and the findings of `seedlog doctor` |
@@ -27,6 +28,7 @@ mod access;
 mod batches;
 mod call;
 mod client_addrs;
+mod clients;
 mod diagnostics;
 mod endpoints;
 mod error;

@@ -7,6 +7,7 @@
 use crate::batches::decode::RecordDecoder;
 use crate::call::{Call, CallMetrics, Method};
 use crate::client_addrs::ClientAddrs;
+use crate::clients::ClientTraffic;
 use crate::diagnostics::limit_warnings::LimitWarnings;
 use crate::diagnostics::program::HostProgram;
 use crate::diagnostics::traffic::TrafficMetrics;
@@ -84,6 +85,7 @@ struct SharedServiceState {
     member_calls: MemberCalls,
     limit_warnings: LimitWarnings,
     quota_buckets: QuotaBuckets,
+    client_traffic: ClientTraffic,
     /// Has one permit, so that diagnostic work, such as checking the node's files, occupies only one blocking thread.
     diagnosis_lock: Arc<Semaphore>,
     /// Has one permit. See [`Service::acquire_offset_scan_permit`].
@@ -128,6 +130,7 @@ impl Service {
             member_calls: MemberCalls::default(),
             limit_warnings: LimitWarnings::default(),
             quota_buckets: QuotaBuckets::default(),
+            client_traffic: ClientTraffic::default(),
             diagnosis_lock: Arc::new(Semaphore::new(1)),
             group_offset_scans: Semaphore::new(1),
             access_change_lock: Semaphore::new(1),
@@ -323,6 +326,10 @@ impl Service {
 
     pub(crate) fn quota_buckets(&self) -> &QuotaBuckets {
         &self.shared.quota_buckets
+    }
+
+    pub(crate) fn client_traffic(&self) -> &ClientTraffic {
+        &self.shared.client_traffic
     }
 
     pub(crate) fn limit_warnings(&self) -> &LimitWarnings {

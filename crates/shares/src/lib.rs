@@ -7,6 +7,10 @@
 //! smaller applications still find room. Network switches divide their buffers in the same way: Choudhury and Hahne,
 //! *Dynamic queue length thresholds for shared-memory packet switches* (1998).
 
+mod usage;
+
+pub use usage::{BudgetUsage, ShareUsage};
+
 /// The purpose of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Allocation {

@@ -5,6 +5,7 @@ pub(crate) mod agent;
 pub(crate) mod backup;
 pub(crate) mod bench;
 pub(crate) mod certs;
+pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod consume;

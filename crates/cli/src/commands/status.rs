@@ -48,8 +48,8 @@ STATE      whether the node responded and is ready; for an unhealthy node,
 
 All topics share the segments of one log, and a node removes only its oldest segments. Topics whose old records
 prevent a lot of disk space from being reclaimed are listed below the table. Warnings also appear there when topics,
-producers or consumer groups reach 80 % of a limit or of an application's share, when a node has less memory than
-the others, and when the feature level can be raised.
+producers, consumer groups, connections or pending writes reach 80 % of a limit or of an application's share, when a
+node has less memory than the others, and when the feature level can be raised.
 
 `seedlog cluster nodes` shows the node ids. With --output json the result is an object with `is_healthy`, `verdict` and
 a `members` list, which has more fields than the table; unknown values are null.
@@ -383,8 +383,8 @@ fn slow_disk_warning(member: &NodeStatus, members: &[NodeStatus]) -> Option<Stri
     })
 }
 
-/// Warns of unequal memory and of limits that are nearly reached. The limits are those of the member with the least
-/// memory, because any member can become the leader.
+/// Warns of unequal memory and of limits that are nearly reached. The limits of the cluster are those of the member
+/// with the least memory, because any member can become the leader.
 fn limit_warnings_text(members: &[NodeStatus]) -> String {
     let responses =
         members.iter().filter(|member| member.is_member()).filter_map(|member| member.self_report.as_ref().ok());
@@ -400,9 +400,14 @@ fn limit_warnings_text(members: &[NodeStatus]) -> String {
         );
     }
 
-    let smallest = responses.min_by_key(|own| (own.memory_bytes, !own.is_leader));
-    for warning in smallest.iter().flat_map(|own| &own.limit_warnings) {
+    let smallest = responses.clone().min_by_key(|own| (own.memory_bytes, !own.is_leader));
+    for warning in smallest.iter().flat_map(|own| &own.limit_warnings).filter(|warning| !warning.is_local) {
         text += &format!("\nNear a limit: {}.\nWhat to do: {}.\n", warning.what, warning.advice);
+    }
+    for own in responses {
+        for warning in own.limit_warnings.iter().filter(|warning| warning.is_local) {
+            text += &format!("\nNear a limit on {}: {}.\nWhat to do: {}.\n", own.name, warning.what, warning.advice);
+        }
     }
     text
 }
@@ -458,7 +463,10 @@ fn as_json(member: &NodeStatus) -> Value {
     let gossip =
         |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": liveness_name(gossip), "gone_ms": gossip.gone_ms });
     let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
-    let warning = |it: &LimitWarning| json!({ "limit": it.limit, "used": it.used, "max": it.max, "what": it.what });
+    let warning = |it: &LimitWarning| {
+        let owner = Some(&it.owner).filter(|owner| !owner.is_empty());
+        json!({ "limit": it.limit, "owner": owner, "used": it.used, "max": it.max, "what": it.what })
+    };
     json!({
         "id": listed.id,
         "name": listed.name,

@@ -40,6 +40,7 @@ admin_without! {
     set_user(SetUserRequest) -> SetUserResponse;
     list_users(ListUsersRequest) -> ListUsersResponse;
     set_quota(SetQuotaRequest) -> SetQuotaResponse;
+    list_clients(ListClientsRequest) -> ListClientsResponse;
     list_quotas(ListQuotasRequest) -> ListQuotasResponse;
     delete_user(DeleteUserRequest) -> DeleteUserResponse;
     create_acls(CreateAclsRequest) -> CreateAclsResponse;

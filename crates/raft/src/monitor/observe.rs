@@ -5,6 +5,8 @@ use crate::storage::state_machine::Raft;
 use crate::telemetry::trace_events::TraceEvent;
 use crate::types::entry_id;
 use openraft::ServerState;
+use seedlog_runtime::ResourceOwner;
+use seedlog_shares::BudgetUsage;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
@@ -62,6 +64,21 @@ impl Monitor {
     /// [`NodeConfig::in_flight_bytes_max`](crate::NodeConfig).
     pub fn in_flight_bytes(&self) -> usize {
         self.node.group.proposer.in_flight_bytes()
+    }
+
+    /// The part of [`Monitor::in_flight_bytes`] that `owner` holds.
+    pub fn in_flight_bytes_of(&self, owner: &ResourceOwner) -> usize {
+        self.node.group.proposer.in_flight_bytes_of(owner)
+    }
+
+    /// How many writes of `owner` wait for memory or for room in the backlog.
+    pub fn waiting_write_count(&self, owner: &ResourceOwner) -> usize {
+        self.node.group.proposer.waiting_write_count(owner)
+    }
+
+    /// The bytes of each owner's uncommitted writes through this node. Their limit follows the speed of the cluster.
+    pub fn backlog_usage(&self) -> BudgetUsage<ResourceOwner> {
+        self.node.group.proposer.backlog_usage()
     }
 
     /// The disk space that is reserved for entries that may not be written yet.

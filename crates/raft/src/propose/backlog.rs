@@ -13,6 +13,7 @@
 
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{FairPermit, FairSemaphore, Mutex, ResourceOwner};
+use seedlog_shares::BudgetUsage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -82,6 +83,20 @@ impl Backlog {
 
     pub fn bytes(&self) -> usize {
         self.bytes.load(Relaxed)
+    }
+
+    /// The bytes of each owner, and the current limit.
+    pub fn usage(&self) -> BudgetUsage<ResourceOwner> {
+        let limit = self.limit.load(Relaxed);
+        let mut usage = BudgetUsage { budget: limit, ..self.shares.usage() };
+        for (_, amount) in &mut usage.holdings {
+            *amount = amount.saturating_mul(limit) / self.bytes_max;
+        }
+        usage
+    }
+
+    pub fn waiter_count_of(&self, owner: &ResourceOwner) -> usize {
+        self.shares.waiter_count_of(owner)
     }
 
     fn note_writer(&self, owner: &ResourceOwner) {

@@ -8,6 +8,7 @@ use super::growth::PendingGrowth;
 use crate::config::NodeConfig;
 use crate::peer::{Forwarder, Peers};
 use seedlog_runtime::{FairSemaphore, ResourceOwner, watch};
+use seedlog_shares::BudgetUsage;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -53,6 +54,18 @@ impl Proposer {
     /// The memory of the uncommitted entries.
     pub fn in_flight_bytes(&self) -> usize {
         self.in_flight.held()
+    }
+
+    pub fn in_flight_bytes_of(&self, owner: &ResourceOwner) -> usize {
+        self.in_flight.held_by(owner)
+    }
+
+    pub fn waiting_write_count(&self, owner: &ResourceOwner) -> usize {
+        self.in_flight.waiter_count_of(owner) + self.backlog.waiter_count_of(owner)
+    }
+
+    pub fn backlog_usage(&self) -> BudgetUsage<ResourceOwner> {
+        self.backlog.usage()
     }
 
     /// Returns when all open proposals have their responses, and so have returned their permits.

@@ -7,19 +7,19 @@
 //! A connection counts as unauthenticated until `admission.rs` has found room for it.
 
 use super::Budget;
-use super::admission::{ConnectionAdmission, ConnectionPermit, ConnectionUsage, TooManyConnections};
+use super::admission::{ConnectionAdmission, ConnectionPermit, ConnectionShares, ConnectionUsage, TooManyConnections};
 use super::excess::MemoryExcess;
 use crate::clock::{self, Instant};
 use crate::disk::open_files_max;
 use crate::warnings::warn;
-use crate::{Mutex, ResourceOwner};
+use crate::{ClientName, Mutex};
 use futures_util::task::AtomicWaker;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, LazyLock, MutexGuard};
+use std::sync::{Arc, LazyLock, MutexGuard, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
@@ -96,6 +96,8 @@ struct AccountInner {
     idle_bytes: AtomicUsize,
     /// Held from the admission of the connection until it is closed.
     permit: Mutex<Option<ConnectionPermit>>,
+    /// The client that made the first permitted request.
+    client: OnceLock<ClientName>,
     connection_waker: AtomicWaker,
     /// Has a permit for each read that may run.
     reads: Semaphore,
@@ -145,6 +147,7 @@ impl Accounts {
             state,
             idle_bytes: 0.into(),
             permit: Mutex::default(),
+            client: OnceLock::new(),
             connection_waker: AtomicWaker::new(),
             reads: Semaphore::new(Budget::current().concurrent_reads_max()),
             unsent_bytes: 0.into(),
@@ -167,6 +170,19 @@ impl Accounts {
     /// How often [`Account::admit_client`] has failed.
     pub fn refused_count(&self) -> u64 {
         self.refused.load(Relaxed)
+    }
+
+    /// The client of each open connection that has been admitted as a client's.
+    pub fn connected_clients(&self) -> Vec<ClientName> {
+        lock(&self.open).values().filter_map(|inner| inner.client.get().cloned()).collect()
+    }
+
+    pub fn connection_shares(&self) -> ConnectionShares {
+        self.admission.shares(self.connection_limits())
+    }
+
+    fn connection_limits(&self) -> ConnectionUsage {
+        ConnectionUsage { descriptors: connections_max(), idle_bytes: self.bytes_max }
     }
 
     /// Closes connections if more than `max` are open, and returns their number.
@@ -315,26 +331,28 @@ impl Account {
         }
     }
 
-    /// Makes this a client's connection, and charges it to `owner` unless it is admitted already. Beyond the owner's
-    /// share, it can use a small allowance if `is_administrator`.
+    /// Makes this a client's connection, and charges it to the owner of `client` unless it is admitted already. Beyond
+    /// the owner's share, it can use a small allowance if `is_administrator`.
     ///
     /// # Errors
     /// If there is no room. The connection stays open with its previous rank, and may try again.
     pub fn admit_client(
         &self,
-        owner: impl FnOnce() -> ResourceOwner,
+        client: impl FnOnce() -> ClientName,
         is_administrator: impl FnOnce() -> bool,
     ) -> Result<(), TooManyConnections> {
         let Some((accounts, inner)) = &self.0 else { return Ok(()) };
         let mut permit = lock(&inner.permit);
         if permit.is_none() {
-            let limits = ConnectionUsage { descriptors: connections_max(), idle_bytes: accounts.bytes_max };
+            let client = client();
             let admission = &accounts.admission;
-            let mut admitted = admission.admit_client(owner(), inner.idle_bytes.load(Relaxed), limits);
+            let idle_bytes = inner.idle_bytes.load(Relaxed);
+            let mut admitted = admission.admit_client(client.owner(), idle_bytes, accounts.connection_limits());
             if admitted.is_err() && is_administrator() {
                 admitted = admission.admit_administrator().map_or(admitted, Ok);
             }
             *permit = Some(admitted.inspect_err(|refusal| accounts.record_refusal(refusal))?);
+            inner.client.get_or_init(|| client);
         }
         self.promote(CallerRank::Client);
         Ok(())
@@ -556,10 +574,10 @@ mod tests {
             account.set_idle_bytes(1_000);
             account
         };
-        let admitted = |account: &Account| account.admit_client(ResourceOwner::default, || true).is_ok();
+        let admitted = |account: &Account| account.admit_client(ClientName::default, || true).is_ok();
 
         let client = open();
-        assert!(client.admit_client(ResourceOwner::default, || false).is_err());
+        assert!(client.admit_client(ClientName::default, || false).is_err());
         assert_eq!(client.rank(), Unauthenticated);
         let administrators: Vec<_> = std::iter::repeat_with(open).take(1_000).filter(admitted).collect();
         assert_eq!(administrators.len(), 8);

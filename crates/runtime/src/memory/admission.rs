@@ -7,7 +7,7 @@
 
 use super::Budget;
 use crate::{Mutex, ResourceOwner};
-use seedlog_shares::{Allocation, share};
+use seedlog_shares::{Allocation, BudgetUsage, share};
 use std::collections::BTreeMap;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -32,6 +32,13 @@ pub struct TooManyConnections {
 pub(super) struct ConnectionUsage {
     pub descriptors: usize,
     pub idle_bytes: usize,
+}
+
+/// What the connections of each owner use.
+pub struct ConnectionShares {
+    pub descriptors: BudgetUsage<ResourceOwner>,
+    /// The memory that the connections need while they are idle.
+    pub idle_bytes: BudgetUsage<ResourceOwner>,
 }
 
 #[derive(Debug)]
@@ -74,7 +81,8 @@ impl ConnectionAdmission {
     ) -> Result<ConnectionPermit, TooManyConnections> {
         let ClientUsage { total, by_owner } = &mut *self.clients.lock();
         let own = by_owner.get(&owner).copied().unwrap_or_default();
-        let share_of = |limit: usize, held_by_others| share(limit / 4 * 3, held_by_others, Allocation::NewObject);
+        let share_of =
+            |limit: usize, held_by_others| share(budget_for_clients(limit), held_by_others, Allocation::NewObject);
 
         let open = own.descriptors;
         let max = share_of(limits.descriptors, total.descriptors - own.descriptors);
@@ -94,6 +102,17 @@ impl ConnectionAdmission {
         Ok(ConnectionPermit::Share { admission: self, owner, idle_bytes })
     }
 
+    /// `limits` are those for all connections of the node.
+    pub fn shares(&self, limits: ConnectionUsage) -> ConnectionShares {
+        let clients = self.clients.lock();
+        let usage_of = |amount: fn(&ConnectionUsage) -> usize| BudgetUsage {
+            budget: budget_for_clients(amount(&limits)),
+            allocation: Allocation::NewObject,
+            holdings: clients.by_owner.iter().map(|(owner, usage)| (owner.clone(), amount(usage))).collect(),
+        };
+        ConnectionShares { descriptors: usage_of(|it| it.descriptors), idle_bytes: usage_of(|it| it.idle_bytes) }
+    }
+
     pub fn admit_administrator(&'static self) -> Option<ConnectionPermit> {
         Some(ConnectionPermit::Allowance { _permit: self.administrators.try_acquire().ok()? })
     }
@@ -101,6 +120,10 @@ impl ConnectionAdmission {
     pub fn admit_node(&'static self) -> Option<ConnectionPermit> {
         Some(ConnectionPermit::Allowance { _permit: self.nodes.try_acquire().ok()? })
     }
+}
+
+fn budget_for_clients(limit: usize) -> usize {
+    limit / 4 * 3
 }
 
 impl Drop for ConnectionPermit {

@@ -31,7 +31,7 @@ mod transport;
 #[cfg(not(madsim))]
 pub(crate) use account::connections_max;
 pub use account::{Account, Accounts, CallerRank, Charge, accounts};
-pub use admission::TooManyConnections;
+pub use admission::{ConnectionShares, TooManyConnections};
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub use counted::ChargedSocket;

@@ -6,6 +6,7 @@
 use super::{Account, Budget};
 use crate::clock::{self, Instant};
 use crate::{FairPermit, FairSemaphore, Mutex, ResourceOwner};
+use seedlog_shares::BudgetUsage;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
@@ -79,6 +80,11 @@ impl Reservations {
     /// The sum of all reservations.
     pub fn bytes(&self) -> usize {
         self.memory.held()
+    }
+
+    /// The reserved bytes of each owner.
+    pub fn usage(&self) -> BudgetUsage<ResourceOwner> {
+        self.memory.usage()
     }
 
     /// How many requests got [`NoMemory`].

@@ -1,15 +1,14 @@
 //! The caller of a gRPC or HTTP request, and the identity that it has proved.
 
-use crate::ResourceOwner;
 use crate::clock::Instant;
 use crate::memory::{Account, CallerRank};
+use crate::{ClientName, ResourceOwner};
 use futures_util::future::BoxFuture;
-use seedlog_shares::name_stem;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// A client id can have 32 KiB, and its stem is kept as long as the connection.
-const CLIENT_ID_STEM_BYTES_MAX: usize = 128;
+/// A client id can have 32 KiB, and is kept as long as the connection.
+const CLIENT_ID_BYTES_MAX: usize = 255;
 
 /// The server puts this value into the extensions of each request.
 #[derive(Debug, Clone, Default)]
@@ -19,8 +18,8 @@ pub struct Caller {
     pub identity: Option<Arc<Identity>>,
     /// The host that the client called, without a port. `None` if it is not known, as in the simulation.
     pub host: Option<Arc<str>>,
-    /// The stem of the client id in the first request of a Kafka connection.
-    pub client_id_stem: Option<Arc<str>>,
+    /// The client id in the first request of a Kafka connection, cut to 255 bytes.
+    pub client_id: Option<Arc<str>>,
     /// Counts the memory of the caller's connection.
     pub account: Account,
     /// All requests of a connection share this lock, so that the connection can try only one password at a time.
@@ -30,23 +29,22 @@ pub struct Caller {
 }
 
 impl Caller {
+    pub fn name(&self) -> ClientName {
+        ClientName {
+            subject: self.identity.as_ref().map(|identity| identity.subject.as_str().into()),
+            client_id: self.client_id.clone(),
+            host: self.address.map(|address| address.ip().to_canonical()),
+        }
+    }
+
     /// Whose share the caller's connection and requests use.
     pub fn owner(&self) -> ResourceOwner {
-        match &self.identity {
-            Some(identity) => ResourceOwner::Principal(identity.subject.as_str().into()),
-            None => ResourceOwner::Anonymous {
-                host: self.address.map(|address| address.ip().to_canonical()),
-                client_id_stem: self.client_id_stem.clone(),
-            },
-        }
+        self.name().owner()
     }
 
     /// Notes the client id of a Kafka request. Only the first one counts, so that a connection has one owner.
     pub fn note_client_id(&mut self, client_id: &str) {
-        self.client_id_stem.get_or_insert_with(|| {
-            let stem = name_stem(client_id);
-            stem[..stem.floor_char_boundary(CLIENT_ID_STEM_BYTES_MAX)].into()
-        });
+        self.client_id.get_or_insert_with(|| client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].into());
     }
 }
 

@@ -7,7 +7,8 @@ pub(crate) mod compaction;
 pub(crate) mod findings;
 pub(crate) mod held_back;
 pub(crate) mod limit_warnings;
-mod owner_names;
+pub(crate) mod node_limits;
+pub(crate) mod owner_names;
 pub(crate) mod program;
 #[cfg(any(feature = "http", not(madsim)))]
 pub(crate) mod readiness;

@@ -1,7 +1,8 @@
-//! Describes the [`Owner`] of a share for operators. The state has only a hash of each principal, so the name is looked
+//! Describes the owner of a share for operators. The state has only a hash of each principal, so the name is looked
 //! up among the users, the ACL bindings and the policy file.
 
 use seedlog_auth::{Acl, Identity};
+use seedlog_runtime::ResourceOwner;
 use seedlog_state::State;
 use seedlog_state::access::Principal;
 use seedlog_state::owners::{Owner, PrincipalId};
@@ -17,6 +18,15 @@ pub fn describe_owner(owner: &Owner, state: &State, acl: Option<&Acl>) -> String
     }
 }
 
+/// As [`describe_owner`], for the limits of this node.
+pub fn describe_resource_owner(owner: &ResourceOwner) -> String {
+    match owner {
+        ResourceOwner::Principal(subject) => describe_identity(&Identity::new(subject)),
+        ResourceOwner::Follower { node_id } => format!("the clients of node {node_id:016x}"),
+        ResourceOwner::ThisNode | ResourceOwner::Anonymous { .. } => owner.to_string(),
+    }
+}
+
 fn describe_principal(id: PrincipalId, state: &State, acl: Option<&Acl>) -> String {
     let users = state.access.users().map(|(name, _)| Identity::of_user(name));
     let in_bindings = state.access.bindings().filter_map(|binding| match &binding.principal {
@@ -27,6 +37,10 @@ fn describe_principal(id: PrincipalId, state: &State, acl: Option<&Acl>) -> Stri
 
     let found = users.chain(in_bindings).chain(in_policy).find(|identity| PrincipalId::of(identity.subject()) == id);
     let Some(identity) = found else { return format!("a deleted user or unlisted certificate ({id})") };
+    describe_identity(&identity)
+}
+
+fn describe_identity(identity: &Identity) -> String {
     match identity.user_name() {
         Some(name) => format!("user {name:?}"),
         None => format!("certificate {:?}", identity.subject()),

@@ -257,6 +257,10 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::ListQuotas, request, Service::list_quotas).await
     }
 
+    async fn list_clients(&self, request: Request<ListClientsRequest>) -> Reply<ListClientsResponse> {
+        self.unary_with_hint(Method::ListClients, request, Service::list_clients).await
+    }
+
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
         self.unary_with_hint(Method::CreateAcls, request, Service::create_acls).await
     }

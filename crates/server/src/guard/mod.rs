@@ -73,7 +73,7 @@ impl GuardedBroker {
     /// If the owner of the connection has used up its share.
     pub fn admit_kafka_connection(&self, caller: &Caller) -> Result<(), TooManyConnections> {
         if caller.account.rank() == CallerRank::Unauthenticated && self.allows(caller, Permission::ANY, ANY_TOPIC) {
-            caller.account.admit_client(|| caller.owner(), || false)?;
+            caller.account.admit_client(|| caller.name(), || false)?;
         }
         Ok(())
     }
@@ -98,7 +98,7 @@ impl GuardedBroker {
             }
         }
         let is_administrator = || self.allows(caller, Permission::ALTER, CLUSTER);
-        let admitted = caller.account.admit_client(|| caller.owner(), is_administrator);
+        let admitted = caller.account.admit_client(|| caller.name(), is_administrator);
         admitted.map_err(|refusal| ApiError::NotReady { what: refusal.to_string() })?;
         Ok(request.map_or(&self.broker, |RequestBroker(broker)| broker))
     }

@@ -11,6 +11,7 @@ mod activity;
 mod admin;
 mod body;
 mod chapter_1;
+mod clients;
 mod diagnose;
 mod events;
 mod failure;

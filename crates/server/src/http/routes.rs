@@ -6,8 +6,8 @@ use super::hosts::AllowedHosts;
 use super::large_body;
 use super::query::Query;
 use super::{
-    access, activity, admin, chapter_1, diagnose, events, groups, health, login, metrics, openapi, producers, records,
-    response, search, servers, topics, transactions, web_ui,
+    access, activity, admin, chapter_1, clients, diagnose, events, groups, health, login, metrics, openapi, producers,
+    records, response, search, servers, topics, transactions, web_ui,
 };
 use crate::call::{self, Call};
 use crate::endpoints::NodeStage;
@@ -56,6 +56,7 @@ pub enum Endpoint {
     Caller,
     ListUsers,
     ListAcls,
+    ListClients,
     RemoveServer,
     ReplaceServer,
     TransferLeader,
@@ -92,6 +93,7 @@ pub static ROUTES: &[(&str, Method, Endpoint)] = &[
     ("/v1/caller", Method::GET, Endpoint::Caller),
     ("/v1/users", Method::GET, Endpoint::ListUsers),
     ("/v1/acls", Method::GET, Endpoint::ListAcls),
+    ("/v1/clients", Method::GET, Endpoint::ListClients),
     ("/v1/producers", Method::POST, Endpoint::RegisterProducer),
     ("/v1/servers", Method::GET, Endpoint::Servers),
     ("/v1/remove-server", Method::POST, Endpoint::RemoveServer),
@@ -148,6 +150,7 @@ impl Endpoint {
             Endpoint::ListTransactions => call::Method::ListTransactions,
             Endpoint::ListUsers => call::Method::ListUsers,
             Endpoint::ListAcls => call::Method::ListAcls,
+            Endpoint::ListClients => call::Method::ListClients,
             Endpoint::RemoveServer => call::Method::RemoveServer,
             Endpoint::ReplaceServer => call::Method::ReplaceServer,
             Endpoint::TransferLeader => call::Method::TransferLeader,
@@ -349,6 +352,7 @@ async fn dispatch(
         Endpoint::Caller => Ok(access::caller(&service)),
         Endpoint::ListUsers => access::users(&service).await,
         Endpoint::ListAcls => access::acls(&service, query).await,
+        Endpoint::ListClients => clients::list(&service).await,
         Endpoint::RemoveServer => admin::remove_server(&service, &body).await,
         Endpoint::ReplaceServer => admin::replace_server(&service, &body).await,
         Endpoint::TransferLeader => admin::transfer_leader(&service, &body).await,

@@ -25,6 +25,7 @@ macro_rules! embed {
 
 static FILES: &[EmbeddedFile] = embed![
     "cluster/access.js",
+    "cluster/clients.js",
     "cluster/nodes.js",
     "cluster/overview.js",
     "cluster/transactions.js",

@@ -127,7 +127,7 @@ impl Connection {
 
             let was_throttled = select! {
                 () = &mut ended => return Ok(()),
-                was_throttled = self.throttle.wait() => was_throttled,
+                was_throttled = self.throttle.wait(&service, reader) => was_throttled,
             };
             let was_queued = was_throttled || reader.has_input();
             let frame = select! {

@@ -117,18 +117,21 @@ pub async fn fetch(
     if throttle_time_ms > 0 {
         return FetchResponse { throttle_time_ms, ..FetchResponse::default() };
     }
-    let quota_bytes =
-        handler.service.quota(QuotaKind::Consumer, client.id).map_or(usize::MAX, |it| it.response_bytes_max());
+    let quota_bytes = handler.service.quota(QuotaKind::Consumer, client.id).map(|it| it.response_bytes_max());
 
     let requested_wait_ms = u32::try_from(request.max_wait_ms).unwrap_or(0);
     let wait_ms = requested_wait_ms.min(handler.service.limits().wait_ms_max);
     let deadline = clock::now() + Duration::from_millis(wait_ms.into());
 
     let mut parts = open_cursors(handler, &request, leader_change, &mut fetches.is_confirmed).await;
-    redirect_backlog(handler, client.software, &mut parts, &mut fetches.redirects);
+    // Each node grants the whole quota, so redirects would multiply it.
+    if quota_bytes.is_none() {
+        redirect_backlog(handler, client.software, &mut parts, &mut fetches.redirects);
+    }
 
     let bytes_min = byte_limit(request.min_bytes);
-    let bytes_max = byte_limit(request.max_bytes).min(Budget::current().fetch_bytes()).min(quota_bytes);
+    let bytes_max =
+        byte_limit(request.max_bytes).min(Budget::current().fetch_bytes()).min(quota_bytes.unwrap_or(usize::MAX));
     let mut size = ResponseSize { bytes: 0, max: bytes_max };
     let mut interruption = pin!(interruption);
     loop {

@@ -194,9 +194,7 @@ impl Reader {
         }
 
         self.service.traffic().consumed.add(record_count, bytes as u64);
-        if let Some(quota) = quota {
-            quota.charge(bytes);
-        }
+        self.service.charge_native_call(QuotaKind::Consumer, bytes);
         let headers: usize = response.records.iter().map(|record| record.headers.len()).sum();
         let elements = response.batches.len() + response.records.len() + headers;
         charge.set(bytes + elements * size_of::<Record>());

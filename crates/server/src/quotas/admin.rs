@@ -33,7 +33,8 @@ impl Service {
         let subject = self.caller().identity.as_ref().map(|identity| identity.subject.as_str());
         let address = address_of(self.caller());
         for QuotaChange { entity, kind, bytes_per_s } in changes {
-            tracing::info!(target: "audit", subject, %address, %entity, quota = kind.key(), bytes_per_s, "quota changed");
+            let quota = kind.key();
+            tracing::info!(target: "audit", subject, %address, %entity, quota, bytes_per_s, "quota changed");
         }
         // The client may rely on the change in its next request. A failure here does not undo the commit.
         let _ = self.confirm().await;

@@ -19,8 +19,8 @@ use std::time::Duration;
 const ANONYMOUS: &str = "ANONYMOUS";
 /// The client id of gRPC and HTTP clients, which send none.
 const NATIVE_CLIENT_ID: &str = "";
-/// A waiting call notices a changed quota within this time.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A waiting call or connection notices a changed quota within this time.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The quota of one client on this node.
 pub(crate) struct ClientQuota<'a> {
@@ -31,12 +31,12 @@ pub(crate) struct ClientQuota<'a> {
 
 impl ClientQuota<'_> {
     /// Counts `bytes` against the quota, and returns how long the client must wait now.
-    pub fn charge(&self, bytes: usize) -> Duration {
+    fn charge(&self, bytes: usize) -> Duration {
         self.buckets.charge(&self.key, self.bytes_per_s, bytes, clock::now())
     }
 
     /// How long the client must wait for its earlier requests.
-    pub fn delay(&self) -> Duration {
+    fn delay(&self) -> Duration {
         self.charge(0)
     }
 
@@ -54,7 +54,7 @@ impl Service {
             return None;
         }
 
-        let user = self.quota_user();
+        let user = quota_user(self.caller().identity.as_ref().map(|identity| identity.subject.as_str()));
         // A longer id cannot have a quota of its own, and must not make the bucket large.
         let client_id = &client_id[..client_id.ceil_char_boundary(QUOTA_NAME_BYTES_MAX + 1)];
         let applied = quotas.applied_to(kind, &user, client_id)?;
@@ -66,16 +66,32 @@ impl Service {
         Some(ClientQuota { buckets: self.quota_buckets(), key, bytes_per_s: applied.bytes_per_s })
     }
 
+    /// Counts `bytes` against the caller's quota, if it has one, and returns how long the caller must wait now.
+    pub(crate) fn charge_quota(&self, kind: QuotaKind, client_id: &str, bytes: usize) -> Duration {
+        self.quota(kind, client_id).map(|quota| quota.charge(bytes)).unwrap_or_default()
+    }
+
+    /// Counts the records of a gRPC or HTTP call. If they exceed the quota, the caller's next call waits.
+    pub(crate) fn charge_native_call(&self, kind: QuotaKind, bytes: usize) {
+        self.charge_quota(kind, NATIVE_CLIENT_ID, bytes);
+        self.record_client_traffic(kind, bytes, Duration::ZERO);
+    }
+
     /// Waits until a gRPC or HTTP caller has no debt, and returns its quota.
     ///
     /// # Errors
     /// If the node shuts down meanwhile.
     pub(crate) async fn wait_for_quota(&self, kind: QuotaKind) -> Result<Option<ClientQuota<'_>>, ApiError> {
+        let mut has_waited = false;
         loop {
             let quota = self.quota(kind, NATIVE_CLIENT_ID);
             let delay = quota.as_ref().map(ClientQuota::delay).unwrap_or_default();
             if delay.is_zero() {
                 return Ok(quota);
+            }
+            if !has_waited {
+                self.record_client_traffic(kind, 0, delay);
+                has_waited = true;
             }
             // Boxing keeps the future small for the calls that do not wait.
             Box::pin(self.sleep_unless_stopping(delay.min(RECHECK_INTERVAL))).await?;
@@ -88,13 +104,13 @@ impl Service {
             () = clock::sleep(duration) => Ok(()),
         }
     }
+}
 
-    /// The caller's name in quotas: that of its principal in ACLs, without `User:`.
-    fn quota_user(&self) -> String {
-        let Some(identity) = &self.caller().identity else { return ANONYMOUS.to_owned() };
-        match Identity::new(&identity.subject).user_name() {
-            Some(name) => name.to_owned(),
-            None => format!("CN={}", identity.subject),
-        }
+/// The name in quotas of the client with this subject: that of its principal in ACLs, without `User:`.
+pub(crate) fn quota_user(subject: Option<&str>) -> String {
+    let Some(subject) = subject else { return ANONYMOUS.to_owned() };
+    match Identity::new(subject).user_name() {
+        Some(name) => name.to_owned(),
+        None => format!("CN={subject}"),
     }
 }

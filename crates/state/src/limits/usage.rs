@@ -5,12 +5,9 @@ use crate::limits::StateLimits;
 use crate::owners::{Holdings, Owner};
 use crate::topics::Topic;
 use derive_more::Display;
-use seedlog_shares::{Allocation, capacity, share};
+use seedlog_shares::{Allocation, BudgetUsage, ShareUsage};
 use std::cmp::Reverse;
 use std::sync::Arc;
-
-/// The usage, in percent of a limit, at which operators are warned.
-const WARNING_PERCENT: usize = 80;
 
 /// Identifies a limit. Its `Display` text is the label in metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
@@ -27,35 +24,12 @@ pub enum Limit {
     TransactionRanges,
 }
 
-/// The use of a limit, or of the largest owner's share of it.
+/// The use of a limit, or of the largest owner's share of it. Idle producers and transactional ids that the leader
+/// could evict do not count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LimitUsage {
     pub limit: Limit,
-    /// The amount in use, excluding idle producers and transactional ids that the leader could evict.
-    pub used: usize,
-    /// The amount at which the leader starts to refuse requests.
-    pub max: usize,
-    /// `None` if the amounts are those of the whole cluster.
-    pub owner: Option<Owner>,
-}
-
-impl LimitUsage {
-    pub fn needs_warning(&self) -> bool {
-        self.used * 100 >= self.max * WARNING_PERCENT
-    }
-
-    fn unshared(limit: Limit, used: usize, max: usize) -> LimitUsage {
-        LimitUsage { limit, used, max, owner: None }
-    }
-
-    /// The use by the largest owner or by all owners together, whichever is closer to a refusal.
-    fn shared(limit: Limit, holdings: &Holdings, budget: usize, allocation: Allocation) -> LimitUsage {
-        let all = LimitUsage::unshared(limit, holdings.total(), capacity(budget, allocation));
-        let Some((owner, used)) = holdings.largest().filter(|_| all.used < all.max) else { return all };
-        let max = share(budget, all.used - used, allocation);
-        let is_closer = used as u128 * all.max as u128 >= all.used as u128 * max as u128;
-        if is_closer { LimitUsage { limit, used, max, owner: Some(owner.clone()) } } else { all }
-    }
+    pub share: ShareUsage<Owner>,
 }
 
 /// An object that counts against a limit.
@@ -69,22 +43,38 @@ pub enum LimitUser {
 
 impl StateLimits {
     /// The use of each limit. Visits all producers, groups and open transactions.
-    pub fn usage(&self, state: &State) -> [LimitUsage; 9] {
-        let State { topics, groups, ownership, .. } = state;
-        let active_producers = state.count_producer_bytes(self.active_since_ms(state));
+    pub fn usage(&self, state: &State) -> Vec<LimitUsage> {
+        let State { topics, groups, .. } = state;
         let largest_group = groups.iter().map(|(_, group)| group.reserved_bytes).max().unwrap_or(0);
+        let unshared = |limit, used, max| LimitUsage { limit, share: ShareUsage { owner: None, used, max } };
+        let mut all = vec![
+            unshared(Limit::Topics, topics.created_topic_count(), self.topics),
+            unshared(Limit::Partitions, topics.created_partition_count(), self.partitions),
+            unshared(Limit::LargestGroupBytes, largest_group, self.one_group_bytes_max()),
+            unshared(Limit::Extents, topics.extent_count(), self.extents),
+        ];
+        for (limit, usage) in self.usage_by_owner(state) {
+            all.push(LimitUsage { limit, share: usage.closest_to_refusal().map_owner(Owner::clone) });
+        }
+        all
+    }
+
+    /// What each owner holds of the limits that have shares. Visits all producers and open transactions.
+    pub fn usage_by_owner(&self, state: &State) -> [(Limit, BudgetUsage<Owner>); 5] {
+        let State { topics, ownership, .. } = state;
+        let active_producers = state.count_producer_bytes(self.active_since_ms(state));
         let open_ids = state.count_transaction_bytes(state.transactions.open().map(|(name, ..)| name));
-        let shared = |limit, holdings, budget| LimitUsage::shared(limit, holdings, budget, Allocation::NewObject);
+        let usage = |holdings: &Holdings, budget, allocation| BudgetUsage {
+            budget,
+            allocation,
+            holdings: holdings.iter().map(|(owner, amount)| (owner.clone(), amount)).collect(),
+        };
         [
-            LimitUsage::unshared(Limit::Topics, topics.created_topic_count(), self.topics),
-            LimitUsage::unshared(Limit::Partitions, topics.created_partition_count(), self.partitions),
-            shared(Limit::ProducerBytes, &active_producers, self.producer_bytes),
-            shared(Limit::Groups, &ownership.groups, self.groups),
-            shared(Limit::GroupBytes, &ownership.group_bytes, self.group_bytes),
-            LimitUsage::unshared(Limit::LargestGroupBytes, largest_group, self.one_group_bytes_max()),
-            LimitUsage::unshared(Limit::Extents, topics.extent_count(), self.extents),
-            shared(Limit::TransactionBytes, &open_ids, self.transaction_bytes),
-            LimitUsage::shared(Limit::TransactionRanges, topics.range_holdings(), self.ranges, Allocation::Growth),
+            (Limit::ProducerBytes, usage(&active_producers, self.producer_bytes, Allocation::NewObject)),
+            (Limit::Groups, usage(&ownership.groups, self.groups, Allocation::NewObject)),
+            (Limit::GroupBytes, usage(&ownership.group_bytes, self.group_bytes, Allocation::NewObject)),
+            (Limit::TransactionBytes, usage(&open_ids, self.transaction_bytes, Allocation::NewObject)),
+            (Limit::TransactionRanges, usage(topics.range_holdings(), self.ranges, Allocation::Growth)),
         ]
     }
 

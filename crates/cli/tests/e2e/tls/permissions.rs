@@ -75,6 +75,7 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/CheckAccess", b"", &[]),
     (ADMIN, "log.v1.AdminService/SetQuota", b"", &[]),
     (ADMIN, "log.v1.AdminService/ListQuotas", b"", &[]),
+    (ADMIN, "log.v1.AdminService/ListClients", b"", &[("GET /v1/clients", "")]),
     (ADMIN, "log.v1.AdminService/Scrub", b"", &[]),
     (ADMIN, "log.v1.AdminService/Backup", b"", &[]),
     (ADMIN, "log.v1.AdminService/Diagnose", b"", &[("GET /v1/doctor", "")]),

@@ -60,7 +60,7 @@ fn build(service: &Service, disk: Option<DiskUse>) -> MetricsPage {
     compaction::add(&mut page, service.broker_status());
     groups::add(&mut page, service);
     transactions::add(&mut page, node);
-    limits::add(&mut page, node);
+    limits::add(&mut page, service);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     let counters = service.acl().map(|acl| acl.counters());

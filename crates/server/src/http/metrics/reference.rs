@@ -24,7 +24,9 @@ fn section_at(metric: &str) -> Option<String> {
             groups::SERIES_MAX
         ),
         "transactional_ids" => "Transactions",
-        "limit_used" => "Limits\n\nThese limits depend on the `memory` setting. See [Sizing](../guides/sizing.md).",
+        "limit_used" => {
+            "Limits and quotas\n\nMost limits depend on the `memory` setting. See [Sizing](../guides/sizing.md)."
+        }
         "live_repaired_segments_total" => "Damage and repair",
         "failed_logins_total" => "Access control\n\nThese metrics are present only when access control is enabled.",
         "partition_first_offset" => "Partitions\n\nThese metrics are served separately, at `/metrics?topic=NAME`.",

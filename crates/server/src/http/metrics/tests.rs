@@ -43,7 +43,7 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 66] = [
+const WITH_A_LOG: [(&str, &str); 67] = [
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
@@ -63,6 +63,7 @@ const WITH_A_LOG: [(&str, &str); 66] = [
     ("seedlog_extents", "gauge"),
     ("seedlog_limit_used", "gauge"),
     ("seedlog_limit_max", "gauge"),
+    ("seedlog_throttled_requests", "counter"),
     ("seedlog_checkpoint_bytes", "gauge"),
     ("seedlog_topic_partitions", "gauge"),
     ("seedlog_topic_kept_records", "gauge"),

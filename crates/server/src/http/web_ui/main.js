@@ -4,6 +4,7 @@
 // user leaves, so a late response never reaches another view.
 
 import { aclsView, usersView } from "./cluster/access.js";
+import { clientsView } from "./cluster/clients.js";
 import { health, nodesView, thisNode } from "./cluster/nodes.js";
 import { overviewView } from "./cluster/overview.js";
 import { transactionsView } from "./cluster/transactions.js";
@@ -24,6 +25,7 @@ const SECTIONS = [
   { id: "topics", title: "Topics", view: topicsView, itemView: topicView },
   { id: "groups", title: "Consumer groups", view: groupsView, itemView: groupView },
   { id: "transactions", title: "Transactions", view: transactionsView },
+  { id: "clients", title: "Clients", view: clientsView },
   { id: "nodes", title: "Nodes", view: nodesView },
   { id: "users", title: "Users", view: usersView },
   { id: "acls", title: "ACLs", view: aclsView },

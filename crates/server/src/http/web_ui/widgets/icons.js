@@ -7,6 +7,7 @@ const PATHS = {
   topics: "M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5",
   groups: "M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4",
   transactions: "M4 8h16l-4-4M20 16H4l4 4",
+  clients: "M9 3v5M15 3v5M6 8h12v4a6 6 0 01-12 0zM12 18v3",
   nodes: "M3 4h18v6H3zM3 14h18v6H3zM7 7h1M7 17h1",
   users: "M8 8a4 4 0 108 0 4 4 0 10-8 0M4 21c0-8 16-8 16 0",
   acls: "M12 3l8 3v6c0 4-3 7-8 9-5-2-8-5-8-9V6zM9 12l2 2 4-4",

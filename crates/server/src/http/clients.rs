@@ -1,0 +1,34 @@
+//! `GET /v1/clients`: the applications that use this node.
+
+use super::failure::HttpError;
+use super::response;
+use crate::service::Service;
+use axum::response::Response;
+use seedlog_api::v1::{ClientUsage, ListClientsRequest, Share};
+use serde_json::{Value, json};
+
+pub async fn list(service: &Service) -> Result<Response, HttpError> {
+    let list = service.list_clients(ListClientsRequest {}).await?;
+    Ok(response::json(&json!({
+        "clients": Vec::from_iter(list.clients.iter().map(client_json)),
+        "omitted_clients": list.omitted_clients,
+        "shares": Vec::from_iter(list.shares.iter().map(share_json)),
+    })))
+}
+
+fn client_json(client: &ClientUsage) -> Value {
+    json!({
+        "user": client.user,
+        "client_id": client.client_id,
+        "host": client.host,
+        "connections": client.connections,
+        "produced_bytes_per_s": client.produced_bytes_per_s,
+        "consumed_bytes_per_s": client.consumed_bytes_per_s,
+        "throttle_ms": client.throttle_ms,
+        "largest_share": client.largest_share.as_ref().map(share_json),
+    })
+}
+
+fn share_json(Share { owner, limit, used, max, is_local }: &Share) -> Value {
+    json!({ "owner": owner, "limit": limit, "used": used, "max": max, "is_local": is_local })
+}
