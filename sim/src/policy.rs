@@ -16,6 +16,8 @@ p, root, *, consume
 p, root, *, admin
 p, greedy, *, produce
 p, greedy, *, consume
+p, flooder, *, produce
+p, bystander, *, produce
 p, throttled, *, produce
 p, throttled, *, consume
 p, throttled, *, admin

@@ -16,6 +16,7 @@ pub mod last_writes;
 #[cfg(madsim)]
 pub mod local;
 mod machine;
+mod prepared_write;
 pub mod producer;
 pub mod reader;
 pub mod records;
@@ -36,6 +37,7 @@ pub use caller::Caller;
 pub use context::{ClientContext, is_long_deleted};
 pub use futures_util::future::join_all;
 pub use machine::{ClientMachine, address};
+pub use prepared_write::PreparedWrite;
 pub use producer::record_produce_response;
 pub use rand::RngExt;
 pub use rand_chacha::ChaCha12Rng;

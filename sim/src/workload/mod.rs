@@ -22,6 +22,7 @@ mod settings;
 pub(crate) mod state_limits;
 pub(crate) mod topics;
 pub(crate) mod transactions;
+pub(crate) mod write_flood;
 
 pub use crate::client::ClientContext;
 pub use clients::Clients;
@@ -51,6 +52,7 @@ const BUILT_IN: &[Registration] = &[
     Registration::of::<backups::Backups>(),
     Registration::of::<access::AccessControl>(),
     Registration::of::<quotas::Quotas>(),
+    Registration::of::<write_flood::WriteFlood>(),
     Registration::of::<neighbours::Neighbours>(),
     Registration::of::<state_limits::StateLimits>(),
 ];

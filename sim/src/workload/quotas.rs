@@ -1,13 +1,12 @@
 //! A client with quotas writes and reads as fast as the nodes let it, with Kafka's protocol and with gRPC. It ignores
 //! the throttle time in the responses.
 //!
-//! The client sends a series of requests of one kind to one node. If that node runs undisturbed, the series must take
-//! as long as the quota demands.
+//! The client sends a series of requests of one kind to one node. If that node stays ready, the series must take as
+//! long as the quota demands.
 
 use crate::client::kafka::*;
 use crate::client::*;
-use seedlog_client::kafka::messages::{ProducePartition, ProduceRequest};
-use seedlog_client::{Produced, Quota};
+use seedlog_client::Quota;
 
 /// The number of the client.
 pub const THROTTLED: u32 = 657;
@@ -89,41 +88,17 @@ impl ThrottledClient {
         Some(())
     }
 
-    /// Adds a produce call to the history. Its value is random, so that compression cannot shrink it.
-    fn prepare_record(&mut self) -> (CallId, Record) {
-        let ClientContext { world, place, rng, .. } = &mut self.context;
-        let mut value = format!("{THROTTLED} to {place}:").into_bytes();
-        value.extend((0..VALUE_BYTES).map(|_| rng.random::<u8>()));
-        let call =
-            Produce { client: THROTTLED, values: vec![value.clone()], called_ns: now_ns(), ..Produce::default() };
-        (world.record_produce(*place, call), Record { value: value.into(), ..Record::default() })
-    }
-
     /// Writes one record, and returns its offset.
     async fn write(&mut self, client: &Client) -> Option<u64> {
         if self.context.is_over() {
             return None;
         }
-        let (call, record) = self.prepare_record();
-        let ClientContext { world, place, .. } = &self.context;
-        let response = if self.settings.uses_grpc {
-            client.produce(vec![record]).await
+        let write = PreparedWrite::new(&mut self.context, VALUE_BYTES);
+        if self.settings.uses_grpc {
+            write.send(&self.context, client).await
         } else {
-            let batch = seedlog_records::Batch::from_iter([&record.value]).bytes().clone();
-            let topics = by_topic(*place, vec![ProducePartition { partition: place.partition.cast_signed(), batch }]);
-            let mut response = self.session.call(ProduceRequest { topics, ..ProduceRequest::default() }).await?;
-            let produced = response.topics.pop()?.partitions.pop().filter(|it| it.error == ErrorCode::NONE)?;
-            let TopicPartition { topic_id, partition, .. } = *place;
-            Ok(Produced {
-                first_offset: produced.base_offset.cast_unsigned(),
-                count: 1,
-                partition,
-                topic_id,
-                repeated: false,
-            })
-        };
-        record_produce_response(world, THROTTLED, call, &response);
-        response.ok().map(|produced| produced.first_offset)
+            write.send_with_kafka(&self.context, &mut self.session, None).await
+        }
     }
 
     /// Reads the record at `offset`.
@@ -149,7 +124,7 @@ impl ThrottledClient {
     /// The node grants a second's quota at once, and admits the last request before it is paid for. `quota_set_ns` is
     /// the time since which the node must have run.
     fn check_series(&self, counter: &str, node: u32, quota_set_ns: u64, began_ns: u64) {
-        if !self.context.world.is_undisturbed_since(node, quota_set_ns) {
+        if !self.context.world.is_ready_since(node, quota_set_ns) {
             return;
         }
         let elapsed_s = (now_ns() - began_ns) as f64 / 1e9;

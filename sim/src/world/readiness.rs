@@ -48,7 +48,12 @@ impl World {
 
     /// Whether the cluster has been healthy and the node ready, without an interruption, since `at_ns`.
     pub fn is_undisturbed_since(&self, number: u32, at_ns: u64) -> bool {
-        self.is_healthy_since(at_ns) && self.is_ready(number) && self.lock().ready_ns[&number] <= at_ns
+        self.is_healthy_since(at_ns) && self.is_ready_since(number, at_ns)
+    }
+
+    /// Whether the node has been ready, without an interruption, since `at_ns`.
+    pub fn is_ready_since(&self, number: u32, at_ns: u64) -> bool {
+        self.is_ready(number) && self.lock().ready_ns[&number] <= at_ns
     }
 
     /// Whether the node says that the cluster has removed it.

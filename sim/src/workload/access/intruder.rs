@@ -19,9 +19,9 @@ use seedlog_api::v1::{
     AbortTransactionRequest, BackupRequest, CheckAccessRequest, CommitOffsetsRequest, ConsumeRequest,
     ContinueAtRequest, CreateAclsRequest, CreateTopicRequest, DeleteAclsRequest, DeleteGroupRequest,
     DeleteTopicRequest, DeleteUserRequest, DescribeGroupRequest, DescribeTopicRequest, GetOffsetsRequest,
-    GetServersRequest, ListAclsRequest, ListTopicsRequest, ListTransactionsRequest, ListUsersRequest, ProduceRequest,
-    Record, RegisterProducerRequest, RemoveServerRequest, SearchRequest, SetQuotaRequest, SetTopicRequest,
-    SetUserRequest, TopicChange, TrimRequest,
+    GetServersRequest, ListAclsRequest, ListClientsRequest, ListTopicsRequest, ListTransactionsRequest,
+    ListUsersRequest, ProduceRequest, Record, RegisterProducerRequest, RemoveServerRequest, SearchRequest,
+    SetQuotaRequest, SetTopicRequest, SetUserRequest, TopicChange, TrimRequest,
 };
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
@@ -48,8 +48,9 @@ const READING_CALLS: [&str; 15] = [
     "KafkaMetadata",
     "KafkaBrokers",
 ];
-const PRIVILEGED_CALLS: [&str; 38] = [
+const PRIVILEGED_CALLS: [&str; 39] = [
     "SetQuota",
+    "ListClients",
     "SetUser",
     "ListUsers",
     "DeleteUser",
@@ -247,6 +248,7 @@ async fn try_access_call(call: &str, mut admin: AdminClient<Channel>) -> Result<
         "SetUser" => admin.set_user(SetUserRequest { name, password: "stolen".into(), replace: true }).await.map(drop),
         "ListUsers" => admin.list_users(ListUsersRequest {}).await.map(drop),
         "SetQuota" => admin.set_quota(SetQuotaRequest::default()).await.map(drop),
+        "ListClients" => admin.list_clients(ListClientsRequest {}).await.map(drop),
         "DeleteUser" => admin.delete_user(DeleteUserRequest { name }).await.map(drop),
         "CreateAcls" => admin.create_acls(CreateAclsRequest { acls }).await.map(drop),
         "ListAcls" => admin.list_acls(ListAclsRequest::default()).await.map(drop),

@@ -2,6 +2,8 @@
 
 use super::*;
 use futures_util::future::join_all;
+use seedlog_client::ProducerSequence;
+use seedlog_state::owners::PrincipalId;
 
 const BURST_REQUESTS: u64 = 24;
 
@@ -19,6 +21,7 @@ pub(super) async fn run(mut context: ClientContext, settings: Neighbours, regist
         let mut has_responses = join_all(names.iter().map(|name| create_group(&context, &client, name))).await;
         if registers_producers && situation.has_principals {
             has_responses.extend(join_all((0..burst.max(2)).map(|_| register_producer(&context, &client))).await);
+            write_with_invented_producer_id(&mut context, &mut session).await;
         }
         // A connection handles these requests one at a time.
         let mut inits: Vec<_> = names.into_iter().take(4).map(init_request).collect();
@@ -56,6 +59,22 @@ async fn register_producer(context: &ClientContext, client: &Client) -> bool {
         }
         Err(_) => false,
     }
+}
+
+/// A Kafka client need not register its producer. The producer must use the client's share all the same.
+async fn write_with_invented_producer_id(context: &mut ClientContext, session: &mut KafkaSession) {
+    let producer = ProducerSequence { id: context.rng.random_range(1..1 << 62), epoch: 0, sequence: 0 };
+    let write = PreparedWrite::new(context, 0);
+    if write.send_with_kafka(context, session, Some(producer)).await.is_none() {
+        return;
+    }
+
+    let Some((_, leader)) = context.world.leader() else { return };
+    let greedy = Some(PrincipalId::of(GREEDY_SUBJECT));
+    if leader.node().monitor().state().producer_creator(producer.id, greedy) != greedy {
+        context.fail("limits", format!("the invented producer {} does not belong to its client", producer.id));
+    }
+    context.count("greedy_producer_invented");
 }
 
 /// An application can fill three quarters of a limit. The check asks for 70 %, which leaves room for one group.

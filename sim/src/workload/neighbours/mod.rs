@@ -17,6 +17,7 @@ use seedlog_state::FeatureLevel;
 // The numbers of the clients.
 pub const GREEDY: u32 = 655;
 const MODEST: u32 = 656;
+pub const GREEDY_SUBJECT: &str = "greedy";
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -38,7 +39,8 @@ impl Workload for Neighbours {
     const NAME: &str = "neighbours";
     const SUMMARY: &str = "a greedy application takes its share of each limit, beside a modest one";
     const WORK: &[&str] = &["greedy_group_refused", "modest_group_admitted"];
-    const RARE_STATES: &[&str] = &["greedy_producer_refused", "modest_producer_admitted", "modest_id_survived"];
+    const RARE_STATES: &[&str] =
+        &["greedy_producer_refused", "greedy_producer_invented", "modest_producer_admitted", "modest_id_survived"];
     const WEIGHT: u32 = 2;
     const CREATES_GROUPS: bool = true;
 
