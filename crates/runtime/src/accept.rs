@@ -19,9 +19,9 @@ use tokio::sync::Notify;
 pub const FIRST_REQUEST_DEADLINE: Duration = Duration::from_secs(30);
 /// The memory of an idle Kafka connection, mostly its task and two buffers. A new connection starts with this charge.
 /// docs/internals/isolation.md has the measurements.
-const KAFKA_CONNECTION_BYTES: usize = 40 << 10;
+const KAFKA_CONNECTION_BYTES: usize = 32 << 10;
 /// The same with TLS.
-pub(crate) const KAFKA_TLS_CONNECTION_BYTES: usize = 48 << 10;
+pub(crate) const KAFKA_TLS_CONNECTION_BYTES: usize = 40 << 10;
 /// The memory of an idle gRPC or HTTP connection, with or without TLS.
 pub const HTTP_CONNECTION_BYTES: usize = 96 << 10;
 /// The kernel accepts no more bytes from the node while this many are unsent. Socket buffers count toward a container's
