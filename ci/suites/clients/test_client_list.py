@@ -1,6 +1,7 @@
 """`seedlog client list`, `status` and the metrics name the application that uses a node most."""
 
 import contextlib
+import http.client
 import json
 import os
 import socket
@@ -76,3 +77,16 @@ def test_an_application_with_too_many_connections_to_a_follower_is_named(small_c
 
     until("the warning ends", lambda: "seedlog_limit_owner" not in metrics_text(follower))
     assert listed(cluster, 'le"ak-*', follower) is None
+
+
+def test_an_operator_gets_in_beside_an_http_client_on_the_same_host(small_cluster):
+    def is_admitted() -> bool:
+        connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection(leader.http_address)))
+        connection.request("GET", "/v1/topics")
+        return connection.getresponse().status == 200
+
+    leader = small_cluster.wait_until_ready()
+    with contextlib.ExitStack() as stack:
+        count = next(number for number in range(2000) if not is_admitted())
+        assert b"3 of 3 nodes ready" in small_cluster.seedlog("status")
+        assert listed(small_cluster, "", leader)["connections"] >= count

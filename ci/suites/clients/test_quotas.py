@@ -7,9 +7,15 @@ import base64
 import contextlib
 import json
 import os
+import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from clients.libraries.common import Record
+from differential import batches
+from differential.protocol import Exchange, ask, connect
+from fixtures import running, until
+from size.probes import metric
 
 BYTES_PER_S = 20_000
 RECORD_BYTES = 15_000
@@ -52,6 +58,56 @@ def test_http_and_grpc_clients_wait(cluster, topic):
             node.http(f"/v1/topics/{topic}/records", {"record": {"value": value}})
     with slowed_down(cluster, "--consumer-rate"):
         cluster.seedlog("consume", "--topic", topic, "--from", "earliest", "--addr", node.address)
+
+
+@contextlib.contextmanager
+def quota(cluster, rate_flag: str, bytes_per_s: int):
+    """Sets a quota for all clients, and yields the leader."""
+    leader = cluster.wait_until_ready()
+    cluster.seedlog("quota", "set", "--for-default-user", f"{rate_flag}={bytes_per_s}", "--addr", leader.address)
+    try:
+        yield leader
+    finally:
+        cluster.seedlog("quota", "delete", "--for-default-user")
+
+
+def test_writes_that_wait_hold_no_request_memory(cluster, topic):
+    def throttled_writes() -> float:
+        return metric(leader, 'throttled_requests_total{direction="produce"}')
+
+    path = f"/v1/topics/{topic}/records"
+    body = {"record": {"value": base64.b64encode(os.urandom(100_000)).decode()}}
+    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as processes:
+        with quota(cluster, "--producer-rate", 100) as leader:
+            leader.http(path, body)
+            before = throttled_writes()
+            by_http = pool.submit(leader.http, path, body)
+            # In this mode, each write is a gRPC call of its own.
+            options = ["--mode=unary", "--in-flight=1", "--size=100000", "--count=1", f"--topic={topic}"]
+            command = [cluster.program, "bench", *options, f"--addr={leader.address}"]
+            by_grpc = processes.enter_context(running(*command, stdout=subprocess.DEVNULL))
+            until("both writes wait", lambda: throttled_writes() >= before + 2)
+            assert metric(leader, "request_memory_bytes") == 0
+        assert by_http.result()["count"] == 1 and by_grpc.wait(60) == 0
+
+
+def test_consumers_that_share_a_quota_take_turns(cluster, topic):
+    def fetch(connection) -> Exchange:
+        partitions = [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1}]
+        return Exchange(
+            connection, "Fetch", 8, {"replica_id": -1, "topics": [{"topic": topic, "partitions": partitions}]}
+        )
+
+    leader = cluster.wait_until_ready()
+    records = batches.batch(batches.Record(os.urandom(3 * BYTES_PER_S)))
+    with connect(leader) as eager, connect(leader) as polite:
+        ask(eager, "Produce", 3, acks=-1, topic_data=[{"name": topic, "partition_data": [{"records": records}]}])
+        with quota(cluster, "--consumer-rate", BYTES_PER_S):
+            assert fetch(eager).receive()["responses"]
+            fetch(polite).receive()
+            # The eager consumer's next request is already waiting when the debt is paid, and causes a new one.
+            assert fetch(eager).receive()["responses"]
+            assert fetch(polite).receive()["responses"]
 
 
 def test_the_command_line_sets_lists_and_deletes_quotas(cluster):

@@ -1,7 +1,11 @@
 """One user takes all the groups and producers that it can get, and another one is not affected."""
 
+import base64
+import contextlib
+import http.client
 import itertools
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kafka.errors import GroupMaxSizeReachedError, NotEnoughReplicasError
@@ -12,6 +16,7 @@ from differential.sasl import SHA_256, log_in
 from fixtures import STABLE_LEADER, SeedlogCluster, until
 from fixtures.topics import unique_name
 from passwords.accounts import Account
+from size.probes import metric
 
 
 @pytest.fixture(scope="module")
@@ -76,3 +81,24 @@ def test_invented_producer_ids_use_the_share_of_their_user(cluster, greedy, acco
     assert any(NotEnoughReplicasError.errno in produce(greedy, 1000) for _ in range(25))
     wait_until_status_names(greedy, "active producers")
     assert produce(account, 100) == set()
+
+
+def test_a_write_that_waits_for_its_quota_is_refused_after_its_user_is_deleted(cluster, greedy):
+    def write() -> int:
+        credentials = base64.b64encode(f"{greedy.user}:{greedy.password}".encode()).decode()
+        body = json.dumps({"partition": 0, "record": {"value": base64.b64encode(bytes(5000)).decode()}})
+        connection = http.client.HTTPSConnection(leader.address, context=cluster.tls_context(), timeout=60)
+        with contextlib.closing(connection):
+            headers = {"authorization": f"Basic {credentials}"}
+            connection.request("POST", f"/v1/topics/{greedy.topic}/records", body, headers)
+            return connection.getresponse().status
+
+    leader = cluster.wait_until_ready()
+    cluster.seedlog("quota", "set", "--for-user", greedy.user, "--producer-rate=1", "--addr", leader.address)
+    assert write() == 200
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(write)
+        until("the write waits", lambda: metric(leader, 'throttled_requests_total{direction="produce"}'))
+        cluster.seedlog("user", "delete", greedy.user, "--yes", "--addr", leader.address)
+        cluster.seedlog("quota", "delete", "--for-user", greedy.user)
+        assert waiting.result() == 401

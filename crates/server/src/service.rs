@@ -15,7 +15,7 @@ use crate::guard::{GuardedBroker, PasswordSettings, RequestBroker};
 use crate::kafka::member_calls::MemberCalls;
 use crate::limits::Limits;
 use crate::native::partitioning::RoundRobin;
-use crate::quotas::QuotaBuckets;
+use crate::quotas::{QuotaBuckets, ThrottleCounters};
 use crate::stopping::StopSignal;
 use crate::topics::auto_create::AutoCreate;
 use seedlog_api::ApiError;
@@ -85,6 +85,7 @@ struct SharedServiceState {
     member_calls: MemberCalls,
     limit_warnings: LimitWarnings,
     quota_buckets: QuotaBuckets,
+    throttle_counters: ThrottleCounters,
     client_traffic: ClientTraffic,
     /// Has one permit, so that diagnostic work, such as checking the node's files, occupies only one blocking thread.
     diagnosis_lock: Arc<Semaphore>,
@@ -130,6 +131,7 @@ impl Service {
             member_calls: MemberCalls::default(),
             limit_warnings: LimitWarnings::default(),
             quota_buckets: QuotaBuckets::default(),
+            throttle_counters: ThrottleCounters::default(),
             client_traffic: ClientTraffic::default(),
             diagnosis_lock: Arc::new(Semaphore::new(1)),
             group_offset_scans: Semaphore::new(1),
@@ -326,6 +328,10 @@ impl Service {
 
     pub(crate) fn quota_buckets(&self) -> &QuotaBuckets {
         &self.shared.quota_buckets
+    }
+
+    pub(crate) fn throttle_counters(&self) -> &ThrottleCounters {
+        &self.shared.throttle_counters
     }
 
     pub(crate) fn client_traffic(&self) -> &ClientTraffic {

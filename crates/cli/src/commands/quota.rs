@@ -5,7 +5,6 @@ use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use crate::size::Size;
 use crate::table::table;
-use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use seedlog_client::Quota;
 use serde_json::{Value, json};
@@ -25,7 +24,7 @@ Examples:
 #[group(required = true, multiple = true)]
 struct EntityArgs {
     /// The user, or CN=NAME for a certificate
-    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
     for_user: Option<String>,
 
     /// Each user that has no quota of its own
@@ -33,7 +32,7 @@ struct EntityArgs {
     for_default_user: bool,
 
     /// The client.id of Kafka clients
-    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "ID", value_parser = parse_name)]
     for_client_id: Option<String>,
 
     /// Each client id that has no quota of its own
@@ -80,6 +79,14 @@ pub struct DeleteArgs {
 
     #[command(flatten)]
     connection: Connection,
+}
+
+fn parse_name(name: &str) -> Result<String, &'static str> {
+    match name {
+        "" => Err("the name is empty"),
+        DEFAULT_NAME => Err("use --for-default-user or --for-default-client-id for the default"),
+        _ => Ok(name.to_owned()),
+    }
 }
 
 impl EntityArgs {

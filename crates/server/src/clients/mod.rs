@@ -30,7 +30,7 @@ struct GroupUsage {
 }
 
 impl Service {
-    /// Counts a request of the caller that has written or read `bytes`, and that a quota has delayed by `throttle`.
+    /// [`ClientTraffic::record`] for the caller.
     pub(crate) fn record_client_traffic(&self, kind: QuotaKind, bytes: usize, throttle: Duration) {
         self.client_traffic().record(&self.caller().name(), kind, bytes, throttle, clock::now());
     }

@@ -21,22 +21,12 @@ pub struct ClientTraffic(Mutex<TrafficTable>);
 struct TrafficTable {
     groups: BTreeMap<ClientGroup, GroupTraffic>,
     cleaned_at: Option<Instant>,
-    throttled: ThrottleCounts,
-}
-
-/// How many requests this node has throttled since it started.
-#[derive(Clone, Copy, Default)]
-pub struct ThrottleCounts {
-    pub writes: u64,
-    pub reads: u64,
 }
 
 struct GroupTraffic {
     client_ids: ClientIds,
     previous: Window,
     current: Window,
-    /// The end of the longest delay, which can outlast both windows.
-    throttled_until: Instant,
 }
 
 #[derive(Clone, Copy)]
@@ -57,7 +47,8 @@ pub(super) struct RecentTraffic {
 }
 
 impl ClientTraffic {
-    /// Counts a request that has written or read `bytes`, and that a quota has delayed by `throttle`.
+    /// Counts a request that has written or read `bytes`, and for which the client must wait for `throttle`. A long
+    /// wait is recorded again every second, so that the client stays in the list.
     pub fn record(&self, client: &ClientName, kind: QuotaKind, bytes: usize, throttle: Duration, now: Instant) {
         if bytes == 0 && throttle.is_zero() {
             return;
@@ -69,23 +60,10 @@ impl ClientTraffic {
         let traffic = table.traffic_of(group, now);
         traffic.client_ids.add(client);
         traffic.current.longest_throttle = traffic.current.longest_throttle.max(throttle);
-        traffic.throttled_until = traffic.throttled_until.max(now + throttle);
-        let throttled_count = u64::from(!throttle.is_zero());
         match kind {
-            QuotaKind::Producer => {
-                traffic.current.produced_bytes += bytes as u64;
-                table.throttled.writes += throttled_count;
-            }
-            QuotaKind::Consumer => {
-                traffic.current.consumed_bytes += bytes as u64;
-                table.throttled.reads += throttled_count;
-            }
+            QuotaKind::Producer => traffic.current.produced_bytes += bytes as u64,
+            QuotaKind::Consumer => traffic.current.consumed_bytes += bytes as u64,
         }
-    }
-
-    #[cfg(feature = "http")]
-    pub fn throttle_counts(&self) -> ThrottleCounts {
-        self.0.lock().throttled
     }
 
     /// The groups that have had traffic lately.
@@ -119,7 +97,7 @@ impl TrafficTable {
 impl GroupTraffic {
     fn new(now: Instant) -> GroupTraffic {
         let empty = Window::empty(now);
-        GroupTraffic { client_ids: ClientIds::default(), previous: empty, current: empty, throttled_until: now }
+        GroupTraffic { client_ids: ClientIds::default(), previous: empty, current: empty }
     }
 
     /// Moves the windows on to `now`, and returns whether there is still something to report.
@@ -132,19 +110,18 @@ impl GroupTraffic {
             self.previous = self.current;
             self.current = Window::empty(end);
         }
-        !self.previous.is_empty() || !self.current.is_empty() || self.throttled_until > now
+        !self.previous.is_empty() || !self.current.is_empty()
     }
 
     fn summary(&self, now: Instant) -> RecentTraffic {
         let GroupTraffic { previous, current, .. } = self;
         let period = (now.max(previous.began_at) - previous.began_at).max(RATE_PERIOD_MIN);
         let per_second = |bytes: u64| (bytes as f64 / period.as_secs_f64()).ceil() as u64;
-        let throttle_left = self.throttled_until.max(now) - now;
         RecentTraffic {
             client_ids: self.client_ids.clone(),
             produced_bytes_per_s: per_second(previous.produced_bytes + current.produced_bytes),
             consumed_bytes_per_s: per_second(previous.consumed_bytes + current.consumed_bytes),
-            longest_throttle: previous.longest_throttle.max(current.longest_throttle).max(throttle_left),
+            longest_throttle: previous.longest_throttle.max(current.longest_throttle),
         }
     }
 }
@@ -185,15 +162,6 @@ mod tests {
             assert!(rate == bytes as u64 || (30..49).contains(&second), "{rate} in second {second}");
         }
         assert_eq!(only_group(&traffic, start + 80 * SECOND), None);
-    }
-
-    #[tokio::test]
-    async fn a_client_is_listed_as_long_as_it_is_throttled() {
-        let traffic = ClientTraffic::default();
-        let start = clock::now();
-        traffic.record(&client(1), QuotaKind::Consumer, 1, 100 * SECOND, start);
-        assert_eq!(only_group(&traffic, start + 60 * SECOND).unwrap().longest_throttle, 40 * SECOND);
-        assert_eq!(only_group(&traffic, start + 100 * SECOND), None);
     }
 
     #[tokio::test]

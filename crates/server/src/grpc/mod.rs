@@ -7,6 +7,8 @@ pub(crate) mod leader_hint;
 #[cfg(not(madsim))]
 pub(crate) mod message_limit;
 #[cfg(not(madsim))]
+pub(crate) mod quota_gate;
+#[cfg(not(madsim))]
 pub(crate) mod reflection;
 
 use crate::call::{self, Call, Method};
@@ -46,6 +48,8 @@ pub fn add_api_services(services: Services, service: Service) -> Services {
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     #[cfg(not(madsim))]
     let log = crate::grpc::message_limit::PerMethodSizeLimit(log);
+    #[cfg(not(madsim))]
+    let log = crate::grpc::quota_gate::QuotaGate { inner: log, service: service.clone() };
     let undecodable = move |path: &str| {
         if let Some(method) = Method::from_path(path) {
             service.begin_call(method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
@@ -144,6 +148,9 @@ impl Log for GrpcHandler {
     type ProduceStreamStream = ResponseStream<ProduceResponse>;
 
     async fn produce(&self, request: Request<ProduceRequest>) -> Reply<ProduceResponse> {
+        // The simulated transport passes on whole messages, so it has no place for `quota_gate.rs`.
+        #[cfg(madsim)]
+        self.called_by(&request).wait_for_quota(seedlog_state::quotas::QuotaKind::Producer).await?;
         self.unary_with_hint(Method::Produce, request, Service::produce).await
     }
 

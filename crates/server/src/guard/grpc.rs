@@ -62,8 +62,13 @@ fn admit_client(service: &Service, path: &str, caller: &Caller) -> Result<Caller
     if !path.starts_with("/log.v1.") || path == "/log.v1.Log/GetServers" {
         return Ok(CallerRank::Unauthenticated);
     }
-    service.guarded_broker().admit(caller, None, Permission::ANY, ANY_TOPIC)?;
-    Ok(CallerRank::Client)
+    match service.guarded_broker().admit(caller, None, Permission::ANY, ANY_TOPIC) {
+        // Without access control, only the handler can tell whether the call gets the allowance for administrators.
+        Err(ApiError::NotReady { .. }) if service.acl().is_none() && path.starts_with("/log.v1.AdminService/") => {
+            Ok(CallerRank::Unauthenticated)
+        }
+        admitted => admitted.map(|_| CallerRank::Client),
+    }
 }
 
 /// Counts and logs a call that was refused before it reached a handler.

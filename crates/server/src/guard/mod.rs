@@ -97,7 +97,9 @@ impl GuardedBroker {
                 return Err(ApiError::PermissionDenied { what: refused.to_string() });
             }
         }
-        let is_administrator = || self.allows(caller, Permission::ALTER, CLUSTER);
+        // Without access control, only the request can tell an administrator from an application.
+        let is_administrator =
+            || if self.acl.is_some() { self.allows(caller, Permission::ALTER, CLUSTER) } else { object == CLUSTER };
         let admitted = caller.account.admit_client(|| caller.name(), is_administrator);
         admitted.map_err(|refusal| ApiError::NotReady { what: refusal.to_string() })?;
         Ok(request.map_or(&self.broker, |RequestBroker(broker)| broker))

@@ -23,6 +23,7 @@ use seedlog_api::ApiError;
 use seedlog_raft::RepairCounters;
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::Caller;
+use seedlog_state::quotas::QuotaKind;
 use std::time::Duration;
 use tracing::Instrument as _;
 
@@ -294,6 +295,10 @@ async fn read_body(endpoint: Endpoint, service: &Service, parts: &Parts, body: B
 
     // A caller without any permission is refused before its body takes memory.
     service.open_status()?;
+    if matches!(endpoint, Endpoint::Produce | Endpoint::ProduceOne) {
+        let waited = clock::timeout(RESPONSE_TIMEOUT, service.wait_for_quota(QuotaKind::Producer)).await;
+        waited.map_err(|_| HttpError::ResponseTimeout { after: RESPONSE_TIMEOUT, writes: false })??;
+    }
     let body = body::read(body, &parts.headers, service).await?;
 
     let has_long_list =

@@ -127,7 +127,7 @@ impl Connection {
 
             let was_throttled = select! {
                 () = &mut ended => return Ok(()),
-                was_throttled = self.throttle.wait(&service, reader) => was_throttled,
+                was_throttled = self.throttle.wait(&service, reader) => was_throttled?,
             };
             let was_queued = was_throttled || reader.has_input();
             let frame = select! {
@@ -209,7 +209,7 @@ impl Connection {
 
         let response = match api {
             Api::Produce => {
-                throttle.wait_before_produce(service, client_id.as_deref().unwrap_or_default()).await;
+                throttle.wait_before_produce(service, client_id.as_deref().unwrap_or_default()).await?;
                 let handler = Handler::begin(service, api, version);
                 return writes.produce(handler, frame, responses, leader_change, throttle).await;
             }

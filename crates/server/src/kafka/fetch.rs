@@ -113,7 +113,7 @@ pub async fn fetch(
     }
 
     // As in Kafka, a client that is over its quota gets an empty response.
-    let throttle_time_ms = client.throttle.charge(&handler.service, QuotaKind::Consumer, client.id, 0);
+    let throttle_time_ms = client.throttle.check_before_fetch(&handler.service, client.id);
     if throttle_time_ms > 0 {
         return FetchResponse { throttle_time_ms, ..FetchResponse::default() };
     }

@@ -87,7 +87,6 @@ impl Service {
 
         let _encoding_charge = self.caller().account.charge(16 * request.records.len());
         let append = parse_append(request)?;
-        self.wait_for_quota(QuotaKind::Producer).await?;
         self.charge_native_call(QuotaKind::Producer, append.batch.bytes().len());
         let has_gaps = append.gap > 0 || append.batch.span() != append.batch.count();
         if has_gaps && opened.name() == DEFAULT_TOPIC {

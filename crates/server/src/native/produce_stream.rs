@@ -20,6 +20,7 @@ use futures_util::{Stream, StreamExt as _};
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
 use seedlog_api::{ApiError, DEFAULT_TOPIC};
 use seedlog_auth::Permission;
+use seedlog_state::quotas::QuotaKind;
 use seedlog_state::topics::TopicId;
 use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, VecDeque};
@@ -182,6 +183,10 @@ impl Service {
         // large if the message contained the field twice.
         topic.shrink_to_fit();
 
+        // Unlike a single call, a stream has already read its request, and so holds its memory while it waits.
+        if let Err(stopping) = self.wait_for_quota(QuotaKind::Producer).await {
+            return PendingResponse::Refused(fail_call(stopping, errors_in_answers, call));
+        }
         match self.validate_and_propose(&topic, request, &call).await {
             Ok(proposed) => PendingResponse::Proposed { proposed, topic, errors_in_answers, call },
             Err(refused) => PendingResponse::Refused(fail_call(refused, errors_in_answers, call)),

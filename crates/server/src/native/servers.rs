@@ -18,7 +18,12 @@ impl Service {
     /// # Errors
     /// If the caller may do nothing with any topic.
     pub async fn get_servers(&self) -> Result<GetServersResponse, ApiError> {
-        self.open_status()?;
+        match self.open_status() {
+            // The node has no room for the connection. Each command of the CLI begins with this call, and an operator
+            // who shares a host with a greedy application must still find it. The connection stays unauthenticated.
+            Err(ApiError::NotReady { .. }) if self.acl().is_none() => self.check_cluster()?,
+            opened => _ = opened?,
+        }
         // After a pause of the process, the node briefly refuses commands. Wait that out here, because the CLI makes
         // this call first and does not retry the command that follows.
         self.monitor().recovered_from_pause().await;

@@ -13,6 +13,7 @@ use seedlog_api::ApiError;
 use seedlog_auth::Identity;
 use seedlog_runtime::{clock, select};
 use seedlog_state::quotas::{QUOTA_NAME_BYTES_MAX, QuotaKind};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The user of a client that is not authenticated, as in Kafka.
@@ -40,9 +41,27 @@ impl ClientQuota<'_> {
         self.charge(0)
     }
 
-    /// The size of a response that delays the client by a second.
+    /// The size of a response that delays the client by a second. It shrinks as the debt grows, so that the delays stay
+    /// short when many consumers share a quota.
     pub fn response_bytes_max(&self) -> usize {
-        usize::try_from(self.bytes_per_s).unwrap_or(usize::MAX)
+        (self.bytes_per_s as f64 / (1.0 + self.delay().as_secs_f64())) as usize
+    }
+}
+
+/// How many requests this node has throttled since it started.
+#[derive(Default)]
+pub(crate) struct ThrottleCounters {
+    pub writes: AtomicU64,
+    pub reads: AtomicU64,
+}
+
+impl ThrottleCounters {
+    pub fn count(&self, kind: QuotaKind) {
+        let counter = match kind {
+            QuotaKind::Producer => &self.writes,
+            QuotaKind::Consumer => &self.reads,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -77,7 +96,8 @@ impl Service {
         self.record_client_traffic(kind, bytes, Duration::ZERO);
     }
 
-    /// Waits until a gRPC or HTTP caller has no debt, and returns its quota.
+    /// Waits until a gRPC or HTTP caller has no debt, and returns its quota. A write calls this before its request is
+    /// read, so that it holds no memory meanwhile. Permissions can change during the wait, and are checked after it.
     ///
     /// # Errors
     /// If the node shuts down meanwhile.
@@ -90,9 +110,10 @@ impl Service {
                 return Ok(quota);
             }
             if !has_waited {
-                self.record_client_traffic(kind, 0, delay);
+                self.throttle_counters().count(kind);
                 has_waited = true;
             }
+            self.record_client_traffic(kind, 0, delay);
             // Boxing keeps the future small for the calls that do not wait.
             Box::pin(self.sleep_unless_stopping(delay.min(RECHECK_INTERVAL))).await?;
         }

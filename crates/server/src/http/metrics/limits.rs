@@ -2,8 +2,10 @@
 
 use super::page::MetricsPage;
 use crate::diagnostics::node_limits;
+use crate::quotas::ThrottleCounters;
 use crate::service::Service;
 use seedlog_shares::ShareUsage;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub fn add(page: &mut MetricsPage, service: &Service) {
     let node = service.monitor();
@@ -24,8 +26,8 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
     page.gauges("limit_max", help, ["limit"], per_limit(|it| it.max));
     add_owners(page, service);
 
-    let throttled = service.client_traffic().throttle_counts();
-    let rows = [(["produce".to_owned()], throttled.writes), (["consume".to_owned()], throttled.reads)];
+    let ThrottleCounters { writes, reads } = service.throttle_counters();
+    let rows = [("produce", writes), ("consume", reads)].map(|(name, count)| ([name.to_owned()], count.load(Relaxed)));
     let help = "Requests that a quota has delayed. The direction is `produce` or `consume`";
     page.counters("throttled_requests", help, ["direction"], rows);
     page.bytes("checkpoint", "Approximate size of the state that each segment stores", node.checkpoint_bytes());
