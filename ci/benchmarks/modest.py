@@ -49,9 +49,10 @@ class ModestApplication:
 
         started = time.monotonic()
         for number in range(int(seconds * RECORDS_PER_S)):
-            time.sleep(max(0, started + number / RECORDS_PER_S - time.monotonic()))
+            # A latency ends when its callback runs, so the wait must serve callbacks.
+            while (seconds_left := started + number / RECORDS_PER_S - time.monotonic()) > 0:
+                self.producer.poll(max(seconds_left, 0.001))
             self.producer.produce(TOPIC, RECORD, partition=0, on_delivery=note_delivery)
-            self.producer.poll(0)
         self.producer.flush()
         return statistics.quantiles(latencies, n=100)[-1] * 1000
 
