@@ -84,14 +84,14 @@ impl AvailabilityCheck {
 
         if let Some(SettledMajority { term, leader, followers }) = self.settled.take() {
             let undisturbed_followers = followers.iter().filter(|follower| is_undisturbed(leader, **follower)).count();
-            let newer = nodes.iter().find(|(_, node)| node.vote.is_some_and(|vote| vote.term > term));
+            let newer = nodes.iter().find(|(_, node)| node.term > term);
             if let Some((number, node)) = newer
                 && is_undisturbed(leader, leader)
                 && (undisturbed_followers + 1) * 2 > size
             {
-                let vote = node.vote.map_or(0, |vote| vote.term);
+                let newer_term = node.term;
                 return Err(format!(
-                    "node {number} is at term {vote}, although node {leader} leads term {term}, and {} of {size} nodes heard it all the time",
+                    "node {number} is at term {newer_term}, although node {leader} leads term {term}, and {} of {size} nodes heard it all the time",
                     undisturbed_followers + 1
                 ));
             }
@@ -118,7 +118,7 @@ impl AvailabilityCheck {
         // A majority counts as settled only while no change of the voters is in progress.
         let [voters] = &nodes[&leader].voters[..] else { return Ok(()) };
         let voting = followers.iter().chain([&leader]).filter(|number| voters.contains(&nodes[number].node_id)).count();
-        let none_newer = nodes.values().all(|node| node.vote.is_none_or(|vote| vote.term <= term));
+        let none_newer = nodes.values().all(|node| node.term <= term);
         let majority = (followers.len() + 1) * 2 > size && voting == followers.len() + 1 && voters.len() == size;
         let is_established = long_enough(leads_since, SETTLED_NS) && now_ns >= self.step_down_end_ns;
         if majority && none_newer && is_undisturbed(leader, leader) && is_established {
@@ -220,6 +220,7 @@ mod tests {
         Observation {
             node_id,
             vote: Some(ObservedVote { term: vote.0, granted: vote.1 != node_id, node_id: vote.1 }),
+            term: vote.0,
             leads: None,
             last: None,
             purged: None,
@@ -307,6 +308,16 @@ mod tests {
         let health = cut_off(healthy());
         availability.observe(4 * SECOND, &health, &led(), 3).unwrap();
         assert_eq!(availability.observe(5 * SECOND, &health, &raised, 3), Ok(()));
+    }
+
+    #[test]
+    fn a_term_that_began_before_the_leader_was_elected_may_reach_a_stalled_disk_much_later() {
+        let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
+        let stalled = nodes([leads(1, 2), node(2, (2, 1)), Observation { term: 3, ..node(3, (1, 3)) }]);
+        availability.observe(0, &healthy(), &stalled, 3).unwrap();
+        availability.observe(4 * SECOND, &healthy(), &stalled, 3).unwrap();
+        let written = nodes([leads(1, 2), node(2, (2, 1)), node(3, (3, 3))]);
+        assert_eq!(availability.observe(5 * SECOND, &healthy(), &written, 3), Ok(()));
     }
 
     #[test]

@@ -291,6 +291,7 @@ pub(super) mod tests {
         Observation {
             node_id,
             vote: Some(ObservedVote { term: last.0, granted: false, node_id: 1 }),
+            term: 0,
             leads: None,
             last: id(last.0, last.1),
             purged: None,

@@ -94,6 +94,7 @@ mod tests {
         Observation {
             node_id,
             vote: None,
+            term: 0,
             leads,
             is_transferring: true,
             last: Some(EntryId { term: 1, index: 9 }),

@@ -114,6 +114,7 @@ mod tests {
         Observation {
             node_id: 1,
             vote: None,
+            term: 0,
             leads: Some(2),
             is_transferring: false,
             last: None,

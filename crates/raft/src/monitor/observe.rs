@@ -24,6 +24,8 @@ pub struct ObservedVote {
 pub struct Observation {
     pub node_id: u64,
     pub vote: Option<ObservedVote>,
+    /// The node's current term. It is newer than that of `vote` while the disk has not finished writing a vote.
+    pub term: u64,
     /// The term in which this node believes to be the leader.
     pub leads: Option<u64>,
     /// This node began to transfer its leadership of this term. It accepts no more writes, and any voter may replace
@@ -115,6 +117,7 @@ impl Monitor {
                 granted: vote.committed,
                 node_id: vote.leader_id.voted_for,
             }),
+            term: self.node.log_store().term(),
             leads: (running && metrics.state == ServerState::Leader).then_some(metrics.current_term),
             is_transferring: self.node.group.membership.is_transferring(metrics.current_term),
             last: recent.last(),

@@ -46,6 +46,11 @@ impl LogStore {
         *self.shared.vote.lock()
     }
 
+    /// The term of the newest vote, even if [`LogStore::vote`] does not return it yet.
+    pub fn term(&self) -> u64 {
+        *self.shared.term.lock()
+    }
+
     pub fn shared(&self) -> &Arc<SharedLog> {
         &self.shared
     }
@@ -242,6 +247,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        *self.shared.term.lock() = vote.leader_id.term;
         self.queue.ask(|done| WriterRequest::Vote { vote: *vote, done }).await?;
         *self.shared.vote.lock() = Some(*vote);
         Ok(())

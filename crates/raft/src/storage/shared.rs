@@ -23,6 +23,8 @@ pub struct SharedLog {
     pub(super) durable_end: watch::Sender<u64>,
     /// The vote on the disk.
     pub(super) vote: Mutex<Option<Vote>>,
+    /// The term of the newest vote, which may still be on its way to the disk.
+    pub(super) term: Mutex<u64>,
     pub(super) committed: Mutex<Option<LogId>>,
     /// The index of the first entry that still has a file.
     pub(super) first_on_disk: watch::Sender<u64>,
@@ -95,6 +97,7 @@ impl SharedLog {
             first_on_disk: watch::channel(recent.purged().map_or(0, |purged| purged.index + 1)).0,
             recent: Mutex::new(recent),
             vote: Mutex::new(vote),
+            term: Mutex::new(vote.map_or(0, |vote| vote.leader_id.term)),
             committed: Mutex::new(committed),
             writer_io: Mutex::new(None),
             background_io: Mutex::default(),
