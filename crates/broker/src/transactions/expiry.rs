@@ -6,9 +6,11 @@
 use super::Transaction;
 use futures_util::future::join_all;
 use seedlog_raft::{Node, payload_bytes_max};
+use seedlog_runtime::blocking;
 use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::Command;
+use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::transactions::{TransactionChange, Transactions};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,20 +73,23 @@ impl TransactionExpiry {
     }
 
     async fn forget_idle_ids(&mut self, node: &Node) {
-        let applied = node.monitor().checkpoint();
-        let limits = &node.config().limits;
-        let counted_ms = applied.state.ages.counted_ms();
+        let Checkpoint { last, state, .. } = node.monitor().checkpoint();
+        if state.transactions.is_empty() {
+            return;
+        }
+        let limits = node.config().limits;
+        let counted_ms = state.ages.counted_ms();
 
         // Ids age only when a time count is applied, so search for idle ones only after a new count.
-        let mut producer_ids = Vec::new();
-        if std::mem::replace(&mut self.searched_at_ms, counted_ms) != counted_ms {
-            producer_ids = limits.idle_transactional_ids(&applied.state);
-        }
-        if producer_ids.is_empty() {
-            producer_ids = limits.evicted_transactional_ids(&applied.state);
-        }
+        let has_aged = std::mem::replace(&mut self.searched_at_ms, counted_ms) != counted_ms;
+        // Both searches visit all ids, which would delay the other tasks of this thread.
+        let producer_ids = blocking(move || {
+            let idle_ids = if has_aged { limits.idle_transactional_ids(&state) } else { Vec::new() };
+            if idle_ids.is_empty() { limits.evicted_transactional_ids(&state) } else { idle_ids }
+        })
+        .await;
 
-        let seen_index = applied.last.map_or(0, |last| last.index);
+        let seen_index = last.map_or(0, |last| last.index);
         for chunk in producer_ids.chunks(IDS_PER_COMMAND_MAX.get().min(payload_bytes_max() / ENCODED_ID_BYTES_MAX)) {
             let command = Command::ForgetTransactionalIds { producer_ids: chunk.to_vec(), seen_index };
             if node.submit_command(command).await.is_err() {

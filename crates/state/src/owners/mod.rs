@@ -16,6 +16,7 @@ use crate::transactions::TransactionChange;
 use crate::{Command, State};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The creators of the objects, and the amount that each owner holds.
@@ -117,6 +118,11 @@ impl State {
                     objects.extend(open.groups.iter().map(|group| OwnedObject::Group(group.as_str().into())));
                 }
             }
+            // Evictions are frequent while an application abandons its ids, so they must not cause a recount.
+            Command::ForgetTransactionalIds { producer_ids, .. } => {
+                let names: BTreeSet<_> = producer_ids.iter().filter_map(|id| self.transactions.name_of(*id)).collect();
+                objects.extend(names.into_iter().cloned().map(OwnedObject::TransactionalId));
+            }
             _ => {}
         }
         objects.into_iter().map(|object| self.measure(object)).collect()
@@ -182,6 +188,9 @@ impl State {
                 ownership.transactional_id_creators.extend(new_creator.map(|creator| (name.clone(), creator)));
                 let owner = Owner::of_name(&name, ownership.transactional_id_creators.get(&name).copied());
                 ownership.transaction_bytes.replace(&owner, old, new);
+                if new == 0 {
+                    ownership.transactional_id_creators.remove(&name);
+                }
             }
         }
     }
