@@ -31,5 +31,6 @@ pub use topics::partition::Partition;
 pub use topics::produce::{PendingBatch, ProducedBatch};
 pub use topics::read::PartitionRead;
 pub use topics::trim::TrimError;
+pub use topics::view::{PartitionSlice, ReadView, SliceOutcome};
 pub use topics::{Topic, Topics};
 pub use transactions::Transaction;

@@ -18,16 +18,11 @@ use std::sync::Arc;
 pub(crate) struct ChunkReader {
     position: u64,
     bytes: Bytes,
-    /// Memory for the next reads. Many small reads share one allocation.
-    spare: BytesMut,
-    /// The length of all reads so far.
-    total_bytes: usize,
 }
 
 impl ChunkReader {
     pub const BYTES_MIN: usize = 4 << 10;
-    pub const BYTES_MAX: Threshold = Threshold::new(1 << 20, "small_file_blocks", Self::BYTES_MIN);
-    const SHARED_BYTES_MAX: usize = 64 << 10;
+    const BYTES_MAX: Threshold = Threshold::new(1 << 20, "small_file_blocks", Self::BYTES_MIN);
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
     pub fn read_header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {
@@ -88,8 +83,7 @@ impl ChunkReader {
         let mut length = ahead.min(bytes_hint.clamp(Self::BYTES_MIN, Self::BYTES_MAX.get()));
 
         // A larger frame would otherwise be read twice. The row may be wrong, so the limit still applies.
-        if row + 1 < segment.entry_count() {
-            let frame_bytes = segment.index.get(row + 1).position.saturating_sub(position);
+        if let Some(frame_bytes) = segment.frame_distance(row) {
             length = length.max(frame_bytes.min(Self::BYTES_MAX.get() as u64) as usize);
         }
         length
@@ -133,19 +127,11 @@ impl ChunkReader {
     }
 
     fn read(&mut self, segment: &Segment, position: u64, length: usize) -> Result<(), ReadError> {
-        self.spare.clear();
-        if self.spare.capacity() < length {
-            // Only small reads share an allocation. A returned batch keeps the whole allocation alive, and large reads
-            // would leave much of it unused.
-            let shared = if length <= Self::BYTES_MIN { self.total_bytes.min(Self::SHARED_BYTES_MAX) } else { 0 };
-            self.spare = BytesMut::with_capacity(length.max(shared));
-        }
-        self.total_bytes += length;
-
-        while self.spare.len() < length {
-            let filled = self.spare.len();
+        let mut buffer = BytesMut::with_capacity(length);
+        while buffer.len() < length {
+            let filled = buffer.len();
             let position = position.saturating_add(filled as u64);
-            match segment.file.read_into(&mut self.spare, length - filled, position) {
+            match segment.file.read_into(&mut buffer, length - filled, position) {
                 Ok(0) => break,
                 Ok(_) => {}
                 Err(error) => {
@@ -155,7 +141,7 @@ impl ChunkReader {
         }
 
         self.position = position;
-        self.bytes = self.spare.split().freeze();
+        self.bytes = buffer.freeze();
         Ok(())
     }
 }

@@ -30,8 +30,8 @@ pub struct Config {
     /// The node's memory. Recovery and repair hold up to two whole stores, so recovery refuses a store that takes more
     /// than two fifths of it.
     pub memory_bytes: u64,
-    /// The maximum number of closed segments that stay open. Each one takes a file descriptor and a memory map. The
-    /// maps take at most a sixteenth of `memory_bytes`.
+    /// The maximum number of closed segments that stay open. Each one takes a file descriptor and a memory map. Their
+    /// indexes take at most a sixteenth of `memory_bytes`.
     pub open_segments_max: usize,
     /// Whether to create the log if the directory has none. False if there was a log before: it is lost then, and a new
     /// log would lack entries that the node has acknowledged.

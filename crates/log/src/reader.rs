@@ -1,4 +1,4 @@
-//! Reads entries by index, for Raft. `find.rs` reads records by offset, and `retention.rs` finds what can be deleted.
+//! Reads entries by index, for Raft. `read/` reads records by offset, and `retention.rs` finds what can be deleted.
 
 use crate::chunk::ChunkReader;
 use crate::error::ReadError;

@@ -10,8 +10,9 @@ use crate::chunk::ChunkReader;
 use crate::error::ReadError;
 use crate::find::FrameLocation;
 use crate::offset_table::row::{OffsetTable, PartitionEnd};
+use crate::read::load::prefetch;
 use crate::reader::Reader;
-use crate::segment::format::{Frame, FrameHeader, padded};
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader, padded};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use seedlog_runtime::buggify::Threshold;
 use seedlog_state::cleaner::{ExtentSpan, Extents, PartitionLocation, Relocation};
@@ -216,7 +217,7 @@ impl Reader {
     /// of frames. Returns their relocation and its body. `earlier` is the relocation that ends where this one begins.
     ///
     /// # Errors
-    /// The same as for [`Reader::batches`].
+    /// The same as for [`Reader::read_partitions`].
     pub fn relocation(
         &self,
         topics: &Topics,
@@ -274,12 +275,19 @@ impl Reader {
             self.segments.end_before(table, at, partition)
         })?;
 
+        let mut earlier_rows = segment.rows_of(partition);
+        earlier_rows.retain(|earlier| *earlier < row);
+        if is_exact {
+            let positions = earlier_rows.iter().map(|row| segment.index.get(*row).position);
+            prefetch(&segment, positions.map(|position| position..position + FRAME_HEADER_BYTES as u64));
+        }
+
         let mut bytes = before_segment.appended_bytes;
-        for row in (0..row).filter(|row| segment.index.partition(*row) == partition) {
+        for row in earlier_rows {
             let header = if is_exact { ChunkReader::read_header(&segment, row)? } else { None };
             let frame_bytes = match header {
                 Some(header) => header.frame_length() as u64,
-                None => segment.index.get(row + 1).position.saturating_sub(segment.index.get(row).position),
+                None => segment.frame_distance(row).unwrap_or(0),
             };
             bytes = bytes.saturating_add(frame_bytes);
         }

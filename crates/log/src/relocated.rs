@@ -13,6 +13,7 @@ use bytes::Bytes;
 use seedlog_state::cleaner::{Extent, Extents, RELOCATION_BYTES_MAX, RELOCATION_HEAD_BYTES_MAX, Relocation};
 use seedlog_state::topics::{BytePosition, PartitionId};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// Consecutive frames of an extent.
 struct ExtentFrames {
@@ -63,6 +64,13 @@ impl Reader {
         }
     }
 
+    /// Opens the segment with the relocation entry `index`.
+    pub(crate) fn segment_of_entry(&self, index: u64) -> Result<Arc<Segment>, ReadError> {
+        let segment = self.segments.find(|segment| segment.first_index <= index)?;
+        let purged = || ReadError::Purged { index, first_index: self.first_index() };
+        segment.filter(|segment| index < segment.next_index()).ok_or_else(purged)
+    }
+
     /// Reads the frames for `offsets` from an extent. If `bytes_max` is `None`, reads and checks the whole entry.
     fn read_extent(
         &self,
@@ -72,9 +80,7 @@ impl Reader {
         bytes_max: Option<usize>,
     ) -> Result<ExtentFrames, ReadError> {
         let index = extent.index();
-        let segment = self.segments.find(|segment| segment.first_index <= index)?;
-        let purged = || ReadError::Purged { index, first_index: self.first_index() };
-        let segment = segment.filter(|segment| index < segment.next_index()).ok_or_else(purged)?;
+        let segment = self.segment_of_entry(index)?;
 
         if let Some(bytes_max) = bytes_max
             && let Some((bytes_before, part)) = read_part(&segment, index, &offsets, bytes_max)?

@@ -103,7 +103,7 @@ impl Reader {
     /// The index of the entry that appended the record at `offset`.
     ///
     /// # Errors
-    /// The same as for [`Reader::batches`].
+    /// The same as for [`Reader::read_partitions`].
     pub fn index_of(&self, location: &PartitionLocation, offset: u64) -> Result<u64, ReadError> {
         Ok(self.header_of(location, offset)?.id.index)
     }

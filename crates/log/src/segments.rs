@@ -12,6 +12,7 @@ use crate::offset_table::row::{OffsetTable, PartitionEnd};
 use crate::segment::files::{Segment, read_state};
 use crate::segment::index::ROW_BYTES;
 use crate::segment::name::path;
+use crate::segment::partition_rows::SORTED_ROW_BYTES;
 use crate::segment::scan::{StoreScan, scan_file};
 use crate::segment::window::FailedRead;
 use seedlog_runtime::disk::{Disk, OpenMode};
@@ -300,7 +301,7 @@ impl Segments {
         let mut bytes = 0;
         let mut fitting = 0;
         for (_, files) in open.iter().rev().take(self.open_max) {
-            bytes += u64::from(files.index.rows()) * ROW_BYTES as u64;
+            bytes += u64::from(files.index.rows()) * (ROW_BYTES + SORTED_ROW_BYTES) as u64;
             if bytes > self.open_bytes_max {
                 break;
             }

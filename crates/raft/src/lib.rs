@@ -90,6 +90,7 @@ pub use startup::found_cluster::{FoundClusterError, found_cluster};
 pub use startup::stopped_node::StoppedNode;
 pub use stop::StopReason;
 pub use storage::applied::{AppliedSummary, ApplyProgress};
+pub use storage::partition_watch::PartitionWatch;
 pub use storage::reserve::bytes_beside_relocation;
 pub use storage::small_files::check_small_files;
 pub use storage::sync_latency::SyncLatency;

@@ -1,5 +1,6 @@
 //! The building blocks of a consistent read. [`Node::linearize`] waits until the applied state is up to date,
 //! [`Node::wait_until_durable`] until the entries are on this node's disk, and [`Node::read_log`] reads them.
+//! [`Node::read_durable`] reads first, and waits only if it must.
 
 use crate::error::ReadError;
 use crate::leader::{AttemptError, KnownLeader, leader_hint};
@@ -52,6 +53,37 @@ impl Node {
         }
     }
 
+    /// As [`Node::read_log`], for a read of applied entries up to `last` that this node's disk may not have yet.
+    ///
+    /// `read` gets the index of the first entry that it must not read, or `u64::MAX` if the disk has all of them. As
+    /// long as it returns a result that `is_empty`, it runs again after the next entry has become durable.
+    ///
+    /// # Errors
+    /// As [`Node::read_log`] and [`Node::wait_until_durable`].
+    pub async fn read_durable<T, F>(
+        &self,
+        last: Option<EntryId>,
+        read: F,
+        is_empty: impl Fn(&T) -> bool,
+    ) -> Result<T, ReadError>
+    where
+        T: Send + 'static,
+        F: Fn(&Reader, u64) -> Result<T, log::ReadError> + Clone + Send + 'static,
+    {
+        loop {
+            let durable_end = self.log_store().shared().durable_end();
+            let is_complete = last.is_none_or(|last| last.index < durable_end);
+            let end_index = if is_complete { u64::MAX } else { durable_end };
+
+            let read = read.clone();
+            let found = self.read_log(move |reader| read(reader, end_index)).await?;
+            if is_complete || !is_empty(&found) {
+                return Ok(found);
+            }
+            self.wait_for_durable_index(durable_end).await?;
+        }
+    }
+
     /// If `error` is damage, waits for its repair for up to `leader_wait_max`. The repair logs why it fails.
     pub async fn wait_for_repair(&self, error: &log::ReadError) {
         if error.damaged_index().is_some() {
@@ -67,11 +99,16 @@ impl Node {
     /// If the disk needs longer than `leader_wait_max`, or the node stops.
     pub async fn wait_until_durable(&self, last: Option<EntryId>) -> Result<(), ReadError> {
         let Some(last) = last else { return Ok(()) };
+        self.wait_for_durable_index(last.index).await
+    }
+
+    async fn wait_for_durable_index(&self, index: u64) -> Result<(), ReadError> {
         select! {
-            () = self.log_store().wait_until_durable(last.index) => Ok(()),
+            () = self.log_store().wait_until_durable(index) => Ok(()),
             reason = self.stopped() => Err(ReadError::Stopped(reason)),
             () = clock::sleep(self.config().leader_wait_max) => {
-                Err(ReadError::NoQuorum { reason: format!("this node's disk did not finish writing entry {last} in time") })
+                let reason = format!("this node's disk did not finish writing entry {index} in time");
+                Err(ReadError::NoQuorum { reason })
             }
         }
     }

@@ -105,6 +105,10 @@ impl<T> Sender<T> {
         Ref { slot: self.shared.read() }
     }
 
+    pub fn has_receivers(&self) -> bool {
+        Arc::strong_count(&self.shared) > self.shared.senders.load(Ordering::Relaxed)
+    }
+
     /// A new receiver that has seen the current value.
     pub fn subscribe(&self) -> Receiver<T> {
         let seen = self.shared.read().version;

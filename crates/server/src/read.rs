@@ -1,12 +1,11 @@
-//! The read path of all protocols. Every batch that a client gets comes from [`Reader::batches`].
+//! Reads one partition for a client, with the check of its permission and the charge for its memory.
 //!
-//! Each protocol chooses the limits of a read and encodes its result: see `native/consume.rs` for gRPC and HTTP, and
-//! `kafka/fetch.rs` for Kafka. The searches in `batches/` and `native/search/` also read through this module.
+//! Each protocol chooses the limits of a read and encodes its result: see `native/consume.rs` for gRPC and HTTP. The
+//! searches in `batches/` and `native/search/` also read through this module. A Kafka fetch reads all its partitions
+//! together (`kafka/fetch/read.rs`), and comes here only for those that need a repair or a retry.
 
 use crate::open::TargetPartition;
 use crate::service::Service;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use seedlog_api::{ApiError, v1};
 use seedlog_auth::Permission;
 use seedlog_broker::{Partition, PartitionRead};
@@ -15,7 +14,6 @@ use seedlog_raft::ReadError;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{buggify, select};
 use seedlog_state::topics::{Isolation, PartitionState, TopicId};
-use std::future::pending;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -133,24 +131,6 @@ impl Reader {
         while_serving(&self.service, self.partition.wait_for(offset)).await
     }
 
-    /// As [`Reader::wait`], until any of the readers has the record at its offset.
-    pub async fn wait_for_any(service: &Service, positions: Vec<(&Reader, u64)>) -> Result<(), ApiError> {
-        let mut waits = FuturesUnordered::new();
-        for (reader, offset) in positions {
-            waits.push(reader.partition.wait_for(offset));
-        }
-        if waits.is_empty() {
-            return while_serving(service, pending()).await;
-        }
-
-        while_serving(service, waits.next()).await?;
-        // Once Raft has stopped, each wait returns immediately.
-        if service.monitor().stop_reason().is_some() {
-            return Err(ApiError::ShuttingDown);
-        }
-        Ok(())
-    }
-
     /// Converts a batch of this partition to its API message, which tells the client to skip the offsets before `from`.
     pub fn to_message(&self, stored: &StoredBatch, from: u64, shows_append_time: bool) -> v1::StoredBatch {
         v1::StoredBatch {
@@ -186,5 +166,14 @@ pub(crate) async fn while_serving<T>(service: &Service, event: impl Future<Outpu
         output = event => Ok(output),
         revoked = service.revoked() => Err(revoked),
         why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
+    }
+}
+
+/// As [`while_serving`], for a wait in a loop. Once Raft has stopped, such a wait returns at once, so this is an error.
+pub(crate) async fn while_running(service: &Service, event: impl Future<Output = ()>) -> Result<(), ApiError> {
+    while_serving(service, event).await?;
+    match service.monitor().stop_reason() {
+        Some(_) => Err(ApiError::ShuttingDown),
+        None => Ok(()),
     }
 }

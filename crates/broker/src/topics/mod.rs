@@ -5,6 +5,7 @@ pub(crate) mod partition;
 pub(crate) mod produce;
 pub(crate) mod read;
 pub(crate) mod trim;
+pub(crate) mod view;
 
 use crate::topics::partition::Partition;
 use rand::Rng as _;
@@ -140,8 +141,12 @@ impl Topic {
         self.partitions.len() as u32
     }
 
+    pub fn partition_id(&self, number: u32) -> Option<PartitionId> {
+        self.partitions.get(number as usize).copied()
+    }
+
     pub fn partition(&self, number: u32) -> Option<Partition> {
-        Some(Partition::new(&self.topics.node, *self.partitions.get(number as usize)?))
+        Some(Partition::new(&self.topics.node, self.partition_id(number)?))
     }
 
     /// The topic in the applied state of this node. `None` if it was deleted.

@@ -78,14 +78,14 @@ impl Partition {
     /// Returns when `holds` is true for the applied state, the topic is deleted, or the node stops.
     pub(crate) async fn wait_until(&self, mut holds: impl FnMut(&PartitionState) -> bool) {
         loop {
-            let mut changes = self.node.progress().watch_partition(self.id);
+            let changes = self.node.progress().watch_partitions([self.id]);
             let Ok(partition) = self.state() else { return };
             if holds(&partition) {
                 return;
             }
 
             select! {
-                _ = changes.changed() => {}
+                () = changes.changed() => {}
                 _ = self.node.stopped() => return,
             }
         }

@@ -4,16 +4,23 @@
 //! beyond the end of those records has to contact the leader first.
 
 use crate::topics::partition::Partition;
-use seedlog_log::{self as log, CandidateRange, Reader, StoredBatch};
-use seedlog_raft::ReadError;
+use seedlog_log::{self as log, BatchPage, CandidateRange, ReadBounds, ReadRequest, Reader, StoredBatch};
+use seedlog_raft::{Node, ReadError};
+use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::{buggify, clock};
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::EntryId;
-use seedlog_state::topics::{Isolation, PartitionState};
+use seedlog_state::settings::WriteLimits;
+use seedlog_state::topics::{Isolation, PartitionId, PartitionState, Topics};
 use std::ops::Range;
 use std::time::Duration;
 
+/// After this time, a read returns what it has. Scattered batches on a slow disk would otherwise take longer than the
+/// client waits, and would keep the reads of other clients from the disk.
+const READ_TIME_MAX: Threshold<Duration> = Threshold::new(Duration::from_millis(500), "short_steps", Duration::ZERO);
+
 /// A partition in the applied state, and where the log has its records.
+#[derive(Clone)]
 struct LocatedPartition {
     partition: PartitionState,
     location: PartitionLocation,
@@ -41,7 +48,7 @@ pub struct PartitionRead {
 
 impl Partition {
     /// Reads whole batches from `from_offset` on, until they contain `records_max` records or about `bytes_max` bytes.
-    /// The first batch is returned even if it is larger.
+    /// The first batch is returned even if it is larger. On a slow disk, the read returns less after half a second.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if the leader has confirmed that the log has no such record. An offset that an open
@@ -55,7 +62,7 @@ impl Partition {
         if from_offset >= self.readable_offsets()?.end || self.may_have_deleted_values() {
             self.node.linearize().await?;
         }
-        let plan = |partition: &PartitionState, location: PartitionLocation| {
+        self.read_located(|LocatedPartition { partition, location, last }| async move {
             let first = partition.first_offset;
             let end = partition.readable_end(self.isolation);
             if !(first..end).contains(&from_offset) {
@@ -63,47 +70,36 @@ impl Partition {
                 return Err(ReadError::OutOfRange { asked: from_offset, first, next });
             }
 
-            let partition = *partition;
-            Ok(move |reader: &Reader| {
-                let found = reader.read(&location, from_offset..end, records_max, bytes_max)?;
-                Ok(PartitionRead { batches: found.list, next_offset: found.next_offset, partition })
-            })
-        };
-        self.read_located(plan).await
+            let requests = [ReadRequest { location, offsets: from_offset..end, records_max, bytes_max }];
+            let read = move |reader: &Reader, end_index| {
+                read_until_deadline(reader, &requests, ReadBounds { bytes_max, end_index }).remove(0)
+            };
+            let page = self.node.read_durable(last, read, |page| page.next_offset == from_offset).await?;
+            Ok(PartitionRead { batches: page.list, next_offset: page.next_offset, partition })
+        })
+        .await
     }
 
-    /// Whether this node must catch up before serving a compacted topic. After an outage, it may hold a value whose
-    /// tombstone the other nodes have already removed, and a consumer that read it would never learn of the deletion.
     fn may_have_deleted_values(&self) -> bool {
-        let is_compacted = self.write_limits().requires_key;
-        is_compacted && !self.node.monitor().is_ready()
+        may_have_deleted_values(&self.node, &self.write_limits())
     }
 
-    /// Calls `plan` with the partition's current location, and runs the read that it returns. Retries if the records
-    /// have moved.
+    /// Calls `read` with the partition's current location. Retries if the records have moved.
     ///
     /// A segment can be gone although the applied state still points to it. Either a purge has just run, or the node is
     /// catching up after a restart or a snapshot, and has not yet applied the trims and relocations that allowed the
     /// purge. The read therefore fails only after the leader has confirmed that the location is current.
-    async fn read_located<T, F>(
-        &self,
-        plan: impl Fn(&PartitionState, PartitionLocation) -> Result<F, ReadError>,
-    ) -> Result<T, ReadError>
+    async fn read_located<T, F>(&self, read: impl Fn(LocatedPartition) -> F) -> Result<T, ReadError>
     where
-        T: Send + 'static,
-        F: Fn(&Reader) -> Result<T, log::ReadError> + Clone + Send + 'static,
+        F: Future<Output = Result<T, ReadError>>,
     {
         let mut current = self.locate()?;
         let mut is_confirmed = false;
         loop {
-            let LocatedPartition { partition, location, last } = current;
-            let read = plan(&partition, location.clone())?;
-            self.node.wait_until_durable(last).await?;
-            if buggify!("late_read") {
-                clock::sleep(Duration::from_millis(300)).await;
-            }
+            let LocatedPartition { partition, location, .. } = current.clone();
+            delay_in_simulation().await;
 
-            let gone = match self.node.read_log(read).await {
+            let gone = match read(current).await {
                 Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
                 found => return found,
             };
@@ -126,10 +122,7 @@ impl Partition {
         let applied = self.node.applied();
         let topics = &applied.state.topics;
         let partition = *topics.partition(self.id).ok_or(ReadError::Deleted)?;
-        let location = match self.isolation {
-            Isolation::Committed => topics.location(self.id),
-            Isolation::Uncommitted => topics.location(self.id).with_aborted(),
-        };
+        let location = location_for(topics, self.id, self.isolation);
         Ok(LocatedPartition { partition, location, last: applied.last })
     }
 
@@ -178,11 +171,14 @@ impl Partition {
     /// # Errors
     /// As [`Partition::read`].
     pub async fn first_appended_since(&self, time_ms: u64) -> Result<u64, ReadError> {
-        let plan = |partition: &PartitionState, location: PartitionLocation| {
-            let PartitionState { first_offset, next_offset, .. } = *partition;
-            Ok(move |reader: &Reader| reader.offset_at(location.clone(), first_offset..next_offset, time_ms))
-        };
-        self.read_located(plan).await
+        self.read_located(|LocatedPartition { partition, location, last }| async move {
+            let PartitionState { first_offset, next_offset, .. } = partition;
+            self.node.wait_until_durable(last).await?;
+            self.node
+                .read_log(move |reader| reader.offset_at(location.clone(), first_offset..next_offset, time_ms))
+                .await
+        })
+        .await
     }
 
     /// Returns up to `count_max` stretches of the partition, from `from_offset` on, that may contain a record with a
@@ -208,5 +204,37 @@ impl Partition {
                 reader.candidate_ranges(&partition, &location, last.index, from_offset, timestamp_ms, count_max)
             })
             .await
+    }
+}
+
+/// Reads for a client. This blocks for about [`READ_TIME_MAX`] at most.
+pub(super) fn read_until_deadline(
+    reader: &Reader,
+    requests: &[ReadRequest],
+    bounds: ReadBounds,
+) -> Vec<Result<BatchPage, log::ReadError>> {
+    let began = clock::now();
+    reader.read_partitions(requests, bounds, &mut || began.elapsed() >= READ_TIME_MAX.get())
+}
+
+pub(super) fn location_for(topics: &Topics, partition: PartitionId, isolation: Isolation) -> PartitionLocation {
+    match isolation {
+        Isolation::Committed => topics.location(partition),
+        Isolation::Uncommitted => topics.location(partition).with_aborted(),
+    }
+}
+
+/// Whether this node must catch up before serving a topic, because it is compacted. After an outage, the node may hold
+/// a value whose tombstone the others have already removed, and a consumer that read it would never learn of the
+/// deletion.
+pub(super) fn may_have_deleted_values(node: &Node, limits: &WriteLimits) -> bool {
+    let is_compacted = limits.requires_key;
+    is_compacted && !node.monitor().is_ready()
+}
+
+/// Sometimes gives a purge the time to overtake a read that has already located its records.
+pub(super) async fn delay_in_simulation() {
+    if buggify!("late_read") {
+        clock::sleep(Duration::from_millis(300)).await;
     }
 }

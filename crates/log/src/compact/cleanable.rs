@@ -30,7 +30,7 @@ impl Reader {
     /// Returns the lowest of `offsets` that is within `bytes_max` bytes of the partition's end, or `offsets.end`.
     ///
     /// # Errors
-    /// The same as for [`Reader::batches`].
+    /// The same as for [`Reader::read_partitions`].
     pub fn start_of_last_bytes(
         &self,
         partition: &PartitionState,

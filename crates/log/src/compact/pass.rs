@@ -7,9 +7,9 @@
 use super::key_map::KeyMap;
 use super::output::{CompactionEntry, EntryBuilder, FilteredFrame};
 use crate::error::ReadError;
-use crate::find::StoredBatch;
 use crate::reader::Reader;
 use crate::segment::format::{Frame, PAYLOAD_BYTES_MAX};
+use crate::stored_batch::StoredBatch;
 use seedlog_records::{BadBatch, Batch, Record};
 use seedlog_runtime::buggify::Threshold;
 use seedlog_state::cleaner::{PartitionLocation, PassEnd};
@@ -19,8 +19,8 @@ use std::ops::Range;
 /// The bounds for the number of bytes that one step reads.
 const STEP_BYTES_MIN: usize = 4 << 10;
 const STEP_BYTES_MAX: usize = 1 << 20;
-/// The most segments or extents that one step visits.
-const STEP_SEGMENTS_MAX: Threshold = Threshold::new(64, "short_steps", 8);
+/// The most rounds of the read in one step. A round visits one segment or extent.
+const STEP_ROUNDS_MAX: Threshold = Threshold::new(64, "short_steps", 8);
 
 /// What a pass may remove, and its limits.
 #[derive(Debug, Clone, Copy)]
@@ -189,7 +189,7 @@ impl CompactionPass {
     /// Adds the next dirty batches to the map, and returns whether it is complete.
     fn map_keys(&mut self, reader: &Reader, location: &PartitionLocation) -> Result<bool, PassError> {
         let offsets = self.map_end..self.plan.cleanable_end;
-        for frame in reader.record_frames(location, offsets, self.step_bytes(), STEP_SEGMENTS_MAX.get())? {
+        for frame in reader.record_frames(location, offsets, self.step_bytes(), STEP_ROUNDS_MAX.get())? {
             let stored = StoredBatch::from_frame(&frame);
             let keys = self.newest_offsets.len();
             let may_overflow = keys > 0 && keys + stored.batch.count() as usize > self.plan.keys_max;
@@ -224,7 +224,7 @@ impl CompactionPass {
         location: &PartitionLocation,
     ) -> Result<Option<CompactionEntry>, PassError> {
         let frames =
-            reader.record_frames(location, self.next_offset..self.end(), self.step_bytes(), STEP_SEGMENTS_MAX.get())?;
+            reader.record_frames(location, self.next_offset..self.end(), self.step_bytes(), STEP_ROUNDS_MAX.get())?;
         let mut output = match (self.output.take(), self.next_position) {
             (Some(output), _) => output,
             (None, Some(position)) => EntryBuilder::new(frames[0].header, position),

@@ -9,14 +9,17 @@ use crate::offset_table::row::{OffsetTable, SegmentTimestamps};
 use crate::segment::format::{STORE_HEADER_BYTES, StoreHeader};
 use crate::segment::index::{Index, IndexRow};
 use crate::segment::name::path;
+use crate::segment::partition_rows::PartitionRows;
 use crate::segment::scan::{StoreScan, scan_file};
 use crate::segment::window::FailedRead;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
 use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::topics::PartitionId;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, MutexGuard};
 
 pub(crate) const STATE_MAGIC: [u8; 8] = *b"SLSTATE2";
 
@@ -28,6 +31,7 @@ pub(crate) struct Segment {
     pub index: Index,
     /// Number of readable entries. Their frames and index rows are complete.
     entry_count: AtomicU32,
+    partition_rows: Mutex<PartitionRows>,
 }
 
 impl Segment {
@@ -67,6 +71,7 @@ impl Segment {
             store_path,
             index: Index::open(disk, &path(dir, first_index, "index"), rows)?,
             entry_count: AtomicU32::new(0),
+            partition_rows: Mutex::default(),
         })
     }
 
@@ -92,6 +97,30 @@ impl Segment {
                 self.index.put(at as u32, *row);
             }
         }
+        *self.partition_rows.lock() = PartitionRows::default();
+    }
+
+    /// The readable rows of the partition, according to the index.
+    pub fn rows_of(&self, partition: PartitionId) -> Vec<u32> {
+        self.updated_partition_rows().all(&self.index, partition)
+    }
+
+    /// As [`Segment::rows_of`], but at most `count_max` rows, from the last one that begins at or before `offset`.
+    pub fn rows_starting_at(&self, partition: PartitionId, offset: u64, count_max: usize) -> Vec<u32> {
+        self.updated_partition_rows().starting_at(&self.index, partition, offset, count_max)
+    }
+
+    fn updated_partition_rows(&self) -> MutexGuard<'_, PartitionRows> {
+        let mut rows = self.partition_rows.lock();
+        rows.update(&self.index, self.entry_count());
+        rows
+    }
+
+    /// The distance from the frame in `row` to the next one, according to the index. It can include batch headers.
+    /// `None` for the last row.
+    pub fn frame_distance(&self, row: u32) -> Option<u64> {
+        let next = Some(row + 1).filter(|next| *next < self.entry_count())?;
+        Some(self.index.get(next).position.saturating_sub(self.index.get(row).position))
     }
 
     /// Length of the store, including the zeros written ahead.

@@ -6,5 +6,6 @@ pub mod format;
 pub(crate) mod frames;
 pub(crate) mod index;
 pub(crate) mod name;
+pub(crate) mod partition_rows;
 pub(crate) mod scan;
 pub(crate) mod window;

@@ -1,12 +1,12 @@
 //! How far this node has applied the log. Readers wait here for new records.
 
-use seedlog_runtime::{Mutex, watch};
+use super::partition_watch::{PartitionWatch, PartitionWatchers};
+use seedlog_runtime::watch;
 use seedlog_state::FeatureLevel;
 use seedlog_state::access::Access;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use seedlog_state::topics::PartitionId;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A summary of the applied state that is cheap to copy and can be read without locking the state. See
@@ -54,8 +54,7 @@ impl AppliedSummary {
 #[derive(Clone)]
 pub struct ApplyProgress {
     sender: Arc<watch::Sender<AppliedSummary>>,
-    /// A channel for each partition with waiting readers. Dropping the sender wakes them.
-    waiting: Arc<Mutex<BTreeMap<PartitionId, watch::Sender<()>>>>,
+    waiting: Arc<PartitionWatchers>,
     /// Changes seldom, so that each connection of a user can watch it.
     access: watch::Sender<Arc<Access>>,
 }
@@ -80,12 +79,10 @@ impl ApplyProgress {
         );
         let has_deleted = before.deleted_end != applied.deleted_end;
         self.sender.send(applied);
-        let mut waiting = self.waiting.lock();
-        for partition in grown {
-            waiting.remove(&partition);
-        }
         if has_deleted {
-            waiting.clear();
+            self.waiting.wake_all();
+        } else {
+            self.waiting.wake(grown);
         }
     }
 
@@ -107,10 +104,9 @@ impl ApplyProgress {
         self.access.subscribe()
     }
 
-    /// Returns a channel that closes as soon as the partition may have changed.
-    pub fn watch_partition(&self, partition: PartitionId) -> watch::Receiver<()> {
-        let mut waiting = self.waiting.lock();
-        waiting.entry(partition).or_insert_with(|| watch::channel(()).0).subscribe()
+    /// Starts watching for new records, trims and deletions. To miss none, call this before reading the applied state.
+    pub fn watch_partitions(&self, partitions: impl IntoIterator<Item = PartitionId>) -> PartitionWatch {
+        self.waiting.watch(partitions)
     }
 
     /// Returns the most recently published summary.

@@ -3,7 +3,7 @@
 //! - `log_store.rs`: the log as openraft reads and appends it. `recent_entries.rs` has its newest entries in memory.
 //! - `writer.rs`: the only task that writes to the disk, with one sync for each batch.
 //! - `purge.rs`: purges the segments that no partition needs. `removal.rs` removes their files.
-//! - `state_machine.rs`: applies committed entries. `applied.rs` tells the readers.
+//! - `state_machine.rs`: applies committed entries. `applied.rs` and `partition_watch.rs` tell the readers.
 //! - `deferred_payloads.rs`: bounds the memory of the entries that wait to be applied.
 //! - `shared.rs`: what the files above share.
 //! - `vote.rs`: the file with the vote. `disk_space.rs`: refuses entries before the disk is full.
@@ -17,6 +17,7 @@ mod deferred_payloads;
 pub mod disk_space;
 pub mod entry_reservation;
 pub mod log_store;
+pub mod partition_watch;
 pub mod purge;
 pub mod recent_entries;
 mod removal;

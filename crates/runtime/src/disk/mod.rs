@@ -6,6 +6,7 @@
 use crate::buggify::Threshold;
 use bytes::{Bytes, BytesMut};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -111,6 +112,9 @@ pub trait File: Send + Sync + 'static {
         buffer.truncate(start + read.as_ref().unwrap_or(&0));
         read
     }
+    /// Asks the operating system to load `range` into its cache, and does not wait for that. Ranges that are announced
+    /// together are loaded concurrently. A failure has no effect: the read of these bytes reports it.
+    fn prefetch(&self, _range: Range<u64>) {}
     /// Writes at least one and at most `buf.len()` bytes, and returns how many. Extends the file if necessary; a gap
     /// reads as zeros.
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize>;

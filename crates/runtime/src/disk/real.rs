@@ -277,6 +277,18 @@ impl File for RealFile {
         Ok(read)
     }
 
+    #[cfg(target_os = "linux")]
+    fn prefetch(&self, range: std::ops::Range<u64>) {
+        use std::os::fd::AsRawFd as _;
+        /// Linux cuts a longer call to the device's read-ahead size, whose default this is.
+        const STEP_BYTES: u64 = 128 << 10;
+        for position in range.clone().step_by(STEP_BYTES as usize) {
+            let length = STEP_BYTES.min(range.end - position) as libc::off_t;
+            // SAFETY: the call takes an open file and numbers, and touches no memory of this process.
+            unsafe { libc::posix_fadvise(self.file.as_raw_fd(), position as _, length, libc::POSIX_FADV_WILLNEED) };
+        }
+    }
+
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
         retry_if_interrupted(|| self.file.write_at(buf, position))
             .map_err(|error| with_context("write", &self.path, error))

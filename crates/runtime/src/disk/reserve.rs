@@ -7,6 +7,7 @@
 use super::{Disk, File, Lock, Map, OpenMode};
 use crate::Mutex;
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -211,6 +212,10 @@ impl File for ReservingFile {
 
     fn read_into(&self, buffer: &mut bytes::BytesMut, length: usize, position: u64) -> io::Result<usize> {
         self.file.read_into(buffer, length, position)
+    }
+
+    fn prefetch(&self, range: Range<u64>) {
+        self.file.prefetch(range);
     }
 
     fn sync_data(&self) -> io::Result<()> {

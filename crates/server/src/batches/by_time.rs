@@ -4,7 +4,7 @@
 //! Producer timestamps need not ascend, so a lookup has to scan batches, usually those of one segment.
 
 use crate::batches::scan::{BatchScan, ScannedBatch};
-use crate::read::Reader;
+use crate::read::{Reader, while_running};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_records::Batch;
 use seedlog_state::topics::PartitionState;
@@ -43,7 +43,7 @@ impl Reader {
     /// rather than silently skipping records.
     pub async fn wait_for_time(&self, mut from: u64, time_ms: i64) -> Result<u64, ApiError> {
         loop {
-            Reader::wait_for_any(&self.service, vec![(self, from)]).await?;
+            while_running(&self.service, self.partition.wait_for(from)).await?;
             let end = self.offsets()?.end;
             if self.timestamp_ms_max()? >= time_ms {
                 let found = Box::pin(self.first_since(from..end, time_ms)).await?;

@@ -218,8 +218,13 @@ impl Handler {
     /// As [`Handler::partition`], for reading.
     pub async fn reader(&self, permission: Permission, name: &str, number: i32) -> Result<Reader, KafkaError> {
         let target = self.partition(permission, name, number).await?;
+        Ok(self.reader_of(permission, name, target))
+    }
+
+    /// A reader of a partition that this request has already opened.
+    pub fn reader_of(&self, permission: Permission, name: &str, target: TargetPartition) -> Reader {
         let service = self.readers_service.get_or_init(|| Arc::new(self.service.clone()));
-        Ok(Reader::new(service.clone(), name, target, permission))
+        Reader::new(service.clone(), name, target, permission)
     }
 
     /// [`Reader::batches`] as a part of this request. The batches are charged until the request ends.

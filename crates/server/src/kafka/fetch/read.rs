@@ -1,0 +1,272 @@
+//! Fills the response of a fetch. All partitions with unread records are read together, and share the response.
+
+use super::cursors::{CursorOrError, FetchCursor, FetchCursors, OpenedTopic};
+use crate::kafka::error::KafkaError;
+use crate::kafka::handler::Handler;
+use crate::limits::READ_RECORDS_MAX;
+use crate::open::TargetPartition;
+use crate::read::{ReadLimits, record_count_from};
+use seedlog_auth::Permission;
+use seedlog_broker::{PartitionSlice, ReadView, SliceOutcome};
+use seedlog_log::{BatchPage, StoredBatch};
+use seedlog_records::{Batch, HEADER_BYTES};
+use seedlog_runtime::clock;
+use seedlog_state::topics::{Isolation, PartitionId};
+use std::time::Duration;
+
+/// The memory charged for each batch in addition to its bytes.
+const BATCH_OVERHEAD_BYTES: usize = 128;
+/// After this time, the node starts no further read for a response.
+const REPEAT_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// The bytes of all batches in the response, and their limits. The first batch of a response may exceed all limits, so
+/// that each consumer makes progress.
+pub(super) struct ResponseSize {
+    bytes: usize,
+    min: usize,
+    max: usize,
+}
+
+impl ResponseSize {
+    pub fn new(min: usize, max: usize) -> ResponseSize {
+        ResponseSize { bytes: 0, min, max }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether the client does not want to wait for more.
+    pub fn has_enough(&self) -> bool {
+        self.bytes >= self.min
+    }
+
+    fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= self.max && !self.is_empty()
+    }
+
+    fn bytes_left(&self) -> usize {
+        self.max.saturating_sub(self.bytes)
+    }
+
+    fn mark_full(&mut self) {
+        self.max = 0;
+    }
+}
+
+/// Adds the unread records of `view` to the response, as far as its limits allow. The read begins at the partition
+/// `first_unserved`, which then becomes the first one that got nothing.
+pub(super) async fn read_partitions(
+    handler: &mut Handler,
+    view: &ReadView,
+    cursors: &mut FetchCursors,
+    size: &mut ResponseSize,
+    first_unserved: &mut Option<PartitionId>,
+) {
+    let FetchCursors { topics, parts, isolation } = cursors;
+    let mut unread: Vec<&mut CursorOrError> = parts.iter_mut().filter(|part| needs_read(part)).collect();
+    check_permissions(handler, topics, &mut unread).await;
+    sort_fairly(&mut unread, first_unserved.take());
+
+    // One read can find only a gap, or end before the entries that this node's disk is still writing.
+    let deadline = clock::now() + REPEAT_TIME_MAX;
+    let mut read = FetchRead { handler, view, topics, isolation: *isolation, size, deadline };
+    while read.read_once(&mut unread).await {
+        let is_satisfied = read.size.has_enough() && !read.size.is_empty();
+        if is_satisfied || clock::now() >= deadline {
+            break;
+        }
+    }
+
+    for cursor in unread.into_iter().flatten().filter(|cursor| cursor.batches.0.is_empty()) {
+        if cursor.next > cursor.requested_offset {
+            add_gap_marker(cursor, size);
+        } else if first_unserved.is_none() {
+            *first_unserved = Some(cursor.partition.id);
+        }
+    }
+}
+
+fn needs_read(part: &CursorOrError) -> bool {
+    part.as_ref().is_ok_and(|cursor| cursor.has_unread_records() && cursor.redirect.is_none())
+}
+
+/// Checks the permission for each topic again, since it may have been revoked while the fetch waited.
+async fn check_permissions(handler: &Handler, topics: &[OpenedTopic], unread: &mut [&mut CursorOrError]) {
+    let topic_of = |part: &CursorOrError| part.as_ref().ok().map(|cursor| cursor.topic);
+    for of_topic in unread.chunk_by_mut(|one, next| topic_of(one) == topic_of(next)) {
+        let Some(topic) = topic_of(of_topic[0]) else { continue };
+        if let Err(denied) = handler.open(Permission::READ, &topics[topic].name).await {
+            fail_all(of_topic, &denied);
+        }
+    }
+}
+
+fn fail_all(parts: &mut [&mut CursorOrError], error: &KafkaError) {
+    for part in parts {
+        **part = Err(error.clone());
+    }
+}
+
+/// Orders the partitions by id, starting at `first` and wrapping around. The order of the request cannot be used for
+/// this, because clients change it between fetches. Without `first`, the order is unchanged.
+fn sort_fairly(parts: &mut [&mut CursorOrError], first: Option<PartitionId>) {
+    if let Some(first) = first {
+        parts.sort_by_key(|part| part.as_ref().map_or(0, |cursor| cursor.partition.id.wrapping_sub(first)));
+    }
+}
+
+/// The read has found only a gap, such as aborted or compacted records. A client advances only when it receives a batch,
+/// and Kafka Streams, Connect and Flink wait until they reach the end offset. So this adds a control batch at the last
+/// offset of the gap.
+fn add_gap_marker(cursor: &mut FetchCursor, size: &mut ResponseSize) {
+    let marker = Batch::commit_marker();
+    size.bytes += marker.bytes().len();
+    cursor.batches.0.push(((cursor.next - 1).cast_signed(), marker));
+}
+
+/// What the reads of one view have in common.
+struct FetchRead<'a> {
+    handler: &'a mut Handler,
+    view: &'a ReadView,
+    topics: &'a [OpenedTopic],
+    isolation: Isolation,
+    size: &'a mut ResponseSize,
+    deadline: clock::Instant,
+}
+
+impl FetchRead<'_> {
+    /// Reads the partitions that still have unread records. Returns whether any of them has advanced.
+    async fn read_once(&mut self, parts: &mut [&mut CursorOrError]) -> bool {
+        let mut parts: Vec<&mut CursorOrError> =
+            parts.iter_mut().map(|part| &mut **part).filter(|part| needs_read(part)).collect();
+        if parts.is_empty() || self.size.is_full() {
+            return false;
+        }
+
+        let slices = parts.iter().flat_map(|part| part.as_ref()).map(|cursor| self.slice_of(cursor)).collect();
+        let outcomes = match self.read_together(slices).await {
+            Ok(outcomes) => outcomes,
+            Err(error) => {
+                fail_all(&mut parts, &error);
+                return false;
+            }
+        };
+
+        let mut has_advanced = false;
+        let mut has_read_alone = false;
+        for (part, outcome) in parts.into_iter().zip(outcomes) {
+            let Ok(cursor) = part else { continue };
+            let is_late = || has_read_alone && clock::now() >= self.deadline;
+            let page = match outcome {
+                SliceOutcome::Read(page) => Ok(page),
+                SliceOutcome::MustReadAlone if self.size.is_full() || is_late() => continue,
+                SliceOutcome::MustReadAlone => {
+                    has_read_alone = true;
+                    self.read_alone(cursor).await
+                }
+            };
+            match page {
+                Ok(page) => has_advanced |= self.add_page(cursor, page),
+                Err(error) => *part = Err(error),
+            }
+        }
+        has_advanced
+    }
+
+    fn slice_of(&self, cursor: &FetchCursor) -> PartitionSlice {
+        let ReadLimits { records_max, bytes_max } = self.limits_of(cursor);
+        PartitionSlice { partition: cursor.partition.id, offsets: cursor.next..cursor.end(), records_max, bytes_max }
+    }
+
+    fn limits_of(&self, cursor: &FetchCursor) -> ReadLimits {
+        ReadLimits::for_response(READ_RECORDS_MAX, cursor.bytes_left.min(self.size.bytes_left()))
+    }
+
+    /// Reads the slices, and charges their batches until the request ends.
+    async fn read_together(&mut self, slices: Vec<PartitionSlice>) -> Result<Vec<SliceOutcome>, KafkaError> {
+        let ids: Vec<PartitionId> = slices.iter().map(|slice| slice.partition).collect();
+        self.handler.charge.account().wait_for_memory().await;
+        let outcomes = self.view.read(slices, self.isolation, self.size.bytes_left()).await;
+        let outcomes = outcomes.map_err(|error| self.handler.service.read_error(error, ""))?;
+
+        // There must be no await between the read and the charge, or other reads could start while this memory is not
+        // yet accounted for.
+        let mut memory = 0;
+        for (id, outcome) in ids.into_iter().zip(&outcomes) {
+            if let SliceOutcome::Read(page) = outcome {
+                let memory_of = batch_memory(self.view.shows_append_time(id));
+                memory += page.list.iter().map(|stored| memory_of(stored.batch.bytes().len())).sum::<usize>();
+            }
+        }
+        self.handler.charge_memory(memory).await;
+        Ok(outcomes)
+    }
+
+    /// Reads one partition in the current state, which may be newer than the view.
+    async fn read_alone(&mut self, cursor: &mut FetchCursor) -> Result<BatchPage, KafkaError> {
+        let OpenedTopic { name, handle } = &self.topics[cursor.topic];
+        let partition = handle.partition(cursor.number).expect("the cursor was opened with this handle");
+        let target = TargetPartition { partition, topic_id: handle.id(), number: cursor.number };
+        let reader = self.handler.reader_of(Permission::READ, name, target).with_isolation(self.isolation);
+
+        let limits = self.limits_of(cursor);
+        let memory_of = batch_memory(self.view.shows_append_time(cursor.partition.id));
+        let read = self.handler.batches(&reader, cursor.next, limits, memory_of).await?;
+        cursor.partition = read.partition;
+        Ok(BatchPage { list: read.batches, next_offset: read.next_offset })
+    }
+
+    /// Adds the batches that fit into the response. Returns whether the cursor has advanced.
+    fn add_page(&mut self, cursor: &mut FetchCursor, page: BatchPage) -> bool {
+        let first_offset = cursor.next;
+        let shows_append_time = self.view.shows_append_time(cursor.partition.id);
+        for stored in page.list {
+            if !self.admit_batch(cursor, stored.batch.bytes().len()) {
+                return cursor.next > first_offset;
+            }
+            self.add_batch(cursor, stored, shows_append_time);
+        }
+        cursor.next = page.next_offset;
+        cursor.next > first_offset
+    }
+
+    /// Whether the response takes a batch of this length. A partition's first batch may exceed the partition's limit,
+    /// unless that is 0.
+    fn admit_batch(&mut self, cursor: &FetchCursor, length: usize) -> bool {
+        if self.size.is_empty() {
+            return true;
+        }
+        if length > self.size.bytes_left() {
+            self.size.mark_full();
+            return false;
+        }
+        length <= cursor.bytes_left || (cursor.batches.0.is_empty() && cursor.bytes_left > 0)
+    }
+
+    fn add_batch(&mut self, cursor: &mut FetchCursor, stored: StoredBatch, shows_append_time: bool) {
+        let length = stored.batch.bytes().len();
+        let record_count = record_count_from(&stored, cursor.next);
+        self.handler.service.traffic().consumed.add(record_count, (length - HEADER_BYTES) as u64);
+        self.size.bytes += length;
+        cursor.next = stored.next_offset();
+        cursor.bytes_left = cursor.bytes_left.saturating_sub(length);
+
+        let mut batch = stored.batch;
+        if shows_append_time {
+            batch = batch.with_append_time(stored.append_time_ms.cast_signed());
+        }
+        cursor.batches.0.push((stored.first_offset.cast_signed(), batch));
+    }
+}
+
+/// Returns the memory for a batch of a given length. The encoded response can be a second copy of the batch, and
+/// setting its append time makes a third one.
+fn batch_memory(shows_append_time: bool) -> impl Fn(usize) -> usize {
+    let copies = if shows_append_time { 3 } else { 2 };
+    move |length| copies * (length + BATCH_OVERHEAD_BYTES)
+}
