@@ -49,7 +49,7 @@ mod tests {
         let entry = raft::Entry { kind: raft::Kind::Command.into(), payload: payload.clone(), ..Default::default() };
         let mut checkpoint = Checkpoint::default();
         checkpoint.state.level = next;
-        let checkpoint = CheckpointPieces::of(&checkpoint, 10).at(0).into_bytes();
+        let checkpoint = CheckpointPieces::new(checkpoint.encode(), 10).at(0).into_bytes();
         let messages: [(Box<dyn Any>, _); 4] = [
             (Box::new(raft::AppendRequest { entries: vec![entry], ..Default::default() }), next),
             (Box::new(raft::ForwardRequest { command: true, payload, ..Default::default() }), next),

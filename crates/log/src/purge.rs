@@ -13,7 +13,7 @@ use crate::segment::name::{parse_name, path};
 use crate::segments::SegmentInfo;
 use crate::writer::{Writer, io_error_at};
 use seedlog_runtime::disk::Disk;
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -58,7 +58,11 @@ impl StartFile {
     }
 
     pub fn write(&self, disk: &dyn Disk, dir: &Path) -> io::Result<()> {
-        let body = [&[u8::from(self.installing)], &self.before.encode()[..]].concat();
+        StartFile::write_encoded(disk, dir, self.installing, &self.before.encode())
+    }
+
+    fn write_encoded(disk: &dyn Disk, dir: &Path, installing: bool, before: &[u8]) -> io::Result<()> {
+        let body = [&[u8::from(installing)], before].concat();
         atomic_file::replace(disk, &start_path(dir), START_MAGIC, &body)
     }
 }
@@ -163,28 +167,30 @@ impl Writer {
             };
             let files: Vec<_> = table.segments[..freed].iter().flat_map(files_of).collect();
 
-            let start = StartFile { before: writer.segments.checkpoint_for_purge(&table, freed)?, installing: false };
+            let start = writer.segments.checkpoint_for_purge(&table, freed)?;
             let first_kept = table.segments[freed].first_index;
-            assert_eq!(start.first_index(), first_kept, "the checkpoint is not that of the first remaining segment");
+            assert_eq!(start.next_index(), first_kept, "the checkpoint is not that of the first remaining segment");
             let synced = writer.synced;
             assert!(first_kept.checked_sub(1) <= synced, "purge before index {first_kept}, but synced to {synced:?}");
 
             writer.write_start(start.clone())?;
             writer.segments.change(|table| {
                 drop(table.segments.drain(..freed));
-                table.first = start.before;
+                table.first = start;
             });
             Ok(writer.purged_files(files))
         })
     }
 
     /// Writes the file `start`. If the checkpoint is large, the write is deferred to [`PurgedFiles::remove`].
-    fn write_start(&mut self, start: StartFile) -> Result<(), WriteError> {
+    fn write_start(&mut self, start: LazyCheckpoint) -> Result<(), WriteError> {
         self.start_write.finish()?;
         let disk = self.disk.clone();
         let dir = self.dir.clone();
-        self.start_write =
-            DeferredWrite::new(move || start.write(&*disk, &dir).map_err(io_error_at("write", &start_path(&dir))));
+        self.start_write = DeferredWrite::new(move || {
+            let written = StartFile::write_encoded(&*disk, &dir, false, &start.encode());
+            written.map_err(io_error_at("write", &start_path(&dir)))
+        });
         if self.defers_checkpoints() { Ok(()) } else { self.start_write.finish() }
     }
 
@@ -224,7 +230,7 @@ impl Writer {
             let info = SegmentInfo::after(checkpoint, active.salt);
             segments.change(|table| {
                 table.replace_from(0, info, &active);
-                table.first = checkpoint.clone();
+                table.first = checkpoint.clone().into();
             });
 
             writer.activate_empty(active);

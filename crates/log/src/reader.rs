@@ -4,7 +4,7 @@ use crate::chunk::ChunkReader;
 use crate::error::ReadError;
 use crate::segment::format::Frame;
 use crate::segments::Segments;
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::entry::Entry;
 use seedlog_state::topics::PartitionId;
 use std::sync::Arc;
@@ -78,12 +78,17 @@ impl Reader {
     /// Offset of the partition's first record whose own entry the log still has. It can be lower than the trim point,
     /// and higher after a relocation.
     pub fn first_offset_kept(&self, partition: PartitionId) -> u64 {
-        self.segments.table().first.state.topics.partition(partition).map_or(0, |before| before.next_offset)
+        self.start().outline().state.topics.partition(partition).map_or(0, |before| before.next_offset)
     }
 
     /// The checkpoint before the first entry.
-    pub fn first_checkpoint(&self) -> Checkpoint {
+    pub fn start(&self) -> LazyCheckpoint {
         self.segments.table().first.clone()
+    }
+
+    /// [`Reader::start`], decoded. That is slow after a purge, if the state is large.
+    pub fn first_checkpoint(&self) -> Checkpoint {
+        self.start().decode()
     }
 
     /// Passes frames to `visit`, in order, until `visit` returns false or `to_index` or the end of the log is reached.

@@ -8,7 +8,7 @@ use crate::error::ReadError;
 use crate::offset_table::row::PartitionEnd;
 use crate::reader::Reader;
 use crate::segments::try_partition_point;
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::LazyCheckpoint;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::{BytePosition, PartitionState, Topics};
 use std::ops::Range;
@@ -113,7 +113,11 @@ impl Reader {
     ///
     /// # Errors
     /// If a checkpoint can neither be read nor computed from the entries before it.
-    pub fn checkpoint_for_trim(&self, topics: &Topics, committed_index: u64) -> Result<Option<Checkpoint>, ReadError> {
+    pub fn checkpoint_for_trim(
+        &self,
+        topics: &Topics,
+        committed_index: u64,
+    ) -> Result<Option<LazyCheckpoint>, ReadError> {
         let upto_index =
             topics.oldest_extent_index().map_or(committed_index, |index| committed_index.min(index.saturating_sub(1)));
 

@@ -9,7 +9,7 @@ use crate::deferred::DeferredWrite;
 use crate::error::{Damage, ReadError, WriteError};
 use crate::offset_table::lookup::{OffsetTables, SegmentKey};
 use crate::offset_table::row::{OffsetTable, PartitionEnd};
-use crate::segment::files::{Segment, read_state};
+use crate::segment::files::{Segment, read_state, read_state_lazily};
 use crate::segment::index::ROW_BYTES;
 use crate::segment::name::path;
 use crate::segment::partition_rows::SORTED_ROW_BYTES;
@@ -17,7 +17,7 @@ use crate::segment::scan::{StoreScan, scan_file};
 use crate::segment::window::FailedRead;
 use seedlog_runtime::disk::{Disk, OpenMode};
 use seedlog_runtime::{Mutex, RwLock};
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::topics::PartitionId;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -57,13 +57,13 @@ pub(crate) struct SegmentTable {
     pub segments: Vec<SegmentInfo>,
     pub active: Arc<Segment>,
     /// The checkpoint before the log's first entry.
-    pub first: Checkpoint,
+    pub first: LazyCheckpoint,
     last_version: u64,
 }
 
 impl SegmentTable {
     pub fn new(first: Checkpoint, segments: Vec<SegmentInfo>, active: Arc<Segment>) -> SegmentTable {
-        SegmentTable { segments, active, first, last_version: 0 }
+        SegmentTable { segments, active, first: first.into(), last_version: 0 }
     }
 
     pub fn first_index(&self) -> u64 {
@@ -131,7 +131,7 @@ pub(crate) struct Segments {
     /// could combine old and new files, or create an index for a segment that is gone.
     files: Mutex<()>,
     /// The newest checkpoint that was chosen for a purge.
-    purge_checkpoint: Mutex<Option<Checkpoint>>,
+    purge_checkpoint: Mutex<Option<LazyCheckpoint>>,
     offset_tables: OffsetTables,
     newest_state: Mutex<NewestState>,
     pub checkpoint_size: Arc<CheckpointSize>,
@@ -341,7 +341,7 @@ impl Segments {
                 return (at, checkpoint);
             }
         }
-        (0, table.first.clone())
+        (0, table.first.decode())
     }
 
     /// The end of a partition before the segment with the number `at`.
@@ -355,7 +355,7 @@ impl Segments {
         partition: PartitionId,
     ) -> Result<PartitionEnd, ReadError> {
         if at == 0 {
-            return Ok(OffsetTable::of(&table.first.state.topics).end(partition));
+            return Ok(OffsetTable::of(&table.first.outline().state.topics).end(partition));
         }
 
         let key = table.segments[at].key();
@@ -389,15 +389,20 @@ impl Segments {
 
     /// Like [`Segments::checkpoint`], but caches the result. The purge that follows a trim requests the same
     /// checkpoint, and must get it even if the files have been damaged in between.
-    pub fn checkpoint_for_purge(&self, table: &SegmentTable, at: usize) -> Result<Checkpoint, ReadError> {
+    pub fn checkpoint_for_purge(&self, table: &SegmentTable, at: usize) -> Result<LazyCheckpoint, ReadError> {
+        let first_index = table.segments[at].first_index;
         let mut chosen = self.purge_checkpoint.lock();
         if let Some(chosen) = &*chosen
-            && chosen.next_index() == table.segments[at].first_index
+            && chosen.next_index() == first_index
         {
             return Ok(chosen.clone());
         }
 
-        let checkpoint = self.checkpoint(table, at)?;
+        self.wait_for_state(first_index);
+        let checkpoint = match read_state_lazily(&*self.disk, &self.dir, first_index) {
+            Some(stored) => stored,
+            None => self.checkpoint(table, at)?.into(),
+        };
         *chosen = Some(checkpoint.clone());
         Ok(checkpoint)
     }

@@ -150,7 +150,7 @@ impl Writer {
 
     /// See [`Checkpoint::trim_missing_records_entry`].
     pub fn trim_missing_records_entry(&self) -> Option<Entry> {
-        self.checkpoint.trim_missing_records_entry(&self.segments.table().first)
+        self.checkpoint.trim_missing_records_entry(self.segments.table().first.outline())
     }
 
     /// Index of the last durable entry.

@@ -46,7 +46,7 @@ impl Node {
     pub async fn backup_part(&self, from: u64, end: u64, needs_exact_time: bool) -> Result<BackupPart, String> {
         let store = self.log_store();
         loop {
-            let start = store.reader().first_checkpoint();
+            let start = store.reader().start();
             if from < start.next_index() {
                 return Ok(BackupPart::Start {
                     next_index: start.next_index(),

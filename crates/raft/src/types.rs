@@ -7,7 +7,7 @@ use derive_more::Display;
 use openraft::entry::RaftEntry as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::entry::{BadPayload, CheckedBytes, Entry, EntryId, EntryKind};
 use seedlog_state::{FeatureLevel, Outcome};
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ pub type LogId = LogIdOf<TypeConfig>;
 pub type Membership = openraft::Membership<u64, Peer>;
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
-pub type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Checkpoint>;
+pub type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, LazyCheckpoint>;
 pub type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
@@ -152,9 +152,9 @@ pub fn stored_membership(checkpoint: &Checkpoint) -> Result<StoredMembership, Ba
 
 /// # Errors
 /// If the checkpoint's membership does not decode.
-pub fn snapshot_of(checkpoint: Checkpoint) -> Result<Snapshot, BadPayload> {
-    let meta =
-        SnapshotMeta { last_log_id: checkpoint.last.map(log_id), last_membership: stored_membership(&checkpoint)? };
+pub fn snapshot_of(checkpoint: LazyCheckpoint) -> Result<Snapshot, BadPayload> {
+    let outline = checkpoint.outline();
+    let meta = SnapshotMeta { last_log_id: outline.last.map(log_id), last_membership: stored_membership(outline)? };
     Ok(Snapshot { meta, snapshot: checkpoint })
 }
 

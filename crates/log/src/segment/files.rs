@@ -12,9 +12,10 @@ use crate::segment::name::path;
 use crate::segment::partition_rows::PartitionRows;
 use crate::segment::scan::{StoreScan, scan_file};
 use crate::segment::window::FailedRead;
+use bytes::Bytes;
 use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::{Disk, File, OpenMode};
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::topics::PartitionId;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -184,6 +185,13 @@ pub(crate) fn read_state(disk: &dyn Disk, dir: &Path, first_index: u64) -> Resul
         Ok(_) => Err(OpenError::DamagedFile { path, what: "it is the state of another segment" }),
         Err(_) => Err(OpenError::DamagedFile { path, what: "it does not decode" }),
     }
+}
+
+/// As [`read_state`], but decodes only a part of the checkpoint. `None` if the file is missing or damaged.
+pub(crate) fn read_state_lazily(disk: &dyn Disk, dir: &Path, first_index: u64) -> Option<LazyCheckpoint> {
+    let body = Bytes::from(atomic_file::read(disk, &path(dir, first_index, "state"), STATE_MAGIC).ok()??);
+    let checkpoint = body.get(TableDirectory::decode(&body)?.table_bytes()..)?;
+    LazyCheckpoint::from_verified(body.slice_ref(checkpoint)).filter(|state| state.next_index() == first_index)
 }
 
 /// Checks a `.state` file without decoding its checkpoint. Returns its length, or `None` if it is missing or damaged.

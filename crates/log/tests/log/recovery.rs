@@ -375,7 +375,7 @@ fn purged_log() -> (SimDisk, OpenedLog, EntryId) {
     opened.writer.set_committed(10);
     append(&mut opened, &["k"]);
     let checkpoint = opened.reader.checkpoint_for_trim(&opened.writer.state().topics, 10).unwrap().unwrap();
-    let last = checkpoint.last.unwrap();
+    let last = checkpoint.outline().last.unwrap();
     opened.writer.purge(last.index).unwrap().remove().unwrap();
     (disk, opened, last)
 }

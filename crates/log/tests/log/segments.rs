@@ -125,7 +125,7 @@ fn a_state_that_is_damaged_in_use_is_computed_from_the_segment_before() {
     let mut trimmed = log.opened.writer.state().clone();
     trimmed.apply(&crate::common::trim(1, 60, first_index)).unwrap();
     let chosen = log.opened.reader.checkpoint_for_trim(&trimmed.topics, 60).unwrap().unwrap();
-    assert_eq!((chosen.next_index(), chosen.state.appended_records), (first_index, first_index));
+    assert_eq!((chosen.next_index(), chosen.decode().state.appended_records), (first_index, first_index));
 
     let repairer = log.repairer(&config);
     let mut scrub = Scrub::new(repairer.clone());

@@ -3,7 +3,7 @@
 
 use seedlog_runtime::rpc::node_message_bytes_max;
 use seedlog_runtime::{blocking, buggify};
-use seedlog_state::checkpoint::{Checkpoint, CheckpointPieces};
+use seedlog_state::checkpoint::{CheckpointPieces, LazyCheckpoint};
 use seedlog_state::entry::Entry;
 
 /// An upper bound for a message's size without its entries: route, ballot, log ids, and their protobuf framing.
@@ -22,9 +22,9 @@ pub fn entries_bytes_max() -> usize {
 }
 
 /// Encodes a checkpoint in pieces of 1 MiB.
-pub async fn encode_checkpoint(checkpoint: Checkpoint) -> CheckpointPieces {
+pub async fn encode_checkpoint(checkpoint: LazyCheckpoint) -> CheckpointPieces {
     let piece_bytes = if buggify!("small_pieces") { 128 } else { node_message_bytes_max() / 8 };
-    blocking(move || CheckpointPieces::of(&checkpoint, piece_bytes)).await
+    blocking(move || CheckpointPieces::new(checkpoint.encode(), piece_bytes)).await
 }
 
 /// Keeps the first entry, and those after it that fit into `bytes_max` bytes of a message together with it.

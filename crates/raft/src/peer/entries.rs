@@ -7,7 +7,7 @@ use crate::storage::log_store::LogStore;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::EntrySource;
 use seedlog_runtime::{blocking, spawn};
-use seedlog_state::checkpoint::{Checkpoint, CheckpointPieces};
+use seedlog_state::checkpoint::{CheckpointPieces, LazyCheckpoint};
 use seedlog_state::entry::{Entry, EntryId};
 use std::future::Future;
 use std::ops::Range;
@@ -21,7 +21,7 @@ pub trait RepairSource: Sync {
     fn committed(&self) -> Option<u64>;
 
     /// The checkpoint before the first entry.
-    fn start(&self) -> Checkpoint;
+    fn start(&self) -> LazyCheckpoint;
 
     /// Entries from the start of `range` on, or none.
     fn entries(&self, range: Range<u64>, bytes_max: usize) -> impl Future<Output = Result<Vec<Entry>, String>> + Send;
@@ -32,8 +32,8 @@ impl RepairSource for LogStore {
         LogStore::committed(self).map(|committed| committed.index)
     }
 
-    fn start(&self) -> Checkpoint {
-        self.reader().first_checkpoint()
+    fn start(&self) -> LazyCheckpoint {
+        self.reader().start()
     }
 
     async fn entries(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, String> {
@@ -46,8 +46,8 @@ impl RepairSource for Arc<EntrySource> {
         EntrySource::committed(self)
     }
 
-    fn start(&self) -> Checkpoint {
-        self.first_checkpoint()
+    fn start(&self) -> LazyCheckpoint {
+        self.first_checkpoint().into()
     }
 
     async fn entries(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, String> {
@@ -78,7 +78,7 @@ pub struct EntryQuery {
 pub struct EncodedCheckpointCache(Arc<Mutex<Option<(u64, CheckpointPieces)>>>);
 
 impl EncodedCheckpointCache {
-    async fn piece(self, start: Checkpoint, position: usize) -> v1::EntriesResponse {
+    async fn piece(self, start: LazyCheckpoint, position: usize) -> v1::EntriesResponse {
         let mut kept = self.0.lock().await;
         let first_index = start.next_index();
         let pieces = match kept.take() {
@@ -107,7 +107,7 @@ enum NoEntries {
     /// The asking node has an entry at this index that was never committed.
     Superseded(u64),
     /// This log has trimmed the entries, and starts after this checkpoint.
-    Trimmed(Box<Checkpoint>),
+    Trimmed(LazyCheckpoint),
     Refused(String),
 }
 
@@ -202,7 +202,7 @@ pub async fn respond(
         }
         Err(NoEntries::Trimmed(start)) => {
             // If the caller gives up during the encoding, its next call finds the result.
-            let piece = spawn(checkpoint_cache.clone().piece(*start, query.checkpoint_position as usize)).await;
+            let piece = spawn(checkpoint_cache.clone().piece(start, query.checkpoint_position as usize)).await;
             piece.unwrap_or_else(|ended| v1::EntriesResponse { refused: ended.to_string(), ..Default::default() })
         }
         Err(NoEntries::Refused(refused)) => v1::EntriesResponse { refused, ..v1::EntriesResponse::default() },
@@ -229,7 +229,7 @@ pub fn take_entries(response: v1::EntriesResponse, query: &EntryQuery) -> Result
 async fn read_entries(source: &impl RepairSource, query: &EntryQuery) -> Result<Vec<Entry>, NoEntries> {
     let start = source.start();
     if query.entries.start < start.next_index() {
-        return Err(NoEntries::Trimmed(Box::new(start)));
+        return Err(NoEntries::Trimmed(start));
     }
     query.check(local_view(source, query).await?)?;
     let entries =

@@ -22,7 +22,7 @@ use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{clock, select};
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::LazyCheckpoint;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -130,7 +130,7 @@ impl PeerLink {
     async fn send_snapshot(
         &mut self,
         vote: &Vote,
-        checkpoint: Checkpoint,
+        checkpoint: LazyCheckpoint,
         timeout: Duration,
     ) -> Result<v1::InstallSnapshotResponse, RpcError> {
         let mut client = self.client()?;
@@ -288,7 +288,7 @@ fn with_hints(request: v1::AppendRequest, contact: &ContactTracker) -> v1::Appen
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerLink {
-    type SnapshotData = Checkpoint;
+    type SnapshotData = LazyCheckpoint;
 
     /// Sends one request. openraft itself uses the stream.
     async fn append_entries(

@@ -202,7 +202,7 @@ impl Raft for PeerService {
         let level = Checkpoint::level(&checkpoint).unwrap_or_default();
         node.membership().supports_level(level).map_err(Status::failed_precondition)?;
         let checkpoint = blocking(move || Checkpoint::decode(&checkpoint)).await;
-        let snapshot = checkpoint.and_then(types::snapshot_of);
+        let snapshot = checkpoint.and_then(|checkpoint| types::snapshot_of(checkpoint.into()));
         let snapshot =
             snapshot.map_err(|bad| Status::invalid_argument(format!("cannot decode the snapshot: {bad}")))?;
         let installed = node.raft().install_full_snapshot(leader, snapshot).await;

@@ -16,7 +16,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use seedlog_log::{ReadError, Reader};
 use seedlog_runtime::{buggify, clock};
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::entry::Entry;
 use std::fmt::Debug;
 use std::io;
@@ -89,7 +89,7 @@ impl LogStore {
         &self,
         topics: &Arc<seedlog_state::topics::Topics>,
         applied_index: u64,
-    ) -> Result<Option<Checkpoint>, String> {
+    ) -> Result<Option<LazyCheckpoint>, String> {
         let Some(durable) = self.recent().durable_end().checked_sub(1) else { return Ok(None) };
         let last = applied_index.min(durable);
         let mut repairs = 0;

@@ -72,7 +72,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
         is_postponed = chosen.as_ref().is_some_and(|checkpoint| waits_for_member(&node, checkpoint.next_index()));
         if !is_postponed
             && let Some(checkpoint) = chosen
-            && let Some(upto) = checkpoint.last
+            && let Some(upto) = checkpoint.outline().last
         {
             assert!(upto.index <= index, "a purge up to {upto}, after the applied and durable index {index}");
             let durable_end = store.shared().durable_end();

@@ -17,7 +17,7 @@ use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{Mutex, probe};
 use seedlog_state::Outcome;
-use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::entry::{BadPayload, Entry};
 use seedlog_state::topics::PartitionId;
 use std::io;
@@ -44,18 +44,18 @@ pub struct StateMachine {
 /// purge.
 #[derive(Clone)]
 pub struct CurrentSnapshot {
-    checkpoint: Arc<Mutex<Option<Checkpoint>>>,
+    checkpoint: Arc<Mutex<Option<LazyCheckpoint>>>,
 }
 
 impl CurrentSnapshot {
-    fn get(&self) -> Option<Checkpoint> {
+    fn get(&self) -> Option<LazyCheckpoint> {
         self.checkpoint.lock().clone()
     }
 
     /// Replaces the current snapshot if `to` is newer.
-    pub fn advance(&self, to: Checkpoint) {
+    pub fn advance(&self, to: LazyCheckpoint) {
         let mut current = self.checkpoint.lock();
-        if current.as_ref().is_none_or(|current| to.last > current.last) {
+        if current.as_ref().is_none_or(|current| to.outline().last > current.outline().last) {
             *current = Some(to);
         }
     }
@@ -65,7 +65,7 @@ impl StateMachine {
     /// Starts from `applied`, the state at the last applied entry. `start` is the state before the first entry of the
     /// log.
     pub fn new(applied: Checkpoint, start: Checkpoint, store: LogStore, progress: ApplyProgress) -> StateMachine {
-        let start = start.last.is_some().then_some(start);
+        let start = start.last.is_some().then(|| start.into());
         probe(|| AppliedUpTo(applied.last));
         progress.publish_access(&applied.state.access);
         progress.publish(AppliedSummary::from(&applied), []);
@@ -118,7 +118,7 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
-    type SnapshotData = Checkpoint;
+    type SnapshotData = LazyCheckpoint;
     type SnapshotBuilder = CurrentSnapshot;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -168,7 +168,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.current.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Checkpoint) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: LazyCheckpoint) -> io::Result<()> {
+        // This is cheap, because the snapshot was decoded when it arrived.
+        let snapshot = snapshot.decode();
         if meta.last_log_id != snapshot.last.map(types::log_id) {
             return Err(io::Error::other("the snapshot's last entry differs from its metadata"));
         }
@@ -178,7 +180,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         assert!(applied <= snapshot.last, "a snapshot up to {:?} is installed after entry {applied:?}", snapshot.last);
 
         self.store.install(snapshot.clone()).await?;
-        self.current.advance(snapshot.clone());
+        self.current.advance(snapshot.clone().into());
         probe(|| AppliedUpTo(snapshot.last));
         *self.state() = snapshot.clone();
         self.progress.publish_access(&snapshot.state.access);
@@ -193,7 +195,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 /// The snapshot already exists: the trim that asks for it has chosen it.
 impl RaftSnapshotBuilder<TypeConfig> for CurrentSnapshot {
-    type SnapshotData = Checkpoint;
+    type SnapshotData = LazyCheckpoint;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         // Before the first trim there is no snapshot. openraft treats the empty one as none.

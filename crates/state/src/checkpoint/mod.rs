@@ -1,8 +1,10 @@
 //! A checkpoint: the state after an entry. A `.state` file contains one, and it is also the Raft snapshot.
 
+mod lazy;
 pub(crate) mod pieces;
 pub(crate) mod sections;
 
+pub use lazy::LazyCheckpoint;
 pub use pieces::{BadPiece, CheckpointPieces, ReceivedPieces};
 
 use crate::cleaner::extents::Extents;
@@ -269,6 +271,17 @@ mod tests {
         }
         let last = Some(EntryId { term: 1, index: u64::MAX });
         assert!(Checkpoint::decode(&Checkpoint { last, ..Checkpoint::default() }.encode()).is_err());
+    }
+
+    #[test]
+    fn a_lazy_checkpoint_decodes_only_its_outline_and_keeps_the_rest() {
+        let full = after_entries(Checkpoint::default());
+        let lazy = LazyCheckpoint::from_verified(full.encode()).unwrap();
+        assert_eq!((lazy.outline().last, &lazy.outline().membership), (full.last, &full.membership));
+        assert_eq!(lazy.outline().state.topics, full.state.topics);
+        assert!(!lazy.outline().state.producers.contains(9) && full.state.producers.contains(9));
+        assert_eq!(lazy.encode(), full.encode());
+        assert_eq!(lazy.decode(), full);
     }
 
     #[test]

@@ -20,9 +20,9 @@ pub struct CheckpointPieces {
 }
 
 impl CheckpointPieces {
-    /// Encodes the checkpoint for sending in pieces of `piece_bytes`, which must be at least 1.
-    pub fn of(checkpoint: &Checkpoint, piece_bytes: usize) -> CheckpointPieces {
-        CheckpointPieces { whole: checkpoint.encode().into(), piece_bytes }
+    /// Prepares an encoded checkpoint for sending in pieces of `piece_bytes`, which must be at least 1.
+    pub fn new(encoded: Bytes, piece_bytes: usize) -> CheckpointPieces {
+        CheckpointPieces { whole: encoded.into(), piece_bytes }
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = CheckedBytes> {
@@ -122,7 +122,8 @@ mod tests {
 
     #[test]
     fn only_all_pieces_of_one_checkpoint_in_their_order_give_a_checkpoint() {
-        let [own, other] = [1, 2].map(|byte| CheckpointPieces::of(&checkpoint(byte), 50).iter().collect::<Vec<_>>());
+        let [own, other] =
+            [1, 2].map(|byte| CheckpointPieces::new(checkpoint(byte).encode(), 50).iter().collect::<Vec<_>>());
         assert_eq!(joined(&own), Ok(Some(checkpoint(1).encode())));
         assert_eq!(joined(other[..2].iter().chain(&own)), joined(&own));
         assert_eq!(joined(other[..2].iter().chain(&own[2..])), Err(BadPiece::Checksum));

@@ -195,7 +195,7 @@ async fn entries_after_a_snapshot_wait_until_it_is_installed() {
     append(&mut store, (0..3).map(|index| records(1, index))).await;
     let id = EntryId { term: 2, index: 9 };
     let checkpoint = Checkpoint { last: Some(id), ..Checkpoint::default() };
-    let snapshot = types::snapshot_of(checkpoint).unwrap();
+    let snapshot = types::snapshot_of(checkpoint.into()).unwrap();
     let mut appending = store.clone();
     let appending = seedlog_runtime::spawn(async move { append(&mut appending, [records(2, 10)]).await });
     tokio::task::yield_now().await;
@@ -228,11 +228,11 @@ async fn a_snapshot_is_the_segment_boundary_below_the_trim_point_and_never_goes_
     let topics = state_machine.shared_state().lock().state.topics.clone();
     let chosen = store.checkpoint_for_trim(&topics, 30).await.unwrap().unwrap();
     state_machine.current_snapshot().advance(chosen);
-    state_machine.current_snapshot().advance(seedlog_state::checkpoint::Checkpoint::default());
+    state_machine.current_snapshot().advance(Checkpoint::default().into());
     let built = state_machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let last = built.meta.last_log_id.unwrap();
     assert!((1..20).contains(&last.index), "{last}");
-    assert_eq!(built.snapshot.state.appended_records, last.index + 1);
+    assert_eq!(built.snapshot.decode().state.appended_records, last.index + 1);
     store.purge(last).await.unwrap();
     store.wait_until_freed(last.index).await;
 

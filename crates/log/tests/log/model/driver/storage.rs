@@ -124,9 +124,9 @@ impl Driver {
         assert_eq!(self.log.reader.last_boundary(committed), starts.last().copied(), "newest segment");
         let start = starts[1..].iter().copied().rfind(|start| *start <= oldest_needed);
         let found = self.log.reader.checkpoint_for_trim(&version.checkpoint.state.topics, committed).unwrap();
-        assert_eq!(found.as_ref().map(Checkpoint::next_index), start, "start of the log after a purge");
+        assert_eq!(found.as_ref().map(|found| found.next_index()), start, "start of the log after a purge");
         let Some(start) = start else { return Ok(()) };
-        assert_eq!(found.unwrap(), self.version_before(start).checkpoint);
+        assert_eq!(found.unwrap().decode(), self.version_before(start).checkpoint);
 
         self.purged_end = self.purged_end.max(start);
         self.compared_end = 0;
@@ -187,7 +187,7 @@ impl Driver {
         self.commit_all()?;
         let mut received = ReceivedPieces::default();
         let mut whole = None;
-        for piece in CheckpointPieces::of(&self.log.reader.first_checkpoint(), piece_bytes).iter() {
+        for piece in CheckpointPieces::new(self.log.reader.start().encode(), piece_bytes).iter() {
             whole = received.add(&piece).unwrap();
         }
         let checkpoint = Checkpoint::decode(&whole.unwrap()).unwrap();
