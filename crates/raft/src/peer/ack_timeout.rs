@@ -35,7 +35,6 @@ struct RequestQueue {
     bytes: usize,
     /// The time of the last response, or of the first request after all had completed.
     waiting_since: Option<Instant>,
-    last_sent: Option<Instant>,
 }
 
 impl InFlightRequests {
@@ -51,7 +50,6 @@ impl InFlightRequests {
             inner.waiting_since = Some(now);
             self.first_sent.notify_one();
         }
-        inner.last_sent = Some(now);
         inner.requests.push_back(SentRequest { at: now, bytes, first_index });
         inner.bytes += bytes;
     }
@@ -72,12 +70,15 @@ impl InFlightRequests {
         sent
     }
 
-    /// Returns when every request has its response, or `wait_max` after the last request. Only one task may wait at a
-    /// time.
+    /// Returns when every request with entries has its response, or `wait_max` after the last of them. Only one task may
+    /// wait at a time.
+    ///
+    /// Other requests do not count. One of them announces each commit, so a client that sends one write after the other
+    /// would always wait behind it.
     pub async fn wait_for_responses(&self, wait_max: Duration) {
-        let Some(sent) = self.last_sent() else { return };
+        let Some(sent) = self.entries_last_sent() else { return };
         let all_completed = async {
-            while self.last_sent().is_some() {
+            while self.entries_last_sent().is_some() {
                 self.response_arrived.notified().await;
             }
         };
@@ -88,10 +89,10 @@ impl InFlightRequests {
         }
     }
 
-    /// When the last request was sent; `None` if all have completed.
-    fn last_sent(&self) -> Option<Instant> {
+    /// When the last request with entries was sent; `None` if all of them have completed.
+    fn entries_last_sent(&self) -> Option<Instant> {
         let inner = self.inner.lock();
-        inner.last_sent.filter(|_| !inner.requests.is_empty())
+        inner.requests.iter().rfind(|request| request.first_index.is_some()).map(|request| request.at)
     }
 
     fn deadline(&self, timeout: Duration) -> Option<Instant> {
@@ -115,6 +116,7 @@ impl InFlightRequests {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt as _;
 
     const MS: Duration = Duration::from_millis(1);
 
@@ -141,11 +143,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_next_request_waits_for_the_responses_but_not_for_long() {
+    async fn the_next_request_waits_only_behind_entries_and_not_for_long() {
         let in_flight = InFlightRequests::default();
-        in_flight.wait_for_responses(Duration::MAX).await;
         in_flight.note_sent(1);
-        in_flight.note_sent(1);
+        assert!(in_flight.wait_for_responses(10_000 * MS).now_or_never().is_some(), "the request has no entries");
+        in_flight.note_sent_entries(1, Some(7));
         in_flight.note_response();
         let start = clock::now();
         in_flight.wait_for_responses(5 * MS).await;

@@ -29,7 +29,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tonic::{Code, Status, Streaming};
 
-/// How long new entries gather into one append request while the follower has not responded to the last one. Fewer
+/// How long new entries gather into one append request while the follower has not acknowledged earlier ones. Fewer
 /// requests wake fewer tasks. The limit is short, so that a network with a long delay does not delay the entries even
 /// more.
 const BATCHING_DELAY_MAX: Duration = Duration::from_millis(2);
@@ -267,7 +267,7 @@ impl PeerLink {
     }
 }
 
-/// Encodes the requests after the first one. Each waits for the outstanding responses, for at most
+/// Encodes the requests after the first one. Each waits until the earlier entries are acknowledged, for at most
 /// [`BATCHING_DELAY_MAX`].
 fn paced_requests<S>(requests: S, in_flight: InFlightRequests) -> impl Stream<Item = v1::AppendRequest> + Send + 'static
 where
