@@ -21,10 +21,13 @@ use std::time::Duration;
 /// The limit stays above this size, because a shorter queue does not help against a long round trip or a slow sync.
 const LIMIT_BYTES_MIN: usize = 512 << 10;
 /// The target latency while several applications write.
-const SHARED_TARGET_LATENCY: Duration = Duration::from_millis(250);
+const SHARED_TARGET_LATENCY: Duration = Duration::from_millis(50);
 /// The target is at least this multiple of the latency without a queue. Otherwise a long round trip or a slow sync
 /// would keep the limit at its minimum.
 const UNLOADED_LATENCY_FACTOR: u32 = 4;
+/// A slower entry moves the latency without a queue by this fraction of the difference. One stall would otherwise raise
+/// the target for good, because the longer queue then prevents another measurement.
+const UNLOADED_RISE_DIVISOR: u32 = 16;
 /// How long the backlog counts as shared after two applications have written in succession.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 
@@ -44,8 +47,18 @@ pub(crate) struct Backlog {
 struct RecentWrites {
     last_owner: Option<ResourceOwner>,
     owner_changed_at: Option<Instant>,
-    /// The latency of the last entry that had almost no queue before it.
+    /// The latency of an entry that has almost no queue before it.
     unloaded_latency: Duration,
+}
+
+impl RecentWrites {
+    fn note_latency(&mut self, latency: Duration, had_queue: bool) {
+        if latency < self.unloaded_latency {
+            self.unloaded_latency = latency;
+        } else if !had_queue {
+            self.unloaded_latency += (latency - self.unloaded_latency) / UNLOADED_RISE_DIVISOR;
+        }
+    }
 }
 
 /// Counts an uncommitted entry towards the backlog until it is dropped.
@@ -118,9 +131,8 @@ impl Backlog {
     /// Learns from the commit of an entry of `bytes` bytes. `queued_bytes` includes the entries before it.
     fn adjust_limit(&self, bytes: usize, queued_bytes: usize, latency: Duration) {
         let limit_min = LIMIT_BYTES_MIN.min(self.bytes_max / 8);
-        if queued_bytes <= limit_min.max(bytes) {
-            self.recent.lock().unloaded_latency = latency;
-        }
+        let had_queue = queued_bytes > limit_min.max(bytes);
+        self.recent.lock().note_latency(latency, had_queue);
 
         let target_latency = self.target_latency();
         let new_limit = (queued_bytes as f64 * target_latency.div_duration_f64(latency)) as usize;
@@ -183,16 +195,29 @@ mod tests {
         let full = fill(&backlog);
         assert!(backlog.enter(&MODEST, MIB).now_or_never().is_some());
         drop(full);
-        assert_eq!(fitting_after(&backlog, 32, 1000), 7);
+        assert_eq!(fitting_after(&backlog, 32, 200), 7);
+    }
+
+    async fn shared_backlog() -> Arc<Backlog> {
+        let backlog = Backlog::new(32 * MIB, Duration::from_secs(3));
+        drop(backlog.enter(&MODEST, MIB).await);
+        drop(backlog.enter(&BACKFILL, MIB).await);
+        backlog
     }
 
     #[tokio::test]
     async fn a_long_round_trip_does_not_keep_a_shared_backlog_at_its_minimum() {
-        let backlog = Backlog::new(32 * MIB, Duration::from_secs(3));
-        drop(backlog.enter(&MODEST, MIB).await);
-        drop(backlog.enter(&BACKFILL, MIB).await);
+        let backlog = shared_backlog().await;
         assert_eq!(fitting_after(&backlog, 2, 500), 1);
-        assert_eq!(fitting_after(&backlog, 1, 500), 3);
-        assert_eq!(fitting_after(&backlog, 4, 500), 14);
+        let fitting: Vec<usize> = (0..100).map(|_| fitting_after(&backlog, 1, 500)).collect();
+        assert_eq!(fitting.last(), Some(&3));
+        assert_eq!(fitting_after(&backlog, 3, 500), 10);
+    }
+
+    #[tokio::test]
+    async fn one_stall_does_not_leave_a_shared_backlog_with_a_long_queue() {
+        let backlog = shared_backlog().await;
+        assert_eq!(fitting_after(&backlog, 1, 200), 1);
+        assert_eq!(fitting_after(&backlog, 16, 200), 3);
     }
 }
