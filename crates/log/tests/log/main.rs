@@ -7,6 +7,7 @@ mod live_repair;
 mod model;
 mod open_transactions;
 mod partitions;
+mod planned_reads;
 mod recovery;
 mod repair;
 mod repair_bounds;

@@ -118,7 +118,7 @@ fn relocate(log: &mut OpenedLog, until: u64, bytes_max: usize) {
         let topics = log.writer.state().topics.clone();
         let index = log.reader.next_index() - 1;
         if let Some(start) = log.reader.checkpoint_for_trim(&topics, index).unwrap() {
-            log.writer.purge(start.last.unwrap().index).unwrap().remove().unwrap();
+            log.writer.purge(start.next_index() - 1).unwrap().remove().unwrap();
             continue;
         }
         let need =

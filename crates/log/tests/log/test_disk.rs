@@ -1,13 +1,20 @@
-//! The real disk for tests: it counts open files, fails reads of some files, and calls the test at a chosen moment.
+//! The real disk for tests: it counts open files and reads, fails reads of some files, and calls the test at a chosen moment.
 //! Syncs do nothing, because no test cuts the power.
 
 use seedlog_runtime::disk::{Disk, File, Lock, Map, OpenMode, RealDisk};
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 type Hook = Box<dyn FnOnce() + Send>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StoreCall {
+    Prefetch(Range<u64>),
+    Read(Range<u64>),
+}
 
 #[derive(Default)]
 pub struct TestDisk {
@@ -17,6 +24,8 @@ pub struct TestDisk {
     pub opened: Mutex<Vec<PathBuf>>,
     /// Called before the next open of this file.
     pub before_open: Mutex<Option<(PathBuf, Hook)>>,
+    /// What was done with the stores, in order.
+    pub store_calls: Arc<Mutex<Vec<StoreCall>>>,
     stores: Arc<()>,
     maps: Arc<()>,
 }
@@ -42,7 +51,8 @@ impl Disk for TestDisk {
         self.opened.lock().unwrap().push(path.to_owned());
         let is_store = path.extension().is_some_and(|extension| extension == "store");
         let counted = is_store.then(|| self.stores.clone());
-        Ok(Arc::new(TestFile { file, is_unreadable: self.is_unreadable(path), _counted: counted }))
+        let calls = if is_store { self.store_calls.clone() } else { Arc::default() };
+        Ok(Arc::new(TestFile { file, calls, is_unreadable: self.is_unreadable(path), _counted: counted }))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -87,6 +97,7 @@ impl Disk for TestDisk {
 
 struct TestFile {
     file: Arc<dyn File>,
+    calls: Arc<Mutex<Vec<StoreCall>>>,
     is_unreadable: bool,
     _counted: Option<Arc<()>>,
 }
@@ -96,7 +107,12 @@ impl File for TestFile {
         if self.is_unreadable {
             return Err(io::Error::other("Input/output error"));
         }
+        self.calls.lock().unwrap().push(StoreCall::Read(position..position + buf.len() as u64));
         self.file.read_at(buf, position)
+    }
+
+    fn prefetch(&self, range: Range<u64>) {
+        self.calls.lock().unwrap().push(StoreCall::Prefetch(range));
     }
 
     fn write_at(&self, buf: &[u8], position: u64) -> io::Result<usize> {
