@@ -19,9 +19,11 @@ ACKS_LEADER = 1
 ACKS_ALL = -1
 
 
-def fill(topic: Topic, records_per_partition: int) -> None:
-    """`records_per_partition` must be a multiple of REQUESTS_IN_FLIGHT."""
-    batch = batch_of(random.randbytes(KIB))
+def fill(topic: Topic, records_per_partition: int, value_bytes: list[int] | None = None) -> None:
+    """`records_per_partition` must be a multiple of REQUESTS_IN_FLIGHT. `value_bytes` has the size of the records in
+    each partition, by default 1 KiB."""
+    sizes = value_bytes or [KIB] * topic.partitions
+    batches = [batch_of(random.randbytes(size)) for size in sizes]
     with contextlib.ExitStack() as stack:
         requests = {}
         for node, partitions in topic.leaders().items():
@@ -29,8 +31,8 @@ def fill(topic: Topic, records_per_partition: int) -> None:
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             stream = stack.enter_context(connection.makefile("rwb"))
             # Kafka handles one request of a connection at a time, so only the last one waits for the followers.
-            requests[stream] = produce_request(topic, partitions, batch, ACKS_LEADER) * (REQUESTS_IN_FLIGHT - 1)
-            requests[stream] += produce_request(topic, partitions, batch, ACKS_ALL)
+            requests[stream] = produce_request(topic, partitions, batches, ACKS_LEADER) * (REQUESTS_IN_FLIGHT - 1)
+            requests[stream] += produce_request(topic, partitions, batches, ACKS_ALL)
 
         for _ in range(records_per_partition // REQUESTS_IN_FLIGHT):
             for stream, data in requests.items():
@@ -42,11 +44,11 @@ def fill(topic: Topic, records_per_partition: int) -> None:
     check_length(topic, records_per_partition * topic.partitions)
 
 
-def produce_request(topic: Topic, partitions: list[int], batch: bytes, acks: int) -> bytes:
+def produce_request(topic: Topic, partitions: list[int], batches: list[bytes], acks: int) -> bytes:
     # Produce version 3, without a client id and a transactional id.
     header = struct.pack(">hhihhhi", 0, 3, 0, -1, -1, acks, 30_000)
-    batches = wire.array(*(struct.pack(">i", partition) + with_length(batch) for partition in partitions))
-    return with_length(header + wire.array(wire.string(topic.name) + batches))
+    data = wire.array(*(struct.pack(">i", partition) + with_length(batches[partition]) for partition in partitions))
+    return with_length(header + wire.array(wire.string(topic.name) + data))
 
 
 def batch_of(value: bytes) -> bytes:
