@@ -17,8 +17,9 @@ use std::time::Duration;
 
 /// How many aborts are proposed concurrently, so that they can share a disk sync.
 const CONCURRENT_ABORTS_MAX: Threshold = Threshold::new(256, "low_concurrency", 1);
-/// The maximum number of producer ids in one `ForgetTransactionalIds` command.
-const IDS_PER_COMMAND_MAX: Threshold = Threshold::new(10_000, "short_steps", 2);
+/// The maximum number of producer ids in one `ForgetTransactionalIds` command. All later entries wait while a command is
+/// applied, which takes about a millisecond for this many.
+const IDS_PER_COMMAND_MAX: Threshold = Threshold::new(128, "short_steps", 2);
 const ENCODED_ID_BYTES_MAX: usize = 16;
 
 /// What a leader remembers between its checks.
@@ -95,7 +96,9 @@ impl TransactionExpiry {
             if node.submit_command(command).await.is_err() {
                 return;
             }
-            tracing::info!(count = chunk.len(), "expired idle transactional ids");
+        }
+        if !producer_ids.is_empty() {
+            tracing::info!(count = producer_ids.len(), "expired idle transactional ids");
         }
     }
 }
