@@ -6,7 +6,6 @@
 use crate::topics::partition::Partition;
 use seedlog_log::{self as log, BatchPage, CandidateRange, ReadBounds, ReadRequest, Reader, StoredBatch};
 use seedlog_raft::{Node, ReadError};
-use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::{buggify, clock};
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::EntryId;
@@ -17,7 +16,7 @@ use std::time::Duration;
 
 /// After this time, a read returns what it has. Scattered batches on a slow disk would otherwise take longer than the
 /// client waits, and would keep the reads of other clients from the disk.
-const READ_TIME_MAX: Threshold<Duration> = Threshold::new(Duration::from_millis(500), "short_steps", Duration::ZERO);
+const READ_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// A partition in the applied state, and where the log has its records.
 #[derive(Clone)]
@@ -213,8 +212,10 @@ pub(super) fn read_until_deadline(
     requests: &[ReadRequest],
     bounds: ReadBounds,
 ) -> Vec<Result<BatchPage, log::ReadError>> {
+    // No time passes within a simulated read.
+    let time_max = if buggify!("few_records") { Duration::ZERO } else { READ_TIME_MAX };
     let began = clock::now();
-    reader.read_partitions(requests, bounds, &mut || began.elapsed() >= READ_TIME_MAX.get())
+    reader.read_partitions(requests, bounds, &mut || began.elapsed() >= time_max)
 }
 
 pub(super) fn location_for(topics: &Topics, partition: PartitionId, isolation: Isolation) -> PartitionLocation {
