@@ -79,7 +79,8 @@ def measure_replay(table: Table, systems: list[System], layout: replay.Layout, r
         replays = take_turns(systems, rounds, lambda system: replay.replay(topics[system.name], layout))
 
     title = f"Cold replay between batches of {layout.gap_bytes // 1000} kB"
-    table.row(f"{title}, records/s", select(replays, lambda it: it.records_per_s), least=0.7 * layout.records_per_s_max())
+    rate_min = 0.7 * layout.records_per_s_max()
+    table.row(f"{title}, records/s", select(replays, lambda it: it.records_per_s), least=rate_min)
     table.row(f"{title}, first record, s", select(replays, lambda it: it.first_record_seconds), most=1)
 
 
@@ -120,7 +121,8 @@ def measure_cpu(table: Table, programs: dict[str, str], rounds: int) -> None:
         with_few = {name: measure(program, few, rounds) for name, program in programs.items()}
         with_many = {name: measure(program, many, rounds) for name, program in programs.items()}
         table.row(f"{title}, partitions: {few:,}, µs", with_few)
-        table.row(f"{title}, partitions: {many:,}, µs", with_many, most=ratio_max * statistics.median(with_few[SEEDLOG]))
+        cost_max = ratio_max * statistics.median(with_few[SEEDLOG])
+        table.row(f"{title}, partitions: {many:,}, µs", with_many, most=cost_max)
 
 
 def main() -> None:
