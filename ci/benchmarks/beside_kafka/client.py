@@ -13,7 +13,7 @@ from fixtures import TARGET, need, run, running
 
 from . import usage
 from .results import Figures
-from .systems import Topic
+from .systems import Topic, client_settings
 
 KIB = 1024
 # A write ends early at this size, so that a fast machine does not fill its disk.
@@ -28,6 +28,8 @@ class Writer:
     # Records a second, or 0 for as many as possible.
     rate: int = 0
     linger_ms: int = 5
+    # A latency ends when a consumer has the record, instead of at the acknowledgement. Needs a rate.
+    has_consumer: bool = False
 
 
 @functools.cache
@@ -45,7 +47,8 @@ def program() -> Path:
 def write(topic: Topic, writer: Writer, seconds: float, bytes_max: int = WRITE_BYTES_MAX) -> Figures:
     """Writes to an empty topic. Each partition first gets one record that does not count."""
     records = bytes_max // writer.size
-    figures = measure("write", topic, writer.size, records, seconds, writer.in_flight, writer.rate, writer.linger_ms)
+    mode = "follow" if writer.has_consumer else "write"
+    figures = measure(mode, topic, writer.size, records, seconds, writer.in_flight, writer.rate, writer.linger_ms)
     check_length(topic, figures["records"] + topic.partitions)
     return figures
 
@@ -63,7 +66,9 @@ def check_length(topic: Topic, written: int) -> None:
 
 def measure(mode: str, topic: Topic, *arguments: object) -> Figures:
     command = [program(), mode, topic.brokers, topic.name, topic.partitions, *arguments]
-    with running(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+    settings = "\n".join(f"{name}={value}" for name, value in client_settings(topic.system.cluster).items())
+    environment = os.environ | {"CLIENT_SETTINGS": settings}
+    with running(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as client:
         process = Path(f"/proc/{client.pid}")
         next_line(client)
         os.sync()

@@ -14,7 +14,7 @@ from . import client, loads
 from .client import Writer
 from .render import render
 from .results import Figures, Results
-from .systems import System, Topic
+from .systems import System, Topic, in_turns
 
 # A restarted broker has lost its warm-up, so `kill` comes last.
 LOADS = ["read-large", "read-small", *loads.WRITERS, "java-producer", "java-latency", "kill"]
@@ -91,11 +91,8 @@ class Comparison:
                 self.take_turns(load, self.default_systems, lambda system: reader(topics[system.name], self.seconds))
 
     def take_turns(self, load: str, systems: list[System], measure: Callable[[System], Figures]) -> None:
-        """Each round begins with another system."""
-        for number in range(self.rounds):
-            first = number % len(systems)
-            for system in systems[first:] + systems[:first]:
-                self.record(load, system.name, measure(system))
+        for system in in_turns(systems, self.rounds):
+            self.record(load, system.name, measure(system))
 
     def record(self, load: str, system: str, figures: Figures) -> None:
         rounded = {name: round(value, 4) for name, value in figures.items()}

@@ -23,33 +23,77 @@ EMPTY_CLUSTER_BYTES_MAX = 768 << 20
 
 
 class DefaultKafka(KafkaCluster):
-    """Three brokers with Kafka's default timeouts and JVM options."""
+    """Three brokers with Kafka's default timeouts and JVM options.
+
+    With the `certs` of a seedlog cluster, clients and replication use mutual TLS. The controllers do not.
+    """
 
     SMALL_MACHINE_SETTINGS = {}
 
-    def __init__(self):
+    def __init__(self, certs: Path | None = None):
+        self.certs = certs
         settings = {
             # A write needs a majority, as in seedlog.
             "min.insync.replicas": 2,
             # By default, a deleted topic keeps its files for a minute, and a new broker deletes nothing for 30 s.
             "log.segment.delete.delay.ms": 200,
             "log.initial.task.delay.ms": 1000,
+            # As often as seedlog, instead of every five minutes.
+            "log.retention.check.interval.ms": 1000,
         }
         super().__init__(3, settings)
         for node in self.nodes:
             node.command = jvm.broker_command(node)
 
+    def _default_settings(self, node: Node) -> dict[str, object]:
+        settings = super()._default_settings(node)
+        if not self.certs:
+            return settings
 
-def seedlog_cluster(program: str) -> SeedlogCluster:
-    cluster = SeedlogCluster(3)
+        key_store = node.directory / "key-store.pem"
+        key_store.write_text((self.certs / "server-key.pem").read_text() + (self.certs / "server.pem").read_text())
+        return settings | {
+            "listeners": f"SSL://{node.address},CONTROLLER://{node.peer_address}",
+            "listener.security.protocol.map": "SSL:SSL,CONTROLLER:PLAINTEXT",
+            "inter.broker.listener.name": "SSL",
+            "ssl.client.auth": "required",
+            "ssl.keystore.type": "PEM",
+            "ssl.keystore.location": key_store,
+            "ssl.truststore.type": "PEM",
+            "ssl.truststore.location": self.certs / "ca.pem",
+        }
+
+    def is_ready(self) -> bool:
+        if not self.certs:
+            return super().is_ready()
+        try:
+            return len(admin_of(self).list_topics(timeout=1).brokers) == len(self.nodes)
+        except KafkaException:
+            return False
+
+
+def seedlog_cluster(program: str, has_tls: bool = False) -> SeedlogCluster:
+    cluster = SeedlogCluster(3, policy="" if has_tls else None)
     for node in cluster.nodes:
         node.command[0] = program
     return cluster
 
 
+def client_settings(cluster: DefaultKafka | SeedlogCluster) -> dict[str, str]:
+    """The settings with which librdkafka connects to the cluster."""
+    if not cluster.certs:
+        return {}
+    return {
+        "security.protocol": "ssl",
+        "ssl.ca.location": str(cluster.certs / "ca.pem"),
+        "ssl.certificate.location": str(cluster.certs / "root-client.pem"),
+        "ssl.key.location": str(cluster.certs / "root-client-key.pem"),
+    }
+
+
 @functools.cache
 def admin_of(cluster: Cluster) -> Admin:
-    return Admin(cluster.brokers, {"log_level": 0, "allow.auto.create.topics": False})
+    return Admin(cluster.brokers, {"log_level": 0, "allow.auto.create.topics": False, **client_settings(cluster)})
 
 
 @dataclass(frozen=True)
@@ -91,6 +135,13 @@ class System:
     def remove_data(self) -> None:
         for node in self.cluster.nodes:
             shutil.rmtree(node.data_directory, ignore_errors=True)
+
+
+def in_turns(systems: list[System], rounds: int) -> Iterator[System]:
+    """Yields each system once for each round. Each round begins with another system."""
+    for number in range(rounds):
+        first = number % len(systems)
+        yield from systems[first:] + systems[:first]
 
 
 class Topic:

@@ -5,20 +5,25 @@ import contextlib
 import os
 import signal
 import statistics
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from operator import itemgetter
 
-from beside_kafka import loads
+from beside_kafka import client, loads
 from beside_kafka.client import Writer
 from beside_kafka.results import KAFKA, OTHER_SEEDLOG, SEEDLOG, SYNCING_KAFKA
-from beside_kafka.rows import number
-from beside_kafka.systems import DefaultKafka, System, Topic, seedlog_cluster
+from beside_kafka.rows import number, rate
+from beside_kafka.systems import DefaultKafka, System, Topic, in_turns, seedlog_cluster
 from fixtures import run
 
-from . import conditions, cpu, replay
+from . import conditions, cpu, replay, retention
 
-LOADS = ["replay", "write", "cpu"]
-WRITE_SECONDS = 2
-STEADY_WRITER = Writer(partitions=16, rate=1000, linger_ms=0)
+PLAINTEXT_LOADS = ["write", "follow", "read", "replay", "retention", "partitions"]
+LOADS = [*PLAINTEXT_LOADS, "tls", "cpu"]
+SECONDS = 2
+# librdkafka sends a request for each partition, and an idempotent producer has at most five requests in flight. At
+# twice this rate, records would wait in the client for that.
+STEADY_WRITER = Writer(partitions=16, rate=400, linger_ms=0)
 
 # One figure for each round, by the name of the system.
 Rounds = dict[str, list[float]]
@@ -58,12 +63,9 @@ def parse_options() -> argparse.Namespace:
 
 
 def take_turns(systems: list[System], rounds: int, measure: Callable) -> dict[str, list]:
-    """Each round begins with another system."""
     results = {system.name: [] for system in systems}
-    for round_number in range(rounds):
-        first = round_number % len(systems)
-        for system in systems[first:] + systems[:first]:
-            results[system.name].append(measure(system))
+    for system in in_turns(systems, rounds):
+        results[system.name].append(measure(system))
     return results
 
 
@@ -84,33 +86,90 @@ def measure_replay(table: Table, systems: list[System], layout: replay.Layout, r
     table.row(f"{title}, first record, s", select(replays, lambda it: it.first_record_seconds), most=1)
 
 
-def measure_writes(table: Table, systems: list[System], rounds: int) -> None:
+def measure_writes(table: Table, systems: list[System], rounds: int, prefix: str = "") -> None:
     physical_ms = 2 * conditions.round_trip_ms() + conditions.SYNC_US / 1000
-    single = take_turns(systems, rounds, lambda it: loads.write(it, loads.WRITERS["one-at-a-time"], WRITE_SECONDS))
-    table.row("One write at a time, p50, ms", select(single, lambda it: it["p50_ms"]), most=1.3 * physical_ms)
+    single = take_turns(systems, rounds, lambda it: loads.write(it, loads.WRITERS["one-at-a-time"], SECONDS))
+    p50_ms_max = None if prefix else 1.3 * physical_ms
+    table.row(f"{prefix}One write at a time, p50, ms", select(single, itemgetter("p50_ms")), most=p50_ms_max)
 
-    steady = take_turns(systems, rounds, lambda it: loads.write(it, STEADY_WRITER, WRITE_SECONDS))
-    title = f"{STEADY_WRITER.rate:,} writes a second"
-    table.row(f"{title}, p99, ms", select(steady, lambda it: it["p99_ms"]))
-    table.row(f"{title}, CPU, µs each", select(steady, lambda it: it["server_cpu_seconds"] / it["records"] * 1e6))
+    unlimited = take_turns(systems, rounds, lambda it: loads.write(it, loads.WRITERS["write-1k"], SECONDS))
+    table.row(f"{prefix}Write 1 KiB, 8 partitions, records/s", select(unlimited, rate))
 
 
-def measure_clusters(table: Table, programs: dict[str, str], options: argparse.Namespace) -> None:
+def measure_following(table: Table, systems: list[System], rounds: int, prefix: str = "") -> None:
+    followed = replace(STEADY_WRITER, has_consumer=True)
+    results = take_turns(systems, rounds, lambda it: loads.write(it, followed, 2 * SECONDS))
+
+    title = f"{prefix}From producer to consumer"
+    table.row(f"{title}, p50, ms", select(results, itemgetter("p50_ms")))
+    table.row(f"{title}, p99, ms", select(results, itemgetter("p99_ms")))
+    table.row(f"{title}, CPU, µs a record", select(results, lambda it: it["server_cpu_seconds"] / it["records"] * 1e6))
+
+
+def measure_reads(table: Table, systems: list[System], rounds: int, prefix: str = "") -> None:
+    with contextlib.ExitStack() as stack:
+        topics = {system.name: stack.enter_context(Topic(system, partitions=8)) for system in systems}
+        for topic in topics.values():
+            client.write(topic, Writer(topic.partitions), seconds=600, bytes_max=256 << 20)
+        reads = take_turns(systems, rounds, lambda system: loads.read_warm(topics[system.name], SECONDS))
+    table.row(f"{prefix}Read large batches from the cache, records/s", select(reads, rate))
+
+
+def p99_ms_beside_retention(systems: list[System], rounds: int, settings: dict[str, str]) -> Rounds:
+    return select(take_turns(systems, rounds, lambda it: retention.write(it, settings)), itemgetter("p99_ms"))
+
+
+def measure_retention(table: Table, systems: list[System], options: argparse.Namespace) -> None:
+    """Leaves many partitions in seedlog's clusters, so no other load may follow."""
+    title = "Write 26 MB/s"
+    p99_ms_max = None
+    if "retention" in options.loads:
+        without = p99_ms_beside_retention(systems, options.rounds, retention.KEEP_ALL)
+        table.row(f"{title}, p99, ms", without)
+        p99_ms_max = 3 * statistics.median(without[SEEDLOG])
+    small = p99_ms_beside_retention(systems, options.rounds, retention.KEEP_NEWEST)
+    table.row(f"{title} with retention, p99, ms", small, most=p99_ms_max)
+
+    if "partitions" in options.loads:
+        seedlogs = [system for system in systems if system.name != KAFKA]
+        for system in seedlogs:
+            retention.add_partitions(system.cluster)
+        large = p99_ms_beside_retention(seedlogs, options.rounds, retention.KEEP_NEWEST)
+        title += f" with retention and {retention.PARTITIONS:,} partitions"
+        table.row(f"{title}, p99, ms", large, most=2 * statistics.median(small[SEEDLOG]))
+
+
+@contextlib.contextmanager
+def running_systems(programs: dict[str, str], options: argparse.Namespace, has_tls: bool) -> Iterator[list[System]]:
+    """Yields one system for each cluster. Kafka comes last, and is warmed up."""
     with conditions.delayed_network(), contextlib.ExitStack() as stack:
-        clusters = {name: seedlog_cluster(program) for name, program in programs.items()}
+        clusters = {name: seedlog_cluster(program, has_tls) for name, program in programs.items()}
         if not options.without_kafka:
-            clusters[KAFKA] = DefaultKafka()
+            clusters[KAFKA] = DefaultKafka(clusters[SEEDLOG].certs)
         systems = [System(name, stack.enter_context(conditions.on_volumes(it))) for name, it in clusters.items()]
 
-        writers = list(systems)
         if not options.without_kafka:
-            writers.append(System(SYNCING_KAFKA, clusters[KAFKA], {"flush.messages": "1"}))
-            loads.write(systems[-1], STEADY_WRITER, options.warm_up)
-        if "write" in options.loads:
-            measure_writes(table, writers, options.rounds)
-        if "replay" in options.loads:
-            for layout in replay.LAYOUTS:
-                measure_replay(table, systems, layout, options.rounds)
+            loads.write(systems[-1], replace(STEADY_WRITER, rate=1000, has_consumer=True), options.warm_up)
+        yield systems
+
+
+def with_syncing_kafka(systems: list[System]) -> list[System]:
+    kafkas = [system.cluster for system in systems if system.name == KAFKA]
+    return systems + [System(SYNCING_KAFKA, cluster, {"flush.messages": "1"}) for cluster in kafkas]
+
+
+def measure_plaintext(table: Table, systems: list[System], options: argparse.Namespace) -> None:
+    if "write" in options.loads:
+        measure_writes(table, with_syncing_kafka(systems), options.rounds)
+    if "follow" in options.loads:
+        measure_following(table, with_syncing_kafka(systems), options.rounds)
+    if "read" in options.loads:
+        measure_reads(table, systems, options.rounds)
+    if "replay" in options.loads:
+        for layout in replay.LAYOUTS:
+            measure_replay(table, systems, layout, options.rounds)
+    if {"retention", "partitions"} & set(options.loads):
+        measure_retention(table, systems, options)
 
 
 def measure_cpu(table: Table, programs: dict[str, str], rounds: int) -> None:
@@ -137,8 +196,13 @@ def main() -> None:
         print(f"The {OTHER_SEEDLOG} is {run(options.compare, '--version').strip()}.\n")
     table = Table([*programs, *([] if options.without_kafka else [KAFKA, SYNCING_KAFKA])])
 
-    if {"write", "replay"} & set(options.loads):
-        measure_clusters(table, programs, options)
+    if set(PLAINTEXT_LOADS) & set(options.loads):
+        with running_systems(programs, options, has_tls=False) as systems:
+            measure_plaintext(table, systems, options)
+    if "tls" in options.loads:
+        with running_systems(programs, options, has_tls=True) as systems:
+            for measure in measure_writes, measure_following, measure_reads:
+                measure(table, systems, options.rounds, prefix="TLS: ")
     if "cpu" in options.loads:
         measure_cpu(table, programs, options.rounds)
 

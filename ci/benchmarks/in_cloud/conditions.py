@@ -81,7 +81,7 @@ def volume(node: Node):
     image = memory / "image"
     with mounted(memory, "--types=tmpfs", f"--options=size={VOLUME_BYTES}", "tmpfs"):
         run("mkfs.ext4", "-q", "-b4096", "-Elazy_itable_init=0,lazy_journal_init=0", image, f"{VOLUME_BYTES >> 10}k")
-        with mounted(mount_point, "--options=loop", image):
+        with mounted(mount_point, "--options=loop,discard", image):
             node.data_directory.mkdir(exist_ok=True)
             node.data_directory.symlink_to(shutil.move(node.data_directory, mount_point))
             device = mount_point.stat().st_dev

@@ -42,8 +42,12 @@ def results(response) -> dict:
     }
 
 
-def create_topics(node: Node, names: Sequence[str], partitions_each: int) -> list[Partition]:
-    topics = [{"name": name, "num_partitions": partitions_each, "replication_factor": -1} for name in names]
+def create_topics(
+    node: Node, names: Sequence[str], partitions_each: int, settings: dict[str, str] | None = None
+) -> list[Partition]:
+    configs = [{"name": name, "value": value} for name, value in (settings or {}).items()]
+    shape = {"num_partitions": partitions_each, "replication_factor": -1, "configs": configs}
+    topics = [{"name": name, **shape} for name in names]
     requests = (Request("CreateTopics", 4, topics=chunk, timeout_ms=TIMEOUT_MS) for chunk in chunks(topics, 20))
     for response in call_all(node, requests, in_flight=4):
         for topic in response.topics:
