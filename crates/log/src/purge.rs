@@ -12,7 +12,7 @@ use crate::segment::files::Segment;
 use crate::segment::name::{parse_name, path};
 use crate::segments::SegmentInfo;
 use crate::writer::{Writer, io_error_at};
-use seedlog_runtime::disk::Disk;
+use seedlog_runtime::disk::{Disk, File};
 use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -84,15 +84,20 @@ impl PurgedFiles {
     /// # Errors
     /// [`WriteError::Io`].
     pub fn remove(self) -> Result<(), WriteError> {
-        self.remove_watched(|| ())
+        self.remove_watched(|| (), drop)
     }
 
     /// Like [`PurgedFiles::remove`], but calls `watch` before each disk operation and drops the returned guard
-    /// afterwards, so that the caller can detect an operation that hangs.
+    /// afterwards, so that the caller can detect an operation that hangs. `free` gets the removed files that still hold
+    /// their space: see [`Disk::remove_keeping_space`].
     ///
     /// # Errors
     /// [`WriteError::Io`].
-    pub fn remove_watched<Guard>(self, watch: impl Fn() -> Guard) -> Result<(), WriteError> {
+    pub fn remove_watched<Guard>(
+        self,
+        watch: impl Fn() -> Guard,
+        mut free: impl FnMut(Arc<dyn File>),
+    ) -> Result<(), WriteError> {
         if self.files.is_empty() {
             return Ok(());
         }
@@ -103,7 +108,9 @@ impl PurgedFiles {
 
         for file in &self.files {
             let _call = watch();
-            self.disk.remove_if_exists(file).map_err(io_error_at("remove", file))?;
+            if let Some(removed) = self.disk.remove_keeping_space(file).map_err(io_error_at("remove", file))? {
+                free(removed);
+            }
         }
 
         let _call = watch();

@@ -19,7 +19,7 @@ pub enum TrimError {
 impl Partition {
     /// Deletes the records before `first_offset`, and returns the new first offset. It can be smaller than
     /// `first_offset`, because it never passes the stable end. When this function returns, this node has
-    /// freed the segments that no partition needs, except those that it keeps for a member that is catching up.
+    /// removed the segments that no partition needs, except those that it keeps for a member that is catching up.
     ///
     /// # Errors
     /// If the trim was not committed, the topic was deleted, or the node stopped before it freed the space.

@@ -27,5 +27,6 @@ pub mod shared;
 pub mod small_files;
 pub mod state_machine;
 pub mod sync_latency;
+mod unfreed_files;
 pub mod vote;
 pub mod writer;

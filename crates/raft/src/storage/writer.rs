@@ -53,7 +53,7 @@ pub fn start(context: WriterContext) -> WriterQueue {
         log: Some(log),
         thread: BlockingThread::start(),
         reader,
-        removal: FileRemover::start(shared.clone(), stop.clone()),
+        removal: FileRemover::start(shared.clone(), disk_space.clone(), stop.clone()),
         vote,
         shared,
         disk_space,

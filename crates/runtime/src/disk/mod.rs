@@ -13,6 +13,8 @@ use std::sync::Arc;
 mod error;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod inode;
+#[cfg(target_os = "linux")]
+mod orphan;
 mod reads;
 mod real;
 mod reserve;
@@ -50,6 +52,11 @@ pub trait Disk: Send + Sync + 'static {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         }
+    }
+    /// Like [`Disk::remove_if_exists`], but may return the file, which keeps its space until it is shrunk or dropped.
+    /// A file is returned only if nobody else can read it: it has no other name, and no process has it open.
+    fn remove_keeping_space(&self, path: &Path) -> io::Result<Option<Arc<dyn File>>> {
+        self.remove_if_exists(path).map(|()| None)
     }
     /// Copies the bytes of the file `from` to the new file `to`, on which later writes to `from` have no effect. The
     /// bytes are durable when this returns, and the name is after [`Disk::sync_dir`].

@@ -107,6 +107,15 @@ impl Disk for RealDisk {
         fs::remove_file(path).map_err(|error| with_context("remove", path, error))
     }
 
+    #[cfg(target_os = "linux")]
+    fn remove_keeping_space(&self, path: &Path) -> io::Result<Option<Arc<dyn File>>> {
+        let opened = fs::OpenOptions::new().read(true).write(true).open(path);
+        self.remove_if_exists(path)?;
+
+        let Some(file) = opened.ok().filter(super::orphan::is_sole_handle_of_orphan) else { return Ok(None) };
+        Ok(Some(Arc::new(RealFile { file, path: path.to_owned() })))
+    }
+
     /// On a file system such as XFS or Btrfs, the copy shares its blocks with the original until one of them changes.
     fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
         let copy = || {
@@ -433,6 +442,30 @@ mod tests {
         assert_eq!(usable_bytes(TIB, 1_000_000, 900_000), TIB);
         assert_eq!(usable_bytes(TIB, 0, 0), TIB, "it has no inodes");
         assert_eq!(usable_bytes(5, u64::MAX, u64::MAX), 5);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_removed_file_is_returned_only_if_nobody_else_can_read_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        let remove = || {
+            let kept = RealDisk.remove_keeping_space(&path).unwrap();
+            assert!(!path.exists());
+            kept.map(|file| file.len().unwrap())
+        };
+        assert_eq!(remove(), None, "there is no such file");
+
+        fs::write(&path, "records").unwrap();
+        assert_eq!(remove(), Some(7));
+
+        fs::write(&path, "records").unwrap();
+        let _reader = fs::File::open(&path).unwrap();
+        assert_eq!(remove(), None, "a reader has it open");
+
+        fs::write(&path, "records").unwrap();
+        fs::hard_link(&path, dir.path().join("backup")).unwrap();
+        assert_eq!(remove(), None, "it has a hard link");
     }
 
     #[test]

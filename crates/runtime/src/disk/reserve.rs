@@ -151,6 +151,10 @@ impl Disk for ReservingDisk {
         self.retry_using_reserve(|| self.disk.remove(path))
     }
 
+    fn remove_keeping_space(&self, path: &Path) -> io::Result<Option<Arc<dyn File>>> {
+        self.retry_using_reserve(|| self.disk.remove_keeping_space(path))
+    }
+
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         self.disk.create_dir_all(dir)
     }
