@@ -83,37 +83,12 @@ impl Partition {
         may_have_deleted_values(&self.node, &self.write_limits())
     }
 
-    /// Calls `read` with the partition's current location. Retries if the records have moved.
-    ///
-    /// A segment can be gone although the applied state still points to it. Either a purge has just run, or the node is
-    /// catching up after a restart or a snapshot, and has not yet applied the trims and relocations that allowed the
-    /// purge. The read therefore fails only after the leader has confirmed that the location is current.
     async fn read_located<T, F>(&self, read: impl Fn(LocatedPartition) -> F) -> Result<T, ReadError>
     where
         F: Future<Output = Result<T, ReadError>>,
     {
-        let mut current = self.locate()?;
-        let mut is_confirmed = false;
-        loop {
-            let LocatedPartition { partition, location, .. } = current.clone();
-            delay_in_simulation().await;
-
-            let gone = match read(current).await {
-                Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
-                found => return found,
-            };
-            current = self.locate()?;
-            let has_moved = current.differs_from(&partition, &location);
-            if !has_moved && is_confirmed {
-                return Err(gone.into());
-            }
-            if !has_moved {
-                self.node.linearize().await?;
-                current = self.locate()?;
-            }
-            // A new location is not confirmed: it may come from a snapshot that relies on even later relocations.
-            is_confirmed = !current.differs_from(&partition, &location);
-        }
+        let catch_up = || async { self.node.linearize().await.map(drop) };
+        read_at_current_location(|| self.locate(), catch_up, read).await
     }
 
     /// As [`Partition::state`], with the location of the records.
@@ -206,6 +181,44 @@ impl Partition {
     }
 }
 
+/// Calls `read` with the partition's current location. Retries if the records have moved.
+///
+/// A segment can be gone although the applied state still points to it. Either a purge has just run, or the node is
+/// catching up after a restart or a snapshot, and has not yet applied the trims and relocations that allowed the
+/// purge. The read therefore fails only after the leader has confirmed that the location is current.
+async fn read_at_current_location<T, C, F>(
+    locate: impl Fn() -> Result<LocatedPartition, ReadError>,
+    catch_up: impl Fn() -> C,
+    read: impl Fn(LocatedPartition) -> F,
+) -> Result<T, ReadError>
+where
+    C: Future<Output = Result<(), ReadError>>,
+    F: Future<Output = Result<T, ReadError>>,
+{
+    let mut current = locate()?;
+    let mut is_confirmed = false;
+    loop {
+        let LocatedPartition { partition, location, .. } = current.clone();
+        delay_in_simulation().await;
+
+        let gone = match read(current).await {
+            Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
+            found => return found,
+        };
+        current = locate()?;
+        let has_moved = current.differs_from(&partition, &location);
+        if !has_moved && is_confirmed {
+            return Err(gone.into());
+        }
+        if !has_moved {
+            catch_up().await?;
+            current = locate()?;
+        }
+        // A new location is not confirmed: it may come from a snapshot that relies on even later relocations.
+        is_confirmed = !current.differs_from(&partition, &location);
+    }
+}
+
 /// Reads for a client. This blocks for about [`READ_TIME_MAX`] at most.
 pub(super) fn read_until_deadline(
     reader: &Reader,
@@ -237,5 +250,49 @@ pub(super) fn may_have_deleted_values(node: &Node, limits: &WriteLimits) -> bool
 pub(super) async fn delay_in_simulation() {
     if buggify!("late_read") {
         clock::sleep(Duration::from_millis(300)).await;
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+    use std::future::ready;
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
+
+    /// Reads on a node whose location changes with each of its first `snapshot_count` attempts to catch up. Only the
+    /// location with the number `readable` has its segment. Returns the number of the location that was read.
+    fn read_while_catching_up(snapshot_count: u64, readable: u64) -> Result<u64, ReadError> {
+        let number = Cell::new(0);
+        let locate = || {
+            let partition = PartitionState { first_offset: number.get(), ..PartitionState::default() };
+            Ok(LocatedPartition { partition, location: 0.into(), last: None })
+        };
+        let catch_up = || {
+            number.set(snapshot_count.min(number.get() + 1));
+            ready(Ok(()))
+        };
+        let read = |located: LocatedPartition| {
+            let gone = log::ReadError::Purged { index: 0, first_index: 1 };
+            ready(if located.partition.first_offset == readable { Ok(readable) } else { Err(gone.into()) })
+        };
+
+        let reading = pin!(read_at_current_location(locate, catch_up, read));
+        let Poll::Ready(result) = reading.poll(&mut Context::from_waker(Waker::noop())) else {
+            panic!("the read waits for nothing");
+        };
+        result
+    }
+
+    #[test]
+    fn each_new_location_needs_its_own_confirmation() {
+        assert_eq!(read_while_catching_up(3, 3).unwrap(), 3);
+    }
+
+    #[test]
+    fn a_read_fails_if_the_segment_of_a_confirmed_location_is_gone() {
+        let result = read_while_catching_up(3, 4);
+        assert!(matches!(result, Err(ReadError::Log(log::ReadError::Purged { .. }))), "{result:?}");
     }
 }
