@@ -41,7 +41,7 @@ pub const POINTS: [Point; 34] = [
     point("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
     point("one_open_segment", 1_000, "a node closes the files of each old segment as soon as it reads another one"),
     point("tail_forgotten", 1_000, "entries are read back from the disk although they were just written"),
-    point("few_records", 600, "a read gives one record although it may give more"),
+    point("few_records", 600, "a read returns one record, or ends after its first round"),
     point("small_scrub_step", 600, "a step of the scrub reads less than most entries have"),
     point("late_read", 100, "a read waits for 300 ms after it has looked up the place of its records"),
     point("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),

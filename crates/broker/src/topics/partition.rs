@@ -51,8 +51,7 @@ impl Partition {
 
     /// Whether Kafka clients see the append time as a record's timestamp, according to the applied state.
     pub fn shows_append_time(&self) -> bool {
-        let topics = &self.node.applied().state.topics;
-        topics.with_settings(self.id).is_some_and(|(_, settings)| settings.shows_append_time())
+        self.node.applied().state.topics.shows_append_time(self.id)
     }
 
     /// The topic's requirements for new batches, according to the applied state.

@@ -59,7 +59,7 @@ impl ReadView {
 
     /// As [`Partition::shows_append_time`](crate::Partition::shows_append_time).
     pub fn shows_append_time(&self, id: PartitionId) -> bool {
-        self.topics.with_settings(id).is_some_and(|(_, settings)| settings.shows_append_time())
+        self.topics.shows_append_time(id)
     }
 
     /// Reads about `bytes_max` bytes of all slices together, as [`Reader::read_partitions`] does, and returns the

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// How many aborts are proposed concurrently, so that they can share a disk sync.
 const CONCURRENT_ABORTS_MAX: Threshold = Threshold::new(256, "low_concurrency", 1);
 /// The maximum number of producer ids in one `ForgetTransactionalIds` command. All later entries wait while a command is
-/// applied, which takes about a millisecond for this many.
+/// applied.
 const IDS_PER_COMMAND_MAX: Threshold = Threshold::new(128, "short_steps", 2);
 const ENCODED_ID_BYTES_MAX: usize = 16;
 

@@ -63,7 +63,7 @@ impl LazyCheckpoint {
         self.encoded.clone().unwrap_or_else(|| self.outline.encode())
     }
 
-    /// The whole checkpoint. For a large state, this takes about 50 ms per MB.
+    /// The whole checkpoint. This is slow for a large state, so the writer must not wait for it.
     ///
     /// # Panics
     /// If the bytes given to [`LazyCheckpoint::from_verified`] did not come from [`Checkpoint::encode`].

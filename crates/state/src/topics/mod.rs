@@ -127,6 +127,11 @@ impl Topics {
         Some((partition, &self.get(partition.topic)?.settings))
     }
 
+    /// Whether Kafka clients see the append time as the timestamp of the partition's records.
+    pub fn shows_append_time(&self, id: PartitionId) -> bool {
+        self.with_settings(id).is_some_and(|(_, settings)| settings.shows_append_time())
+    }
+
     /// The partitions of all topics, sorted by id.
     pub fn partitions(&self) -> impl ExactSizeIterator<Item = &PartitionState> + Clone {
         self.partitions.iter().map(|(_, partition)| partition)
