@@ -253,7 +253,7 @@ pub(super) async fn delay_in_simulation() {
     }
 }
 
-#[cfg(all(test, not(madsim)))]
+#[cfg(test)]
 mod tests {
     use super::*;
     use std::cell::Cell;
