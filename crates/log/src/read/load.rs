@@ -20,6 +20,9 @@ const READ_GAP_BYTES_MAX: u64 = 2 << 10;
 const READ_FRAMES_MAX: usize = 64;
 /// A frame of this size is read into memory of its own. Smaller ones are copied out of a shared buffer.
 const LARGE_FRAME_BYTES: usize = 8 << 10;
+/// A round loads about this many bytes of frames that are longer than planned, such as the last one of a segment. The
+/// others are read one at a time, within the limits of the read.
+const UNPLANNED_BYTES_MAX: usize = 1 << 20;
 
 /// A frame where the index expects it.
 pub(super) struct PlannedFrame {
@@ -62,17 +65,19 @@ impl PlannedFrame {
         !self.is_large() && !next.is_large() && next.position <= self.range().end + READ_GAP_BYTES_MAX
     }
 
-    /// Decodes the frame from `bytes`, which begin at its position.
-    fn decode(&self, segment: &Segment, bytes: &Bytes) -> Option<Frame> {
+    /// Decodes the frame from `bytes`, which begin at its position. A longer frame is read again, and added to
+    /// `unplanned_bytes`.
+    fn decode(&self, segment: &Segment, bytes: &Bytes, unplanned_bytes: &mut usize) -> Option<Frame> {
         let frame = match Frame::decode(bytes, segment.salt, self.position) {
             Ok(frame) if self.is_large() => frame,
             // The copy does not keep the neighbours in memory while a slow client receives it.
             Ok(Frame { header, payload }) => Frame { header, payload: Bytes::copy_from_slice(&payload) },
-            Err(FrameFault::Short(length)) => {
+            Err(FrameFault::Short(length)) if *unplanned_bytes < UNPLANNED_BYTES_MAX => {
+                *unplanned_bytes += length;
                 let whole = ChunkReader::read_unchecked(segment, self.position, length).ok()?;
                 Frame::decode(&whole, segment.salt, self.position).ok()?
             }
-            Err(FrameFault::Header | FrameFault::Payload) => return None,
+            Err(FrameFault::Short(_) | FrameFault::Header | FrameFault::Payload) => return None,
         };
         (frame.header.id.index == self.entry_index).then_some(frame)
     }
@@ -88,20 +93,21 @@ pub(super) fn load_frames(segments: &[Arc<Segment>], mut frames: Vec<&mut Planne
         }
     }
 
+    let mut unplanned_bytes = 0;
     for neighbours in frames.chunk_by_mut(|one, next| one.segment == next.segment && one.is_neighbour_of(next)) {
         for group in neighbours.chunks_mut(READ_FRAMES_MAX) {
-            load_together(&segments[group[0].segment], group);
+            load_together(&segments[group[0].segment], group, &mut unplanned_bytes);
         }
     }
 }
 
-fn load_together(segment: &Segment, frames: &mut [&mut PlannedFrame]) {
+fn load_together(segment: &Segment, frames: &mut [&mut PlannedFrame], unplanned_bytes: &mut usize) {
     let start = frames[0].position;
     let end = frames[frames.len() - 1].range().end;
     let Ok(chunk) = ChunkReader::read_unchecked(segment, start, (end - start) as usize) else { return };
     for frame in frames {
         let position_in_chunk = chunk.len().min((frame.position - start) as usize);
-        frame.loaded = frame.decode(segment, &chunk.slice(position_in_chunk..));
+        frame.loaded = frame.decode(segment, &chunk.slice(position_in_chunk..), unplanned_bytes);
     }
 }
 

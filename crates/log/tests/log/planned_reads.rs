@@ -99,6 +99,17 @@ fn scattered_batches_are_announced_before_the_first_is_read_and_dense_ones_as_on
 }
 
 #[test]
+fn the_last_batch_of_a_segment_counts_against_the_limit_although_the_index_lacks_its_length() {
+    let log = InterleavedLog::new(&[600_000], 1);
+    let pages = log.read(&log.requests([1; 200]), ReadBounds { bytes_max: 3_100_000, ..UNBOUNDED }, false);
+    assert_eq!(batch_counts(&pages).iter().sum::<u64>(), 5);
+
+    let is_whole_batch = |call: &&StoreCall| matches!(call, StoreCall::Read(read) if read.end - read.start > 500_000);
+    let loaded_count = log.calls().iter().filter(is_whole_batch).count();
+    assert!(loaded_count <= 6, "{loaded_count} batches were loaded");
+}
+
+#[test]
 fn partitions_with_a_backlog_share_the_limit_and_the_others_leave_them_their_share() {
     let log = InterleavedLog::new(&[10_000; 4], 100);
     let bounds = ReadBounds { bytes_max: 1_000_000, ..UNBOUNDED };
