@@ -74,6 +74,11 @@ impl Handler {
         self.charge.account().wait_for_memory().await;
     }
 
+    /// Takes back a part of what [`Handler::charge_memory`] or [`Handler::batches`] has charged.
+    pub fn release_memory(&mut self, bytes: usize) {
+        self.charge.set(self.charge.bytes().saturating_sub(bytes));
+    }
+
     /// Records the failure of a part, and returns the error code for the response.
     pub fn report_code(&self, error: KafkaError) -> ErrorCode {
         let code = error.code;

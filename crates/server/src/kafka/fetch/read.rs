@@ -140,10 +140,10 @@ struct FetchRead<'a> {
 }
 
 impl FetchRead<'_> {
-    /// Reads the partitions that still have unread records. Returns whether any of them has advanced.
+    /// Reads the partitions that still have unread records, and room for them. Returns whether any of them has advanced.
     async fn read_once(&mut self, parts: &mut [&mut CursorOrError]) -> bool {
         let mut parts: Vec<&mut CursorOrError> =
-            parts.iter_mut().map(|part| &mut **part).filter(|part| needs_read(part)).collect();
+            parts.iter_mut().map(|part| &mut **part).filter(|part| needs_read(part) && self.has_room(part)).collect();
         if parts.is_empty() || self.size.is_full() {
             return false;
         }
@@ -176,6 +176,10 @@ impl FetchRead<'_> {
             }
         }
         has_advanced
+    }
+
+    fn has_room(&self, part: &CursorOrError) -> bool {
+        self.size.is_empty() || part.as_ref().is_ok_and(|cursor| cursor.bytes_left > 0)
     }
 
     fn slice_of(&self, cursor: &FetchCursor) -> PartitionSlice {
@@ -225,13 +229,19 @@ impl FetchRead<'_> {
     fn add_page(&mut self, cursor: &mut FetchCursor, page: BatchPage) -> bool {
         let first_offset = cursor.next;
         let shows_append_time = self.view.shows_append_time(cursor.partition.id);
-        for stored in page.list {
-            if !self.admit_batch(cursor, stored.batch.bytes().len()) {
-                return cursor.next > first_offset;
-            }
+        let mut batches = page.list.into_iter().peekable();
+        while let Some(stored) = batches.next_if(|stored| self.admit_batch(cursor, stored.batch.bytes().len())) {
             self.add_batch(cursor, stored, shows_append_time);
         }
-        cursor.next = page.next_offset;
+
+        if batches.peek().is_none() {
+            cursor.next = page.next_offset;
+        } else {
+            // Later reads would only load the refused batch again.
+            cursor.bytes_left = 0;
+            let refused_lengths = batches.map(|stored| stored.batch.bytes().len());
+            self.handler.release_memory(refused_lengths.map(batch_memory(shows_append_time)).sum());
+        }
         cursor.next > first_offset
     }
 
