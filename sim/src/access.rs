@@ -1,6 +1,7 @@
 //! Maps the address of a caller to the identity in its client certificate, because TLS itself is not simulated.
 
 use crate::workload::access::{GUEST, INTRUDER, TENANT, USERS, USERS_WITH_A_CERTIFICATE};
+use crate::workload::consumer_protocol::{SUBSCRIBER_SUBJECT, SUBSCRIBERS};
 use crate::workload::neighbours::{GREEDY, GREEDY_SUBJECT};
 use crate::workload::quotas::{THROTTLED, THROTTLED_SUBJECT};
 use crate::workload::write_flood::{BYSTANDER, BYSTANDER_SUBJECT, FLOODER, FLOODER_SUBJECT};
@@ -8,7 +9,7 @@ use seedlog_runtime::rpc::Identity;
 use std::net::{IpAddr, SocketAddr};
 
 /// Nodes belong to `server` and clients to `client`. One client belongs to `guest`, which may only read, one to
-/// `tenant`, which may use only the topic `orders`, and one to `nobody`, which has no permission. `greedy`, `flooder`
+/// `tenant`, which may use only the topic `orders`, some to `subscriber`, which may read only its own topics, and one to `nobody`, which has no permission. `greedy`, `flooder`
 /// and `bystander` have their own shares, and `throttled` has quotas. Users have no certificate, or that of `root`,
 /// which must not count beside a password.
 pub fn identity(address: SocketAddr) -> Option<Identity> {
@@ -22,6 +23,7 @@ pub fn identity(address: SocketAddr) -> Option<Identity> {
         GUEST => "guest",
         TENANT => "tenant",
         THROTTLED => THROTTLED_SUBJECT,
+        client if SUBSCRIBERS.contains(&client) => SUBSCRIBER_SUBJECT,
         GREEDY => GREEDY_SUBJECT,
         FLOODER => FLOODER_SUBJECT,
         BYSTANDER => BYSTANDER_SUBJECT,

@@ -7,6 +7,7 @@ use crate::probes;
 use crate::segments::SegmentTracker;
 use crate::supervisor::gossip_keys;
 use crate::workload::access::AccessControl;
+use crate::workload::consumer_protocol::{ConsumerProtocol, SESSION_TIMEOUT};
 use crate::world::{World, now_ns};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -105,7 +106,9 @@ impl Machine {
         let numbers = if plan.config.gossip_encrypted { &[1][..] } else { &[] };
         let (gossip_keys, key_file) = watch::channel(gossip_keys::keys(numbers));
         observe_disk(&disk, number, plan, world);
-        let policy = plan.workloads.contains::<AccessControl>().then(|| PolicyDisk::new(disk_seed(plan.seed, number)));
+        let has_pattern = plan.workloads.get::<ConsumerProtocol>().is_some_and(|group| group.uses_pattern);
+        let policy = (has_pattern || plan.workloads.contains::<AccessControl>())
+            .then(|| PolicyDisk::new(disk_seed(plan.seed, number)));
         world.lock().policy_disks.extend(policy.clone());
 
         let host = Host {
@@ -312,6 +315,7 @@ pub fn agent_config(
     config.limits.record_bytes_max = 16 << 10;
     config.dead_server_grace = Duration::from_millis(plan.config.dead_server_grace_ms);
     config.group_retention = Duration::from_millis(plan.config.group_retention_ms);
+    config.group_session_timeout = SESSION_TIMEOUT;
     config.kafka_partitions = DEFAULT_PARTITIONS;
     config.level = level;
     // The check `steps` reads the trace events, which a node keeps only if tracing is on. The spans are discarded.

@@ -21,6 +21,9 @@ p, bystander, *, produce
 p, throttled, *, produce
 p, throttled, *, consume
 p, throttled, *, admin
+p, subscriber, feed, consume
+p, subscriber, feed-volatile, consume
+p, subscriber, group:subscribers, consume
 p, guest, *, consume
 p, tenant, orders, produce
 p, tenant, orders, consume

@@ -93,8 +93,10 @@ fn commit(world_state: &mut WorldState, proposed: &ProposedEntry) -> Result<(), 
         }
         world_state.record_trim_points();
         for (name, group) in state.groups.iter() {
-            crate::checks::groups::check_owners(name, group.generation())
-                .map_err(|what| Mismatch { check: "groups", what })?;
+            if let Some(generation) = group.members.generation() {
+                crate::checks::groups::check_owners(name, generation)
+                    .map_err(|what| Mismatch { check: "groups", what })?;
+            }
         }
     }
     Ok(())

@@ -72,6 +72,8 @@ pub struct Config {
     pub kafka_partitions: u32,
     /// While this node is the leader, it deletes the groups that have had neither a member nor a commit for this long.
     pub group_retention: Duration,
+    /// The session timeout of the group members that use the consumer protocol.
+    pub group_session_timeout: Duration,
     /// The limits on topics, producers and groups that the node enforces as leader. They are derived from its memory.
     pub state_limits: seedlog_state::limits::StateLimits,
     /// The newest feature level that this node supports.
@@ -131,6 +133,7 @@ impl Config {
             auto_create: AutoCreate::default(),
             kafka_partitions: 1,
             group_retention: node.group_retention,
+            group_session_timeout: node.group_session_timeout,
             state_limits: node.limits,
             level: node.level,
             log: seedlog_log::Config { open_segments_max, ..node.log },
@@ -269,6 +272,7 @@ impl Config {
             seedlog_state::topics::TOPIC_PARTITIONS_MAX.into(),
         )?;
         check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
+        check_range("group_session_timeout", self.group_session_timeout.as_secs(), 1, 1800)?;
 
         self.limits.check()?;
 

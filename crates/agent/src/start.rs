@@ -273,6 +273,7 @@ fn node_config(config: &Config, data_dir: &DataDir, rpc_addr: &str, bootstrap: b
         scrub_bytes_per_s: config.scrub_bytes_per_s,
         limits: config.state_limits,
         group_retention: config.group_retention,
+        group_session_timeout: config.group_session_timeout,
         scrub_pause: config.scrub_pause,
         node_name: config.node_name.clone(),
         dialer: config.dialer.clone(),

@@ -55,6 +55,36 @@ impl StoredBatch {
         Ok(decoded)
     }
 
+    /// As [`StoredBatch::decode_records`], but stops after [`ELEMENTS_MAX`](crate::ELEMENTS_MAX) records and headers,
+    /// and advances `skip` past them. A small batch can hold a million records, which take 20 times the memory when
+    /// they are decoded. Returns no records if none are left.
+    ///
+    /// # Errors
+    /// If the batch does not decode.
+    pub fn take_records(&mut self) -> Result<Vec<Record>, BadBatch> {
+        let batch = Batch::parse(self.batch.clone())?;
+        if self.skip >= batch.span() {
+            return Ok(Vec::new());
+        }
+
+        let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
+        let mut decoded = Vec::with_capacity(crate::ELEMENTS_MAX.min(batch.count() as usize));
+        let mut elements = 0;
+        let mut next_delta = batch.span();
+        for record in records.iter_from(self.skip) {
+            let record = record?;
+            if elements >= crate::ELEMENTS_MAX {
+                next_delta = record.offset_delta;
+                break;
+            }
+            let record = self.record(record, |part| records.bytes().slice_ref(part));
+            elements += 1 + record.headers.len();
+            decoded.push(record);
+        }
+        self.skip = next_delta;
+        Ok(decoded)
+    }
+
     /// The timestamp that consumers see: the append time if the topic uses it, or else the producer's `produced_ms`.
     pub fn timestamp_ms(&self, produced_ms: i64) -> i64 {
         if self.shows_append_time { self.append_time_ms } else { produced_ms }
@@ -109,6 +139,16 @@ pub fn record_bytes(record: &Record) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_batch_is_decoded_in_parts() {
+        let batch = encode(&vec![Record::default(); 70_000], 0, Compression::Lz4).unwrap().bytes().clone();
+        let mut stored = StoredBatch { batch, skip: 2, ..StoredBatch::default() };
+        let whole = stored.decode_records().unwrap();
+        let parts = [(); 3].map(|()| stored.take_records().unwrap());
+        assert_eq!(parts.each_ref().map(Vec::len), [65_536, 4_462, 0]);
+        assert!(parts.concat() == whole);
+    }
 
     #[test]
     fn each_field_comes_back_and_the_log_adds_the_position() {

@@ -157,18 +157,30 @@ impl RestorePlan<'_> {
         &self.restored.lacking
     }
 
-    /// Ends the log with commands that remove the limits of size and age from all topics.
+    /// Ends the log with commands that remove the limits of size and age from the cluster's defaults and all topics.
     pub fn remove_retention(&mut self) {
-        for topic in self.restored.topics.iter().filter(|topic| !topic.settings.retention().keeps_all()) {
-            let change = TopicChange::default().with(ConfigKey::RetentionBytes, -1).with(ConfigKey::RetentionMs, -1);
-            let end = &mut self.last.after;
-            let id = EntryId { index: end.next_index(), term: end.last.map_or(0, |last| last.term) };
-            let payload = Command::SetTopic { topic: topic.id, change }.encode().into();
-            let entry = Entry { id, kind: EntryKind::Command, time_ms: end.state.time_ms, payload };
-            end.apply(&entry).expect("an encoded command decodes");
-            self.last.entries.push(entry);
+        if !self.last.after.state.topics.new_topic_settings().retention().keeps_all() {
+            let removed = [(ConfigKey::RetentionBytes, None), (ConfigKey::RetentionMs, None)];
+            self.append_command(&Command::SetTopicDefaults(removed.into()));
+        }
+
+        for topic in self.last.after.state.topics.infos() {
+            if !topic.settings.retention().keeps_all() {
+                let change =
+                    TopicChange::default().with(ConfigKey::RetentionBytes, -1).with(ConfigKey::RetentionMs, -1);
+                self.append_command(&Command::SetTopic { topic: topic.id, change });
+            }
         }
         self.restored.topics = self.last.after.state.topics.infos();
+    }
+
+    fn append_command(&mut self, command: &Command) {
+        let end = &mut self.last.after;
+        let id = EntryId { index: end.next_index(), term: end.last.map_or(0, |last| last.term) };
+        let entry =
+            Entry { id, kind: EntryKind::Command, time_ms: end.state.time_ms, payload: command.encode().into() };
+        end.apply(&entry).expect("an encoded command decodes");
+        self.last.entries.push(entry);
     }
 
     /// Writes the log to `dir`, an empty directory. Records keep their offsets, times and producers. No node can use

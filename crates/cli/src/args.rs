@@ -135,6 +135,8 @@ pub enum TopicCommand {
     Describe(crate::commands::topic::show::DescribeArgs),
     /// Change a topic's retention or partitions, or make it writable
     Set(crate::commands::topic::settings::SetArgs),
+    /// Show or set the retention and message size of topics without their own
+    Defaults(crate::commands::topic::defaults::DefaultsArgs),
     /// Delete the records before an offset
     Trim(crate::commands::topic::delete::TrimArgs),
     /// Delete all records, and keep the topic

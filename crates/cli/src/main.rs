@@ -115,6 +115,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Topic(TopicCommand::List(args)) => runtime::run(topic::show::list(args, format)),
         Command::Topic(TopicCommand::Describe(args)) => runtime::run(topic::show::describe(args, format)),
         Command::Topic(TopicCommand::Set(args)) => runtime::run(topic::settings::set(args, format)),
+        Command::Topic(TopicCommand::Defaults(args)) => runtime::run(topic::defaults::run(args, format)),
         Command::Topic(TopicCommand::Trim(args)) => runtime::run(topic::delete::trim(args, format)),
         Command::Topic(TopicCommand::Empty(args)) => runtime::run(topic::delete::empty(args, format)),
         Command::Topic(TopicCommand::Consume(args)) => runtime::run(consume::run(*args, format)),

@@ -3,7 +3,7 @@
 use prost::bytes::Buf as _;
 use seedlog_api::ApiError;
 use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
-pub use seedlog_kafka::{Api, Batches, ErrorCode, Request, Uuid, consumer, messages};
+pub use seedlog_kafka::{Api, Batches, ErrorCode, Request, Tagged, Uuid, consumer, messages};
 use seedlog_kafka::{decode_response, request_frame};
 use seedlog_runtime::rpc::{ByteReader, ByteWriter, Dialer, Login, MESSAGE_BYTES_MAX};
 use std::io;

@@ -137,9 +137,12 @@ impl RecordBuffer {
             if let Some(record) = self.decoded.next() {
                 return Some(Ok(record));
             }
-            let Ok(records) = self.batches.front()?.decode_records() else { return Some(Err(UNDECODABLE)) };
+            let stored = self.batches.front_mut()?;
+            let Ok(records) = stored.take_records() else { return Some(Err(UNDECODABLE)) };
             self.decoded = records.into_iter();
-            self.batches.pop_front();
+            if Batch::span_of(&stored.batch).is_ok_and(|span| stored.skip >= span) {
+                self.batches.pop_front();
+            }
         }
     }
 }

@@ -4,8 +4,9 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::target::Target;
 use seedlog_api::v1::{
-    ContinueAtRequest, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, DescribeTopicResponse,
-    ListTopicsRequest, ListTopicsResponse, SetTopicRequest, Topic, TopicChange, TrimRequest,
+    ConfigChange, ContinueAtRequest, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest,
+    DescribeTopicResponse, GetTopicDefaultsRequest, GetTopicDefaultsResponse, ListTopicsRequest, ListTopicsResponse,
+    SetTopicDefaultsRequest, SetTopicRequest, Topic, TopicChange, TrimRequest,
 };
 
 impl Client {
@@ -17,6 +18,27 @@ impl Client {
         let request = CreateTopicRequest { topic: self.target.topic.clone(), settings: Some(settings) };
         let call = |request| async { self.admin.clone().create_topic(request).await };
         require_topic(self.unary(request, call).await?.topic)
+    }
+
+    /// Returns the cluster's defaults for the topics that have no setting of their own.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn topic_defaults(&self) -> Result<GetTopicDefaultsResponse, Error> {
+        let call = |request| async { self.admin.clone().get_topic_defaults(request).await };
+        self.unary(GetTopicDefaultsRequest {}, call).await
+    }
+
+    /// Sets or removes defaults for `retention.ms`, `retention.bytes` and `max.message.bytes`. They also apply to existing
+    /// topics, so a lower retention deletes records.
+    ///
+    /// # Errors
+    /// [`ApiError::InvalidConfig`](crate::ApiError::InvalidConfig) for another setting or an invalid value.
+    /// [`ApiError::Malformed`](crate::ApiError::Malformed) if the cluster has a feature level below 6. It is safe to
+    /// retry the call.
+    pub async fn set_topic_defaults(&self, configs: Vec<ConfigChange>) -> Result<(), Error> {
+        let call = |request| async { self.admin.clone().set_topic_defaults(request).await };
+        self.unary(SetTopicDefaultsRequest { configs }, call).await.map(drop)
     }
 
     /// Changes all settings that `change` names, or none. Returns the topic after the change.

@@ -59,6 +59,8 @@ pub(crate) struct EventContext<'a, R> {
     /// See [`Group::creator`](crate::group::Group::creator).
     pub creator: Option<PrincipalId>,
     pub limits: StateLimits,
+    /// The session timeout of the members that use the consumer protocol.
+    pub session_timeout: Duration,
     pub actions: &'a mut Vec<Action<R>>,
 }
 
@@ -66,6 +68,12 @@ impl<R> EventContext<'_, R> {
     /// Checks that the limits allow the group to store `bytes` in addition to its current offsets.
     pub fn check_size(&self, bytes: usize) -> Result<(), BadGroup> {
         self.limits.check_group(self.state, self.name, self.creator, bytes)
+    }
+
+    /// Logs that the coordinator has removed a member that did not ask to leave.
+    pub fn log_removal(&mut self, member: &str, reason: &str) {
+        let group = self.name.to_owned();
+        self.actions.push(Action::LogRemoval { group, member: member.to_owned(), reason: reason.to_owned() });
     }
 
     /// Responds to the `waiting` request, if there is one.

@@ -4,15 +4,16 @@
 //! and rebuilt from the replicated state when they are needed again.
 
 use crate::action::{Action, Event, EventContext, ProposalResult};
+use crate::consumer::{ConsumerGroup, validate_heartbeat};
 use crate::group::Group;
-use crate::join::OFFER_TIMEOUT;
-use crate::message::{Request, Response, error_code_of};
+use crate::message::{ConsumerHeartbeat, Request, Response, error_code_of};
 use seedlog_kafka::ErrorCode;
-use seedlog_kafka::messages::{HeartbeatResponse, JoinGroupRequest};
+use seedlog_kafka::messages::{HeartbeatResponse, JOIN_EPOCH, JoinGroupRequest};
 use seedlog_state::State;
-use seedlog_state::groups::{Generation, Groups};
+use seedlog_state::groups::{Generation, Groups, Members};
 use seedlog_state::invariants::{BrokenInvariant, require};
 use seedlog_state::limits::StateLimits;
+use seedlog_state::refusal::BadGroup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,31 +25,55 @@ const MEMORY_LIMIT_MIN: usize = 16 << 20;
 /// [`SHARE_BYTES_MIN`]. A new group has no share.
 const SHARE_FACTOR: usize = 8;
 const SHARE_BYTES_MIN: usize = 4096;
+/// How often the coordinator looks for members that a proposal with an unknown outcome has stored after all.
+const SCAN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The coordinator of all consumer groups. `R` is the caller's reply handle for a request.
 pub struct Coordinator<R> {
-    /// The active groups by name, each with its estimated memory in bytes.
+    /// The active classic groups by name, each with its estimated memory in bytes.
     groups: BTreeMap<String, (Group<R>, usize)>,
+    /// The active groups that use the consumer protocol. No group is in both maps.
+    consumer_groups: BTreeMap<String, ConsumerGroup<R>>,
+    /// The estimated memory of all groups.
     bytes: usize,
     limits: StateLimits,
+    session_timeout: Duration,
+    scanned_at: Duration,
     waiting_for_joins: Arc<BTreeSet<String>>,
 }
 
 impl<R> Coordinator<R> {
-    /// Creates a coordinator whose clock starts at zero. `stored_groups` must include all generations that earlier
-    /// leaders have committed.
-    pub fn new(stored_groups: &Groups, limits: StateLimits) -> Coordinator<R> {
-        let mut coordinator =
-            Coordinator { groups: BTreeMap::new(), bytes: 0, limits, waiting_for_joins: Arc::default() };
-        for (name, stored) in stored_groups.iter().filter(|(_, group)| !group.generation().members.is_empty()) {
-            coordinator.put(name, Group::new(stored.generation().clone(), Duration::ZERO));
-        }
+    /// Creates a coordinator whose clock starts at zero. `stored_groups` must include all changes that earlier leaders
+    /// have committed. `session_timeout` applies to the members that use the consumer protocol.
+    pub fn new(stored_groups: &Groups, limits: StateLimits, session_timeout: Duration) -> Coordinator<R> {
+        let mut coordinator = Coordinator {
+            groups: BTreeMap::new(),
+            consumer_groups: BTreeMap::new(),
+            bytes: 0,
+            limits,
+            session_timeout,
+            scanned_at: Duration::ZERO,
+            waiting_for_joins: Arc::default(),
+        };
+        coordinator.load_groups_with_members(stored_groups, Duration::ZERO);
         coordinator
+    }
+
+    /// Activates the stored groups that have members, so that their sessions can expire.
+    fn load_groups_with_members(&mut self, stored_groups: &Groups, now: Duration) {
+        self.scanned_at = now;
+        for (name, stored) in stored_groups.iter().filter(|(_, group)| !group.members.is_empty()) {
+            match &stored.members {
+                _ if self.groups.contains_key(name) || self.consumer_groups.contains_key(name) => {}
+                Members::Classic(generation) => self.put(name, Group::new(generation.clone(), now)),
+                Members::Consumer(table) => self.put_consumer_group(name, ConsumerGroup::new(table, now)),
+            }
+        }
     }
 
     /// Whether the coordinator needs no [`Event::Tick`].
     pub fn is_idle(&self) -> bool {
-        self.groups.is_empty()
+        self.groups.is_empty() && self.consumer_groups.is_empty()
     }
 
     /// The names of the groups that wait for their members to join.
@@ -62,16 +87,20 @@ impl<R> Coordinator<R> {
     /// [`Event::ProposalFinished`] reports as applied.
     pub fn handle(&mut self, now: Duration, state: &State, event: Event<R>) -> Vec<Action<R>> {
         let mut actions = Vec::new();
+        if now >= self.scanned_at + SCAN_INTERVAL {
+            self.load_groups_with_members(&state.groups, now);
+        }
         let names = match &event {
             Event::Request(request, _) => vec![request.group().to_owned()],
             Event::ProposalFinished { group, .. } => vec![group.clone()],
-            Event::Tick => self.groups.keys().cloned().collect(),
+            Event::Tick => self.groups.keys().chain(self.consumer_groups.keys()).cloned().collect(),
         };
+        let Coordinator { limits, session_timeout, .. } = *self;
         let mut event = Some(event);
         for name in &names {
-            let context =
-                &mut EventContext { name, now, state, creator: None, limits: self.limits, actions: &mut actions };
-            self.handle_group_event(event.take().unwrap_or(Event::Tick), context);
+            let actions = &mut actions;
+            let context = &mut EventContext { name, now, state, creator: None, limits, session_timeout, actions };
+            self.dispatch(event.take().unwrap_or(Event::Tick), context);
         }
         actions
     }
@@ -83,15 +112,138 @@ impl<R> Coordinator<R> {
     /// The first invariant that does not hold.
     pub fn check_invariants(&self) -> Result<(), BrokenInvariant> {
         let bytes: usize = self.groups.values().map(|(_, bytes)| bytes).sum();
-        require(self.bytes == bytes, "the coordinator's memory equals the sum of its groups")?;
+        let consumer_bytes: usize = self.consumer_groups.values().map(ConsumerGroup::bytes).sum();
+        self.consumer_groups.values().try_for_each(ConsumerGroup::check_invariants)?;
+        require(self.consumer_groups.keys().all(|name| !self.groups.contains_key(name)), "a group has one protocol")?;
+        require(self.bytes == bytes + consumer_bytes, "the coordinator's memory equals the sum of its groups")?;
         let rebalancing = self.groups.iter().filter(|(_, (group, _))| group.is_rebalancing).map(|(name, _)| name);
         require(rebalancing.eq(self.waiting_for_joins.iter()), "exactly the rebalancing groups wait for joins")?;
         self.groups.values().try_for_each(|(group, _)| group.check_invariants())
     }
 
-    fn handle_group_event(&mut self, event: Event<R>, context: &mut EventContext<'_, R>) {
+    fn bytes_max(&self) -> usize {
+        MEMORY_LIMIT_MIN.max(2 * self.limits.group_bytes)
+    }
+
+    /// Passes an event to the group under the protocol that it uses.
+    fn dispatch(&mut self, event: Event<R>, context: &mut EventContext<'_, R>) {
+        if let Event::Request(Request::ConsumerHeartbeat(heartbeat), _) = &event
+            && let Err(refusal) = validate_heartbeat(&heartbeat.request)
+            && let Event::Request(_, reply) = event
+        {
+            return context.respond(Some(reply), || *refusal);
+        }
+        match self.take_consumer_group(context) {
+            Some(group) => self.handle_consumer_event(group, event, context),
+            None => self.handle_classic_event(event, context),
+        }
+    }
+
+    /// Takes the group out of the map, or creates it from the replicated state. `None` if the group is classic or empty.
+    fn take_consumer_group(&mut self, context: &mut EventContext<'_, R>) -> Option<ConsumerGroup<R>> {
+        let stored = context.state.groups.get(context.name).and_then(|group| group.members.table());
+        if let Some(group) = self.consumer_groups.remove(context.name) {
+            self.bytes -= group.bytes();
+            if group.is_active(stored.map(Arc::as_ref)) {
+                return Some(group);
+            }
+        }
+
+        let stored = stored.filter(|table| !table.is_empty())?;
+        if self.groups.get(context.name).is_some_and(|(classic, _)| classic.is_proposing) {
+            return None;
+        }
+        let mut group = ConsumerGroup::new(stored, context.now);
+        self.retire_classic_group(&mut group, context);
+        Some(group)
+    }
+
+    fn put_consumer_group(&mut self, name: &str, group: ConsumerGroup<R>) {
+        self.bytes += group.bytes();
+        self.consumer_groups.insert(name.to_owned(), group);
+    }
+
+    /// Drops the classic group that `successor` replaces. Its waiting members send their requests again.
+    fn retire_classic_group(&mut self, successor: &mut ConsumerGroup<R>, context: &mut EventContext<'_, R>) {
+        let Some((mut classic, bytes)) = self.groups.remove(context.name) else { return };
+        self.bytes -= bytes;
+        Arc::make_mut(&mut self.waiting_for_joins).remove(context.name);
+        for id in classic.sessions.keys().filter(|id| classic.stored.member(id).is_none()) {
+            classic.offered_ids.insert(id.clone(), context.now);
+        }
+        classic.fail_pending_requests("the group changes to the consumer protocol", context);
+        successor.offered_ids = classic.offered_ids;
+    }
+
+    fn handle_consumer_event(
+        &mut self,
+        mut group: ConsumerGroup<R>,
+        event: Event<R>,
+        context: &mut EventContext<'_, R>,
+    ) {
+        let mut is_valid = true;
+        match event {
+            Event::Tick => group.expire(context),
+            Event::Request(request, reply) => {
+                let bytes = group.bytes() + request.bytes();
+                if self.bytes + bytes > self.bytes_max() && bytes > share_bytes(context) {
+                    let reason = format!("the requests of all groups have reached {} bytes", self.bytes_max());
+                    let error = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+                    context.respond(Some(reply), || Response::failure_of(&request, error, &reason));
+                } else {
+                    group.enqueue(request, reply, context.now);
+                    group.run_batch(context);
+                }
+            }
+            Event::ProposalFinished { result, .. } => {
+                is_valid = result == ProposalResult::Applied;
+                match result {
+                    ProposalResult::Applied => group.complete_proposal(context),
+                    ProposalResult::Refused(refusal) => group.fail_proposal(&refusal.to_string(), context),
+                    ProposalResult::Failed(reason) => group.fail_proposal(&reason, context),
+                }
+            }
+        }
+
+        let stored = context.state.groups.get(context.name).and_then(|group| group.members.table());
+        if is_valid && group.is_active(stored.map(Arc::as_ref)) {
+            if group.has_queued_requests() {
+                group.run_batch(context);
+            }
+            return self.put_consumer_group(context.name, group);
+        }
+        for (reply, request) in group.into_queued() {
+            self.dispatch(Event::Request(request, reply), context);
+        }
+        // The stored members may belong to either protocol, and need their timers in both.
+        self.dispatch(Event::Tick, context);
+    }
+
+    /// Handles a heartbeat of the consumer protocol for a group that is classic, empty or missing. A join converts the
+    /// group. The classic members notice nothing unless the join is admitted.
+    fn convert(&mut self, heartbeat: Box<ConsumerHeartbeat>, reply: R, context: &mut EventContext<'_, R>) {
+        let converted = if self.groups.get(context.name).is_some_and(|(classic, _)| classic.is_proposing) {
+            Err(Response::consumer_error(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "the group is changing").into())
+        } else if heartbeat.request.member_epoch == JOIN_EPOCH {
+            ConsumerGroup::converted(&stored_generation(context), context)
+        } else {
+            Err(Response::consumer_error(ErrorCode::UNKNOWN_MEMBER_ID, BadGroup::UnknownMember).into())
+        };
+        let mut group = match converted {
+            Ok(group) => group,
+            Err(refusal) => return context.respond(Some(reply), || *refusal),
+        };
+
+        context.creator = heartbeat.client.principal;
+        if group.admit_first_member(*heartbeat, reply, context) {
+            self.retire_classic_group(&mut group, context);
+            self.put_consumer_group(context.name, group);
+        }
+    }
+
+    fn handle_classic_event(&mut self, event: Event<R>, context: &mut EventContext<'_, R>) {
         let all_bytes = self.bytes;
-        let bytes_max = MEMORY_LIMIT_MIN.max(2 * self.limits.group_bytes);
+        let bytes_max = self.bytes_max();
         let (mut group, bytes) = self.take(context);
         if let Event::Request(Request::Join(_, client), _) = &event
             && group.sessions.is_empty()
@@ -123,6 +275,10 @@ impl<R> Coordinator<R> {
                 } else {
                     group.join(request, client, reply, context);
                 }
+            }
+            Event::Request(Request::ConsumerHeartbeat(heartbeat), reply) => {
+                self.put_with_size(context.name, group, bytes);
+                return self.convert(heartbeat, reply, context);
             }
             Event::Request(Request::Sync(request), reply) => group.sync(request, reply, context),
             Event::Request(Request::Leave(request), reply) => group.leave(request, leave_bytes, reply, context),
@@ -174,12 +330,12 @@ impl<R> Coordinator<R> {
 fn exceeds_share<R>(group: &Group<R>, bytes: usize, request: &JoinGroupRequest, context: &EventContext<'_, R>) -> bool {
     let sent: usize = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.subscription.len()).sum();
     let is_stored = group.stored.member(&request.member_id).is_some_and(|member| sent <= 4 * member.bytes());
-    let share = context
-        .state
-        .groups
-        .get(context.name)
-        .map_or(0, |stored| SHARE_FACTOR * stored.reserved_bytes + SHARE_BYTES_MIN);
-    !is_stored && bytes + sent > share
+    !is_stored && bytes + sent > share_bytes(context)
+}
+
+fn share_bytes<R>(context: &EventContext<'_, R>) -> usize {
+    let stored = context.state.groups.get(context.name);
+    stored.map_or(0, |stored| SHARE_FACTOR * stored.reserved_bytes + SHARE_BYTES_MIN)
 }
 
 fn finish_proposal<R>(group: &mut Group<R>, result: ProposalResult, context: &mut EventContext<'_, R>) {
@@ -197,17 +353,21 @@ fn finish_proposal<R>(group: &mut Group<R>, result: ProposalResult, context: &mu
     }
 }
 
+/// The generation from which the classic protocol continues. After the consumer protocol, it has no members.
 fn stored_generation<R>(context: &EventContext<'_, R>) -> Arc<Generation> {
-    context.state.groups.get(context.name).map(|group| group.generation().clone()).unwrap_or_default()
+    match context.state.groups.members_of(context.name) {
+        Members::Classic(generation) => generation,
+        Members::Consumer(table) => Generation { number: table.epoch, ..Generation::default() }.into(),
+    }
 }
 
 /// Fails all pending requests and rebuilds the group from the replicated state, as after a leader change. The ids of
 /// new members stay valid, so that their retries report the real problem instead of an unknown member id.
 fn reload<R>(group: &mut Group<R>, reason: &str, context: &mut EventContext<'_, R>) {
     let mut next = Group::new(stored_generation(context), context.now);
-    let new_ids =
-        group.sessions.keys().filter(|id| group.stored.member(id).is_none() && next.stored.member(id).is_none());
-    next.offered_ids = new_ids.map(|id| (id.clone(), context.now + OFFER_TIMEOUT)).collect();
+    for id in group.sessions.keys().filter(|id| group.stored.member(id).is_none() && next.stored.member(id).is_none()) {
+        next.offered_ids.insert(id.clone(), context.now);
+    }
     group.fail_pending_requests(&format!("cannot store the group's state: {reason}"), context);
     *group = next;
 }

@@ -1,4 +1,4 @@
-//! The coordinator's in-memory state of one group, and the handling of Heartbeat, SyncGroup and LeaveGroup.
+//! The coordinator's in-memory state of one classic group, and the handling of Heartbeat, SyncGroup and LeaveGroup.
 //!
 //! A group consists of the generation that is stored in the replicated state, and the sessions of its live members.
 //! Requests change the sessions; `rebalance.rs` then brings the stored generation in line. JoinGroup is in `join.rs`.
@@ -6,6 +6,7 @@
 use crate::action::{Action, EventContext};
 use crate::join::MEMBERS_MAX;
 use crate::message::{Response, error_code_of};
+use crate::offered_ids::OfferedIds;
 use crate::session::Session;
 use crate::size::SizeForecast;
 use bytes::Bytes;
@@ -27,8 +28,7 @@ pub(crate) struct Group<R> {
     pub creator: Option<PrincipalId>,
     /// By member id.
     pub sessions: BTreeMap<String, Session<R>>,
-    /// The ids that new members got with MEMBER_ID_REQUIRED, and until when they may join with them.
-    pub offered_ids: BTreeMap<String, Duration>,
+    pub offered_ids: OfferedIds,
     /// Whether the group waits for all members to join.
     pub is_rebalancing: bool,
     /// When the group began to wait for the joins or the assignments. The rebalance timeout runs from here.
@@ -53,7 +53,7 @@ impl<R> Group<R> {
             is_rebalancing: stored.has_lost_members(),
             stored,
             creator: None,
-            offered_ids: BTreeMap::new(),
+            offered_ids: OfferedIds::default(),
             waits_since: now,
             is_proposing: false,
             forecast: SizeForecast::default(),
@@ -225,14 +225,14 @@ impl<R> Group<R> {
             let error = match self.check_member(&id, instance_id) {
                 Ok(()) => ErrorCode::NONE,
                 Err(refusal) => {
-                    let was_offered = self.offered_ids.remove(&id).is_some();
+                    let was_offered = self.offered_ids.remove(&id);
                     if was_offered { ErrorCode::NONE } else { error_code_of(refusal) }
                 }
             };
             if error == ErrorCode::NONE {
                 self.remove(&id, ErrorCode::UNKNOWN_MEMBER_ID, "the member has left", context);
             }
-            response.members.push(LeftMember { member, error });
+            response.members.push(LeftMember { member_id: member.member_id, instance_id: member.instance_id, error });
         }
 
         let has_any_left = response.members.iter().any(|left| left.error == ErrorCode::NONE);
@@ -260,9 +260,7 @@ impl<R> Group<R> {
     /// Like [`Group::remove`], but also logs a message.
     pub fn expel(&mut self, id: &str, error: ErrorCode, reason: &str, context: &mut EventContext<'_, R>) {
         self.remove(id, error, reason, context);
-        let group = context.name.to_owned();
-        let member = id.to_owned();
-        context.actions.push(Action::LogRemoval { group, member, reason: reason.to_owned() });
+        context.log_removal(id, reason);
     }
 
     pub fn propose(&mut self, change: GroupChange, context: &mut EventContext<'_, R>) {

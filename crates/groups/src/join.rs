@@ -6,21 +6,16 @@ use crate::group::Group;
 use crate::message::{JoiningClient, Response, error_code_of};
 use crate::session::Session;
 use seedlog_kafka::ErrorCode;
-use seedlog_kafka::messages::{JoinGroupRequest, JoinGroupResponse};
+use seedlog_kafka::messages::JoinGroupRequest;
 use seedlog_state::groups::GroupMember;
 use seedlog_state::refusal::BadGroup;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 pub(crate) const MEMBERS_MAX: usize = 1000;
 const SESSION_TIMEOUT_MS: RangeInclusive<i32> = 1000..=1_800_000;
 const PROTOCOLS_MAX: usize = 8;
 /// The maximum length of a protocol name, a protocol type or an instance id.
-const NAME_BYTES_MAX: usize = 249;
-/// How long a member id that was offered with MEMBER_ID_REQUIRED remains valid.
-pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// An upper bound for the memory of one offered id.
-const OFFER_BYTES: usize = 256;
+pub(crate) const NAME_BYTES_MAX: usize = 249;
 
 impl<R> Group<R> {
     pub fn join(
@@ -63,7 +58,7 @@ impl<R> Group<R> {
         let refused = |refusal: BadGroup| Response::join_error(error_code_of(refusal), refusal);
         let JoinGroupRequest { session_timeout_ms, rebalance_timeout_ms, member_id, instance_id, .. } = request;
         let is_new = member_id.is_empty();
-        if !is_new && !self.offered_ids.contains_key(&member_id) {
+        if !is_new && !self.offered_ids.contains(&member_id) {
             self.check_member(&member_id, instance_id.as_deref()).map_err(refused)?;
         }
 
@@ -85,17 +80,8 @@ impl<R> Group<R> {
         self.check_protocols(&session.member, &request.protocol_type)?;
         self.check_size(&session, &request.protocol_type, context).map_err(refused)?;
 
-        // The first join only returns a member id (KIP-394), so a lost response does not leave an orphaned member
-        // behind.
         if is_new && client.supports_member_id_required && !is_restarted {
-            let member_id = session.member.id;
-            if self.offered_ids.len() >= MEMBERS_MAX {
-                // Withdraw one offer. Its client will have to ask for a new id.
-                self.offered_ids.pop_first();
-            }
-            self.offered_ids.insert(member_id.clone(), context.now + OFFER_TIMEOUT);
-            let error = ErrorCode::MEMBER_ID_REQUIRED;
-            return Err(Response::Join(JoinGroupResponse { error, member_id, ..JoinGroupResponse::default() }).into());
+            return Err(self.offered_ids.offer(session.member.id, context.now).into());
         }
         Ok(session)
     }
@@ -162,13 +148,13 @@ impl<R> Group<R> {
             let subscriptions: usize = session.subscriptions.iter().map(|subscription| subscription.len() + 64).sum();
             2 * size_of_val(session) + session.member.bytes() + subscriptions
         };
-        let waiting = self.offered_ids.len() * OFFER_BYTES + self.pending_leave_bytes;
+        let waiting = self.offered_ids.bytes() + self.pending_leave_bytes;
         size_of::<Self>() + self.sessions.values().map(bytes).sum::<usize>() + waiting
     }
 }
 
 /// Performs the checks that do not depend on the group's state.
-fn validate_request(request: &JoinGroupRequest) -> Result<(), Box<Response>> {
+pub(crate) fn validate_request(request: &JoinGroupRequest) -> Result<(), Box<Response>> {
     let JoinGroupRequest { session_timeout_ms: ms, instance_id, protocol_type, protocols, .. } = request;
     if !SESSION_TIMEOUT_MS.contains(ms) {
         let reason = format!("the session timeout is {ms} ms, expected {SESSION_TIMEOUT_MS:?}");

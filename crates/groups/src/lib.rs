@@ -1,5 +1,6 @@
-//! The coordinator of the consumer groups: Kafka's classic protocol with join, sync, heartbeat, leave and static
-//! members. [`Coordinator`] is a state machine without I/O, clock or randomness. The leader of the cluster runs it.
+//! The coordinator of the consumer groups. [`Coordinator`] is a state machine without I/O, clock or randomness. The
+//! leader of the cluster runs it. The files here implement Kafka's classic protocol, with join, sync, heartbeat, leave
+//! and static members. `consumer/` implements the consumer protocol of KIP-848.
 //!
 //! The replicated state stores the current generation of each group, with its members and their assignments. Only
 //! sessions and pending requests live in the coordinator's memory, so a new leader continues without a rebalance and
@@ -15,10 +16,12 @@
 //! Source: "Kafka Client-side Assignment Proposal", KIP-345 (static members) and KIP-394 (member ids) of Apache Kafka.
 
 mod action;
+mod consumer;
 mod coordinator;
 mod group;
 mod join;
 mod message;
+mod offered_ids;
 mod rebalance;
 mod session;
 mod size;
@@ -26,5 +29,6 @@ mod size;
 mod tests;
 
 pub use action::{Action, Event, ProposalResult};
+pub use consumer::DELETED_TOPIC;
 pub use coordinator::Coordinator;
-pub use message::{JoiningClient, Request, Response, error_code_of};
+pub use message::{ConsumerHeartbeat, JoiningClient, Request, Response, error_code_of};

@@ -4,26 +4,33 @@
 //! | kind u8 | the fields of Kafka's message | for a join request: the client, and its principal if it has one |
 //! ```
 //!
+//! A heartbeat of the consumer protocol has its matched topics and then its client after the fields. A join response
+//! ends with `skip_assignment`.
+//!
 //! Each kind uses one fixed version of the Kafka message, in the classic encoding, so this format does not change when
-//! nodes offer newer versions to clients. Version 0.1 ignores the principal.
+//! nodes offer newer versions to clients. Version 0.1 ignores the principal and `skip_assignment`.
 
 use seedlog_kafka::messages::{
-    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-    SyncGroupRequest, SyncGroupResponse,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, HeartbeatRequest, HeartbeatResponse, JOIN_EPOCH,
+    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use seedlog_kafka::{Decoder, ErrorCode, Version, Wire};
 use seedlog_state::owners::PrincipalId;
 use seedlog_state::refusal::BadGroup;
+use seedlog_state::topics::TopicId;
 
 const JOIN: u8 = 0;
 const SYNC: u8 = 1;
 const HEARTBEAT: u8 = 2;
 const LEAVE: u8 = 3;
+/// Needs level 6.
+const CONSUMER_HEARTBEAT: u8 = 4;
 
 fn version_of(kind: u8) -> Version {
     Version::classic(match kind {
         JOIN => 7,
         SYNC => 5,
+        CONSUMER_HEARTBEAT => 1,
         _ => 4,
     })
 }
@@ -38,6 +45,17 @@ pub enum Request {
     Heartbeat(HeartbeatRequest),
     /// The coordinator takes the leaving members from the field `members` only.
     Leave(LeaveGroupRequest),
+    ConsumerHeartbeat(Box<ConsumerHeartbeat>),
+}
+
+/// A heartbeat of the consumer protocol, with what the node that received it knows about its sender.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ConsumerHeartbeat {
+    /// Has a member id even in version 0. Here and in the response, a topic's UUID is its [`TopicId`].
+    pub request: ConsumerGroupHeartbeatRequest,
+    /// The topics that match the member's pattern and that it may see, sorted. `None` if they have not changed.
+    pub matched_topics: Option<Vec<TopicId>>,
+    pub client: JoiningClient,
 }
 
 /// Information about the sender of a join, supplied by the node that received the request.
@@ -60,6 +78,7 @@ pub enum Response {
     Sync(SyncGroupResponse),
     Heartbeat(HeartbeatResponse),
     Leave(LeaveGroupResponse),
+    ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
 }
 
 impl Request {
@@ -74,6 +93,35 @@ impl Request {
             Request::Sync(request) => &request.group,
             Request::Heartbeat(request) => &request.group,
             Request::Leave(request) => &request.group,
+            Request::ConsumerHeartbeat(heartbeat) => &heartbeat.request.group,
+        }
+    }
+
+    /// The id of the sender. It is empty for a new classic member, and for a leave, which may concern any members.
+    pub(crate) fn member_id(&self) -> &str {
+        match self {
+            Request::Join(request, _) => &request.member_id,
+            Request::Sync(request) => &request.member_id,
+            Request::Heartbeat(request) => &request.member_id,
+            Request::Leave(_) => "",
+            Request::ConsumerHeartbeat(heartbeat) => &heartbeat.request.member_id,
+        }
+    }
+
+    /// Whether the request joins the group, under either protocol.
+    pub fn is_join(&self) -> bool {
+        match self {
+            Request::ConsumerHeartbeat(heartbeat) => heartbeat.request.member_epoch == JOIN_EPOCH,
+            other => matches!(other, Request::Join(..)),
+        }
+    }
+
+    /// Sets the owner of the group, in case this request creates it.
+    pub fn set_principal(&mut self, principal: Option<PrincipalId>) {
+        match self {
+            Request::Join(_, client) => client.principal = principal,
+            Request::ConsumerHeartbeat(heartbeat) => heartbeat.client.principal = principal,
+            Request::Sync(_) | Request::Heartbeat(_) | Request::Leave(_) => {}
         }
     }
 
@@ -84,6 +132,10 @@ impl Request {
             Request::Sync(request) => request.assignments.len(),
             Request::Heartbeat(_) => 0,
             Request::Leave(request) => request.members.len(),
+            Request::ConsumerHeartbeat(heartbeat) => {
+                let ConsumerGroupHeartbeatRequest { topics, owned, .. } = &heartbeat.request;
+                topics.as_ref().map_or(0, Vec::len) + owned.as_ref().map_or(0, Vec::len)
+            }
         };
         self.encode().len() + (4 + elements) * ELEMENT_BYTES
     }
@@ -95,18 +147,17 @@ impl Request {
 
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Request::Join(
-                request,
-                JoiningClient { id, host, new_member_id, supports_member_id_required, principal },
-            ) => {
+            Request::Join(request, client) => {
                 let mut out = encode_message(JOIN, request);
-                for text in [id, host, new_member_id] {
-                    text.encode(version_of(JOIN), &mut out);
-                }
-                supports_member_id_required.encode(version_of(JOIN), &mut out);
-                if let Some(PrincipalId(bytes)) = principal {
-                    i64::from_be_bytes(*bytes).encode(version_of(JOIN), &mut out);
-                }
+                client.encode(&mut out);
+                out
+            }
+            Request::ConsumerHeartbeat(heartbeat) => {
+                let ConsumerHeartbeat { request, matched_topics, client } = &**heartbeat;
+                let mut out = encode_message(CONSUMER_HEARTBEAT, request);
+                let signed = |ids: &Vec<TopicId>| ids.iter().map(|id| id.cast_signed()).collect::<Vec<i32>>();
+                matched_topics.as_ref().map(signed).encode(version_of(CONSUMER_HEARTBEAT), &mut out);
+                client.encode(&mut out);
                 out
             }
             Request::Sync(request) => encode_message(SYNC, request),
@@ -120,20 +171,43 @@ impl Request {
         let (&kind, fields) = bytes.split_first()?;
         let from = &mut Decoder::of_request(fields, version_of(kind));
         Some(match kind {
-            JOIN => Request::Join(
-                decode_field(from)?,
-                JoiningClient {
-                    id: decode_field(from)?,
-                    host: decode_field(from)?,
-                    new_member_id: decode_field(from)?,
-                    supports_member_id_required: decode_field(from)?,
-                    principal: decode_field(from).map(i64::to_be_bytes).map(PrincipalId),
-                },
-            ),
+            JOIN => Request::Join(decode_field(from)?, JoiningClient::decode(from)?),
+            CONSUMER_HEARTBEAT => {
+                // The node that received the request has limited its elements, by its own memory.
+                let from = &mut Decoder::of_response(fields, version_of(kind));
+                let request = decode_field(from)?;
+                let matched_topics: Option<Vec<i32>> = decode_field(from)?;
+                let matched_topics = matched_topics.map(|ids| ids.into_iter().map(i32::cast_unsigned).collect());
+                let client = JoiningClient::decode(from)?;
+                Request::ConsumerHeartbeat(ConsumerHeartbeat { request, matched_topics, client }.into())
+            }
             SYNC => Request::Sync(decode_field(from)?),
             HEARTBEAT => Request::Heartbeat(decode_field(from)?),
             LEAVE => Request::Leave(decode_field(from)?),
             _ => return None,
+        })
+    }
+}
+
+impl JoiningClient {
+    /// The client is the last part of a request, because its principal is optional.
+    fn encode(&self, out: &mut Vec<u8>) {
+        for text in [&self.id, &self.host, &self.new_member_id] {
+            text.encode(version_of(JOIN), out);
+        }
+        self.supports_member_id_required.encode(version_of(JOIN), out);
+        if let Some(PrincipalId(bytes)) = self.principal {
+            i64::from_be_bytes(bytes).encode(version_of(JOIN), out);
+        }
+    }
+
+    fn decode(from: &mut Decoder<'_>) -> Option<JoiningClient> {
+        Some(JoiningClient {
+            id: decode_field(from)?,
+            host: decode_field(from)?,
+            new_member_id: decode_field(from)?,
+            supports_member_id_required: decode_field(from)?,
+            principal: decode_field(from).map(i64::to_be_bytes).map(PrincipalId),
         })
     }
 }
@@ -149,18 +223,55 @@ impl Response {
             Response::Sync(response) => response.error,
             Response::Heartbeat(response) => response.error,
             Response::Leave(response) => response.error,
+            Response::ConsumerHeartbeat(response) => response.error,
         }
     }
 
-    /// Whether the member gives up its generation after this response.
+    /// Whether the member gives up its generation or its epoch after this response.
     pub fn forces_rejoin(&self) -> bool {
         [
             ErrorCode::REBALANCE_IN_PROGRESS,
             ErrorCode::ILLEGAL_GENERATION,
             ErrorCode::UNKNOWN_MEMBER_ID,
             ErrorCode::FENCED_INSTANCE_ID,
+            ErrorCode::FENCED_MEMBER_EPOCH,
+            ErrorCode::UNRELEASED_INSTANCE_ID,
         ]
         .contains(&self.error())
+    }
+
+    /// Whether this is a success from a group with the consumer protocol. Such a join may have written nothing.
+    pub fn is_success_of_consumer_group(&self) -> bool {
+        let has_no_leader = matches!(self, Response::Join(joined) if joined.leader_id.is_empty());
+        self.error() == ErrorCode::NONE && (has_no_leader || matches!(self, Response::ConsumerHeartbeat(_)))
+    }
+
+    /// A failure of the same kind as this response.
+    pub(crate) fn into_failure(self, error: ErrorCode, reason: &str) -> Response {
+        match self {
+            Response::Join(_) => Response::join_error(error, reason),
+            Response::Sync(_) => Response::sync_error(error),
+            Response::Heartbeat(_) => Response::Heartbeat(HeartbeatResponse { error, ..Default::default() }),
+            Response::Leave(_) => Response::Leave(LeaveGroupResponse { error, ..Default::default() }),
+            Response::ConsumerHeartbeat(_) => Response::consumer_error(error, reason),
+        }
+    }
+
+    /// The response with which `request` fails.
+    pub(crate) fn failure_of(request: &Request, error: ErrorCode, reason: &str) -> Response {
+        let empty = match request {
+            Request::Join(..) => Response::Join(Default::default()),
+            Request::Sync(_) => Response::Sync(Default::default()),
+            Request::Heartbeat(_) => Response::Heartbeat(Default::default()),
+            Request::Leave(_) => Response::Leave(Default::default()),
+            Request::ConsumerHeartbeat(_) => Response::ConsumerHeartbeat(Default::default()),
+        };
+        empty.into_failure(error, reason)
+    }
+
+    pub(crate) fn consumer_error(error: ErrorCode, reason: impl ToString) -> Response {
+        let error_message = Some(reason.to_string());
+        Response::ConsumerHeartbeat(ConsumerGroupHeartbeatResponse { error, error_message, ..Default::default() })
     }
 
     /// Builds a failed JoinGroup response. It has no field for a message, so `protocol` carries the reason.
@@ -174,7 +285,12 @@ impl Response {
 
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Response::Join(response) => encode_message(JOIN, response),
+            Response::Join(response) => {
+                let mut out = encode_message(JOIN, response);
+                response.skip_assignment.encode(version_of(JOIN), &mut out);
+                out
+            }
+            Response::ConsumerHeartbeat(response) => encode_message(CONSUMER_HEARTBEAT, response),
             Response::Sync(response) => encode_message(SYNC, response),
             Response::Heartbeat(response) => encode_message(HEARTBEAT, response),
             Response::Leave(response) => encode_message(LEAVE, response),
@@ -186,7 +302,11 @@ impl Response {
         let (&kind, fields) = bytes.split_first()?;
         let from = &mut Decoder::of_response(fields, version_of(kind));
         Some(match kind {
-            JOIN => Response::Join(decode_field(from)?),
+            JOIN => {
+                let response = decode_field(from)?;
+                Response::Join(JoinGroupResponse { skip_assignment: decode_field(from).unwrap_or(false), ..response })
+            }
+            CONSUMER_HEARTBEAT => Response::ConsumerHeartbeat(decode_field(from)?),
             SYNC => Response::Sync(decode_field(from)?),
             HEARTBEAT => Response::Heartbeat(decode_field(from)?),
             LEAVE => Response::Leave(decode_field(from)?),
@@ -210,6 +330,7 @@ pub fn error_code_of(refusal: BadGroup) -> ErrorCode {
     match refusal {
         BadGroup::Unknown => ErrorCode::GROUP_ID_NOT_FOUND,
         BadGroup::Generation { .. } | BadGroup::NewTopic => ErrorCode::ILLEGAL_GENERATION,
+        BadGroup::MemberEpoch { .. } => ErrorCode::STALE_MEMBER_EPOCH,
         BadGroup::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
         BadGroup::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
         BadGroup::Rebalancing => ErrorCode::REBALANCE_IN_PROGRESS,

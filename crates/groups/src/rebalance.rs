@@ -24,8 +24,7 @@ impl<R> Group<R> {
     /// Removes the members that have timed out. Returns whether the group needs [`Group::advance`].
     pub fn expire(&mut self, context: &mut EventContext<'_, R>) -> bool {
         let now = context.now;
-        let offered = self.offered_ids.len();
-        self.offered_ids.retain(|_, until| now < *until);
+        let has_expired_offers = self.offered_ids.expire(now);
         if self.sessions.is_empty() {
             self.forecast.expire(now);
         }
@@ -45,7 +44,7 @@ impl<R> Group<R> {
         }
 
         !expired.is_empty()
-            || self.offered_ids.len() < offered
+            || has_expired_offers
             || (self.is_rebalancing && (self.stored.members.is_empty() || self.sessions.is_empty()))
     }
 
@@ -262,6 +261,7 @@ fn join_response(generation: &Generation, member: &GroupMember) -> JoinGroupResp
         protocol_type: Some(generation.protocol_type.clone()),
         protocol: generation.protocol.clone(),
         leader_id: generation.leader.clone(),
+        skip_assignment: leads && generation.is_assigned,
         member_id: member.id.clone(),
         members: members.collect(),
         ..JoinGroupResponse::default()

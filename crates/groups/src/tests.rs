@@ -11,8 +11,8 @@ use seedlog_state::{Command, Outcome, State};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const SESSION: Duration = Duration::from_secs(10);
-const LIMITS: StateLimits = StateLimits {
+pub const SESSION: Duration = Duration::from_secs(10);
+pub const LIMITS: StateLimits = StateLimits {
     topics: 10,
     partitions: 10,
     producer_bytes: 0,
@@ -39,7 +39,7 @@ impl Cluster {
     /// The members have their ids as their assignments, in generation `ids.len()`.
     fn with(ids: &[&'static str], instance: Option<&str>) -> Cluster {
         let log = State::default();
-        let coordinator = Coordinator::new(&log.groups, LIMITS);
+        let coordinator = Coordinator::new(&log.groups, LIMITS, SESSION);
         let mut cluster = Cluster { coordinator, log, now: Duration::ZERO, proposed: None, responses: BTreeMap::new() };
         for (count, id) in (1..).zip(ids) {
             cluster.join(id, true, instance.filter(|_| count == 1), "t");
@@ -129,7 +129,7 @@ impl Cluster {
 
     fn heartbeat(&mut self, id: &'static str, generation: i32) -> ErrorCode {
         // The first letter of a static member's id is its instance id.
-        let member = self.log.groups.get("g").and_then(|group| group.generation().static_member(&id[..1]));
+        let member = self.log.groups.get("g").and_then(|group| group.members.generation()?.static_member(&id[..1]));
         let instance_id = member.and_then(|member| member.instance_id.clone());
         self.send(
             id,
@@ -180,7 +180,7 @@ fn a_member_gets_its_assignment_although_the_next_rebalance_has_begun() {
 #[test]
 fn a_new_leader_keeps_the_generation_and_removes_a_member_after_a_full_session() {
     let mut cluster = Cluster::with(&["a", "b"], None);
-    cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS);
+    cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS, SESSION);
     cluster.pass(SESSION * 9 / 10);
     assert_eq!((cluster.heartbeat("a", 2), &cluster.proposed), (ErrorCode::NONE, &None));
     cluster.pass(SESSION / 10);
@@ -235,7 +235,7 @@ fn the_restart_of_a_static_member_starts_a_rebalance_if_a_partition_has_no_owner
 #[test]
 fn the_last_member_leaves_when_the_log_has_the_empty_generation() {
     let mut cluster = Cluster::with(&["a"], None);
-    let members = vec![LeavingMember { member_id: "a".into(), instance_id: None }];
+    let members = vec![LeavingMember { member_id: "a".into(), instance_id: None, reason: None }];
     cluster.send("a", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
     assert!(cluster.responses.is_empty());
     cluster.apply();
@@ -248,7 +248,7 @@ fn leaves_wait_for_the_log_only_while_the_coordinator_has_memory() {
     let mut leave = |others: usize| {
         cluster.join("b", true, None, "t");
         let ids = std::iter::repeat_n("x".repeat(400), others).chain(["b".into(), "a".into()]);
-        let members = ids.map(|member_id| LeavingMember { member_id, instance_id: None }).collect();
+        let members = ids.map(|member_id| LeavingMember { member_id, instance_id: None, reason: None }).collect();
         cluster.send("leave", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
         cluster.responses.get("leave").map(Response::error)
     };
@@ -259,12 +259,12 @@ fn leaves_wait_for_the_log_only_while_the_coordinator_has_memory() {
 #[test]
 fn a_new_leader_does_not_wait_for_a_member_that_has_left() {
     let mut cluster = Cluster::with(&["a", "b"], None);
-    let members = vec![LeavingMember { member_id: "b".into(), instance_id: None }];
+    let members = vec![LeavingMember { member_id: "b".into(), instance_id: None, reason: None }];
     cluster.send("b", Request::Leave(LeaveGroupRequest { group: "g".into(), members, ..Default::default() }));
     assert!(cluster.responses.is_empty());
     cluster.apply();
     assert_eq!(cluster.responses["b"].error(), ErrorCode::NONE);
-    cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS);
+    cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS, SESSION);
     assert_eq!(cluster.heartbeat("a", 2), ErrorCode::REBALANCE_IN_PROGRESS);
     cluster.join("a", false, None, "t");
     cluster.apply();

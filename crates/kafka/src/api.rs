@@ -20,15 +20,15 @@ macro_rules! with_apis {
         $callback! {
             // Versions 0 to 2 are advertised but refused: old librdkafka compresses only if version 0 is listed.
             Produce = 0, 0..=9, 9, ProduceRequest, ProduceResponse;
-            Fetch = 1, 4..=13, 12, FetchRequest, FetchResponse;
-            ListOffsets = 2, 0..=7, 6, ListOffsetsRequest, ListOffsetsResponse;
+            Fetch = 1, 4..=15, 12, FetchRequest, FetchResponse;
+            ListOffsets = 2, 0..=8, 6, ListOffsetsRequest, ListOffsetsResponse;
             Metadata = 3, 0..=12, 9, MetadataRequest, MetadataResponse;
-            OffsetCommit = 8, 1..=8, 8, OffsetCommitRequest, OffsetCommitResponse;
-            OffsetFetch = 9, 1..=7, 6, OffsetFetchRequest, OffsetFetchResponse;
-            FindCoordinator = 10, 0..=3, 3, FindCoordinatorRequest, FindCoordinatorResponse;
-            JoinGroup = 11, 0..=7, 6, JoinGroupRequest, JoinGroupResponse;
+            OffsetCommit = 8, 1..=9, 8, OffsetCommitRequest, OffsetCommitResponse;
+            OffsetFetch = 9, 1..=9, 6, OffsetFetchRequest, OffsetFetchResponse;
+            FindCoordinator = 10, 0..=4, 3, FindCoordinatorRequest, FindCoordinatorResponse;
+            JoinGroup = 11, 0..=9, 6, JoinGroupRequest, JoinGroupResponse;
             Heartbeat = 12, 0..=4, 4, HeartbeatRequest, HeartbeatResponse;
-            LeaveGroup = 13, 0..=4, 4, LeaveGroupRequest, LeaveGroupResponse;
+            LeaveGroup = 13, 0..=5, 4, LeaveGroupRequest, LeaveGroupResponse;
             SyncGroup = 14, 0..=5, 4, SyncGroupRequest, SyncGroupResponse;
             DescribeGroups = 15, 0..=6, 5, DescribeGroupsRequest, DescribeGroupsResponse;
             ListGroups = 16, 0..=5, 3, ListGroupsRequest, ListGroupsResponse;
@@ -47,7 +47,7 @@ macro_rules! with_apis {
             DeleteAcls = 31, 1..=3, 2, DeleteAclsRequest, DeleteAclsResponse;
             DescribeConfigs = 32, 0..=4, 4, DescribeConfigsRequest, DescribeConfigsResponse;
             AlterConfigs = 33, 0..=2, 2, AlterConfigsRequest, AlterConfigsResponse;
-            DescribeLogDirs = 35, 0..=2, 2, DescribeLogDirsRequest, DescribeLogDirsResponse;
+            DescribeLogDirs = 35, 0..=4, 2, DescribeLogDirsRequest, DescribeLogDirsResponse;
             SaslAuthenticate = 36, 0..=2, 2, SaslAuthenticateRequest, SaslAuthenticateResponse;
             CreatePartitions = 37, 0..=3, 2, CreatePartitionsRequest, CreatePartitionsResponse;
             DeleteGroups = 42, 0..=2, 2, DeleteGroupsRequest, DeleteGroupsResponse;
@@ -61,10 +61,13 @@ macro_rules! with_apis {
                 DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
             AlterUserScramCredentials = 51, 0..=0, 0,
                 AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
+            DescribeQuorum = 55, 0..=2, 0, DescribeQuorumRequest, DescribeQuorumResponse;
             DescribeCluster = 60, 0..=2, 0, DescribeClusterRequest, DescribeClusterResponse;
             DescribeProducers = 61, 0..=0, 0, DescribeProducersRequest, DescribeProducersResponse;
             DescribeTransactions = 65, 0..=0, 0, DescribeTransactionsRequest, DescribeTransactionsResponse;
             ListTransactions = 66, 0..=1, 0, ListTransactionsRequest, ListTransactionsResponse;
+            ConsumerGroupHeartbeat = 68, 0..=1, 0, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
+            ConsumerGroupDescribe = 69, 0..=1, 0, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
         }
     };
 }

@@ -6,6 +6,7 @@
 //! Source: the "Kafka protocol guide" of Apache Kafka.
 
 mod api;
+pub mod assignors;
 mod batches;
 pub mod consumer;
 mod error_code;
@@ -23,4 +24,4 @@ pub use batches::Batches;
 pub use error_code::ErrorCode;
 pub use frame::{RequestHeader, decode_response, request_frame, response_frame};
 pub use output::Output;
-pub use wire::{BadMessage, Decoder, ELEMENTS_MAX, Length, NO_UUID, Uuid, Varint, Version, Wire};
+pub use wire::{BadMessage, Decoder, ELEMENTS_MAX, Length, NO_UUID, Tagged, Uuid, Varint, Version, Wire};

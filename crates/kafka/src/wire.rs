@@ -58,7 +58,7 @@ impl Version {
 /// A message, or a field of one.
 ///
 /// Messages and array elements use the `_tagged` methods. A struct that is a direct field of another struct only groups
-/// some of its fields, and so has no tagged fields of its own.
+/// some of its fields, and so has no tagged fields of its own, unless it is wrapped in [`Tagged`].
 pub trait Wire: Sized {
     const IS_STRUCT: bool = false;
 
@@ -184,7 +184,7 @@ macro_rules! numbers {
     )*};
 }
 
-numbers!(i8, i16, i32, i64, u128);
+numbers!(i8, i16, u16, i32, i64, u128);
 
 /// The id of a topic.
 pub type Uuid = u128;
@@ -330,6 +330,35 @@ impl<T: Wire> Wire for Option<Vec<T>> {
         from.count_elements(count)?;
         let elements = (0..count).map(|_| T::decode_tagged(from)).collect::<Result<_, _>>()?;
         Ok(Some(elements))
+    }
+}
+
+/// A struct that is a field of another struct, and has tagged fields of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Tagged<T>(pub T);
+
+impl<T: Wire> Wire for Tagged<T> {
+    fn encode(&self, version: Version, out: &mut impl Output) {
+        self.0.encode_tagged(version, out);
+    }
+
+    fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        T::decode_tagged(from).map(Tagged)
+    }
+}
+
+/// One byte precedes a nullable struct: -1 for null, and otherwise 1.
+impl<T: Wire> Wire for Option<Tagged<T>> {
+    fn encode(&self, version: Version, out: &mut impl Output) {
+        let marker: i8 = if self.is_some() { 1 } else { -1 };
+        marker.encode(version, out);
+        if let Some(value) = self {
+            value.encode(version, out);
+        }
+    }
+
+    fn decode(from: &mut Decoder<'_>) -> Result<Self, BadMessage> {
+        if i8::decode(from)? < 0 { Ok(None) } else { Tagged::decode(from).map(Some) }
     }
 }
 

@@ -56,6 +56,8 @@ pub struct NodeConfig {
     pub retention_check: Duration,
     /// The leader deletes a consumer group that has had neither a member nor a commit for this long.
     pub group_retention: Duration,
+    /// The leader removes a group member with the consumer protocol that has sent no heartbeat for this long.
+    pub group_session_timeout: Duration,
     /// The speed limit of the scrub; 0 disables it.
     pub scrub_bytes_per_s: u64,
     /// The pause between two scrubs.
@@ -90,6 +92,7 @@ impl NodeConfig {
             reserve_grows: true,
             retention_check: Duration::from_secs(1),
             group_retention: Duration::from_secs(7 * 24 * 3600),
+            group_session_timeout: Duration::from_secs(45),
             scrub_bytes_per_s: 4 << 20,
             scrub_pause: Duration::from_secs(600),
             leader_wait_max: Duration::from_secs(5),

@@ -88,6 +88,8 @@ methods!(
     ListTopics,
     DescribeTopic,
     SetTopic,
+    GetTopicDefaults,
+    SetTopicDefaults,
     DeleteTopic,
     Trim,
     ContinueAt,

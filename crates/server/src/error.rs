@@ -148,6 +148,7 @@ fn from_refusal(refusal: Refusal, name: String) -> ApiError {
         Refusal::Group(BadGroup::Unknown) => ApiError::UnknownGroup { name },
         Refusal::Group(
             bad @ (BadGroup::Generation { .. }
+            | BadGroup::MemberEpoch { .. }
             | BadGroup::UnknownMember
             | BadGroup::FencedInstance
             | BadGroup::NewTopic

@@ -26,9 +26,10 @@ const IN_FLIGHT_MAX_DEFAULT: Threshold = Threshold::new(256, "small_windows", 4)
 /// The configurable limits. They are stricter than those of the transport.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// The bytes of one record: value, key and headers. A topic's `max.message.bytes` replaces this limit.
+    /// The bytes of one record: value, key and headers. A larger record is accepted if its whole batch compresses to
+    /// this size. A topic's `max.message.bytes` replaces this limit.
     pub record_bytes_max: usize,
-    /// The bytes of one atomic batch without its header, before and after compression.
+    /// The bytes of one atomic batch without its header, after compression.
     pub batch_bytes_max: usize,
     /// How many requests of one produce stream may be outstanding.
     pub in_flight_max: usize,
@@ -68,7 +69,7 @@ const BATCH_BYTES_CEILING: usize = seedlog_api::DECOMPRESSED_BYTES_MAX;
 const RECORD_FRAMING_BYTES: usize = 64;
 
 impl Limits {
-    /// The largest record that a topic accepts, however well the record compresses.
+    /// The largest record that a topic accepts, unless its whole batch compresses to this size.
     pub(crate) fn record_bytes_ceiling(&self, topic: WriteLimits) -> usize {
         match topic.message_bytes_max {
             Some(_) => self.batch_bytes_max - RECORD_FRAMING_BYTES,

@@ -13,6 +13,7 @@ use seedlog_log::StoredBatch;
 use seedlog_raft::ReadError;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{buggify, select};
+use seedlog_state::settings::TimestampTypes;
 use seedlog_state::topics::{Isolation, PartitionState, TopicId};
 use std::ops::Range;
 use std::sync::Arc;
@@ -132,7 +133,7 @@ impl Reader {
     }
 
     /// Converts a batch of this partition to its API message, which tells the client to skip the offsets before `from`.
-    pub fn to_message(&self, stored: &StoredBatch, from: u64, shows_append_time: bool) -> v1::StoredBatch {
+    pub fn to_message(&self, stored: &StoredBatch, from: u64, types: &TimestampTypes) -> v1::StoredBatch {
         v1::StoredBatch {
             partition: self.number,
             batch: stored.batch.bytes().clone(),
@@ -140,7 +141,7 @@ impl Reader {
             skip: stored.before(from),
             term: stored.term,
             append_time_ms: i64::try_from(stored.append_time_ms).unwrap_or(i64::MAX),
-            shows_append_time,
+            shows_append_time: types.shows_append_time(stored.append_time_ms),
         }
     }
 

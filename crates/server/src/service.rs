@@ -13,6 +13,7 @@ use crate::diagnostics::program::HostProgram;
 use crate::diagnostics::traffic::TrafficMetrics;
 use crate::guard::{GuardedBroker, PasswordSettings, RequestBroker};
 use crate::kafka::member_calls::MemberCalls;
+use crate::kafka::patterns::TopicPatterns;
 use crate::limits::Limits;
 use crate::native::partitioning::RoundRobin;
 use crate::quotas::{QuotaBuckets, ThrottleCounters};
@@ -83,6 +84,7 @@ struct SharedServiceState {
     /// See [`Service::acquire_search_permit`].
     search_permits: Arc<Semaphore>,
     member_calls: MemberCalls,
+    topic_patterns: TopicPatterns,
     limit_warnings: LimitWarnings,
     quota_buckets: QuotaBuckets,
     throttle_counters: ThrottleCounters,
@@ -129,6 +131,7 @@ impl Service {
             decompression_permits: Arc::new(Semaphore::new(Budget::current().concurrent_reads_max() / 3)),
             search_permits: Arc::new(Semaphore::new(crate::limits::SEARCHES_MAX)),
             member_calls: MemberCalls::default(),
+            topic_patterns: TopicPatterns::default(),
             limit_warnings: LimitWarnings::default(),
             quota_buckets: QuotaBuckets::default(),
             throttle_counters: ThrottleCounters::default(),
@@ -344,6 +347,10 @@ impl Service {
 
     pub(crate) fn member_calls(&self) -> &MemberCalls {
         &self.shared.member_calls
+    }
+
+    pub(crate) fn topic_patterns(&self) -> &TopicPatterns {
+        &self.shared.topic_patterns
     }
 
     pub(crate) fn decompression_permits(&self) -> Arc<Semaphore> {

@@ -7,12 +7,13 @@ use crate::entry::BadPayload;
 use crate::groups::GroupChange;
 use crate::owners::PrincipalId;
 use crate::quotas::QuotaChange;
-use crate::settings::{Retention, TopicChange};
+use crate::settings::{ConfigKey, Retention, TopicChange};
 use crate::topics::{PartitionId, TopicId};
 use crate::transactions::TransactionChange;
 use crate::{FeatureLevel, codec};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The payload of a command entry, in postcard's encoding. Its first byte is the number of the variant, so a new
 /// variant goes to the end.
@@ -101,6 +102,8 @@ pub enum Command {
     Access(AccessUpdate),
     /// Sets or removes byte-rate quotas. Needs level 6.
     SetQuotas(Vec<QuotaChange>),
+    /// Sets the cluster's defaults for topic settings. `None` removes one. Needs level 6.
+    SetTopicDefaults(BTreeMap<ConfigKey, Option<String>>),
     /// A no-op that belongs to the next feature level. The simulation uses it to verify that a node never receives a
     /// format that it does not support.
     #[cfg(feature = "next_version")]
@@ -108,7 +111,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 20 } else { 19 };
+const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 21 } else { 20 };
 
 /// Returns the variant number of an encoded command if this version does not know it.
 pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -120,7 +123,9 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::RaiseLevel { level, .. } => *level,
-            Command::SetQuotas(_) => FeatureLevel::V0_2,
+            Command::SetQuotas(_)
+            | Command::SetTopicDefaults(_)
+            | Command::Group { change: GroupChange::UpdateMembers(_), .. } => FeatureLevel::V0_2,
             #[cfg(feature = "next_version")]
             Command::Next => FeatureLevel::SUPPORTED,
             Command::CreateTopic { .. }
@@ -151,6 +156,7 @@ impl Command {
             | Command::DeleteTopic { .. }
             | Command::ContinueAt { .. }
             | Command::ApplyRetention(_)
+            | Command::SetTopicDefaults(_)
             | Command::ResetTransactions => true,
             Command::Transaction { change, .. } => change.may_end(),
             Command::Trim(points) => !points.is_empty(),
@@ -175,7 +181,12 @@ impl Command {
         matches!(
             self,
             Command::RegisterProducer { .. }
-                | Command::Group { change: GroupChange::BeginGeneration(_) | GroupChange::CommitOffsets { .. }, .. }
+                | Command::Group {
+                    change: GroupChange::BeginGeneration(_)
+                        | GroupChange::UpdateMembers(_)
+                        | GroupChange::CommitOffsets { .. },
+                    ..
+                }
                 | Command::Transaction {
                     change: TransactionChange::Init { .. } | TransactionChange::Offsets { .. },
                     ..
@@ -224,7 +235,7 @@ impl Command {
 mod tests {
     use super::*;
     use crate::entry::RELOCATE_TAG;
-    use crate::settings::{ConfigKey, MirrorConditions};
+    use crate::settings::MirrorConditions;
 
     /// The bytes are part of the data format.
     #[test]

@@ -35,8 +35,10 @@ impl FeatureLevel {
 
     /// What a cluster gains with this level, for operators. `None` for the first level and for unknown ones.
     pub fn benefits(self) -> Option<&'static str> {
-        (self == FeatureLevel::V0_2)
-            .then_some("you can set quotas, and each user and certificate gets its own share of the cluster's limits")
+        (self == FeatureLevel::V0_2).then_some(
+            "you can use group.protocol=consumer, quotas and topic defaults, and each user and certificate gets its own \
+             share of the cluster's limits",
+        )
     }
 }
 

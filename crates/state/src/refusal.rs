@@ -120,6 +120,9 @@ pub enum BadGroup {
     AllTooLarge { bytes: usize, max: usize },
     #[error("offset {given} is lower than the committed offset {committed}, and the commit may only move forward")]
     Backward { given: i64, committed: i64 },
+    /// Needs level 6.
+    #[error("the member has epoch {current}, and did not have these partitions at epoch {given}")]
+    MemberEpoch { given: u32, current: u32 },
 }
 
 /// Why a topic cannot be created, changed or deleted.

@@ -7,7 +7,7 @@
 use crate::access::{self, Access};
 use crate::checkpoint::HeadSection;
 use crate::cleaner::extents::ExtentPlace;
-use crate::groups::{Committer, GroupChange, Groups, Members};
+use crate::groups::{Assignor, Committer, GroupChange, Groups, Members};
 use crate::history::History;
 use crate::owners::CreatorsSection;
 use crate::producers::Producers;
@@ -52,6 +52,7 @@ fn registry() -> Registry {
     trace_enum::<TopicChange>(&mut tracer, "StoredChange");
     trace_enum::<Settings>(&mut tracer, "StoredSetting");
     trace_enum::<ExtentPlace>(&mut tracer, "Place");
+    trace_enum::<Assignor>(&mut tracer, "Assignor");
     trace_enum::<Members>(&mut tracer, "Members");
     trace_enum::<Committer>(&mut tracer, "Committer");
     trace_enum::<GroupChange>(&mut tracer, "GroupChange");

@@ -14,8 +14,6 @@ pub struct SearchedPartition<'a> {
     pub partition: &'a Partition,
     /// The stable end before the request. The response may lack later records.
     pub known_end: u64,
-    /// Whether the topic has `LogAppendTime`.
-    pub shows_append_time: bool,
 }
 
 /// Checks one step. `topic` has all partitions in the order of their numbers.
@@ -82,11 +80,6 @@ fn offsets_in(ranges: &[SearchRange], partition: u32) -> Range<u64> {
 }
 
 impl SearchedPartition<'_> {
-    /// The timestamp that readers see.
-    pub fn timestamp_ms(&self, record: &Record) -> i64 {
-        if self.shows_append_time { record.append_time_ms } else { record.timestamp_ms() }
-    }
-
     /// Checks the first record of a read from `time_ms`, or that there is none.
     ///
     /// # Errors
@@ -149,7 +142,7 @@ impl SearchedPartition<'_> {
             return Err(wrong(&format!("is {:?}", committed.fate)));
         }
 
-        let timestamp_ms = self.timestamp_ms(&committed.record);
+        let timestamp_ms = committed.record.timestamp_ms();
         if found.timestamp_ms() != timestamp_ms {
             return Err(wrong(&format!("has the timestamp {}, expected {timestamp_ms}", found.timestamp_ms())));
         }
@@ -172,7 +165,7 @@ impl SearchedPartition<'_> {
         for (&offset, it) in self.partition.records.range(required) {
             let exists = it.is_committed() && it.removal.is_none();
             if exists && self.matches(request, &it.record) && !found.iter().any(|record| record.offset == offset) {
-                let what = format!("matches and is missed; its timestamp is {}", self.timestamp_ms(&it.record));
+                let what = format!("matches and is missed; its timestamp is {}", it.record.timestamp_ms());
                 return Err(self.describe_offset(offset, &what));
             }
         }
@@ -188,7 +181,7 @@ impl SearchedPartition<'_> {
         // The field `type` is stored as a header, and Kafka clients see it as one.
         let type_matches =
             || record.r#type != 0 && (has_text(b"seedlog.type") || has_text(record.r#type.to_string().as_bytes()));
-        let timestamp_ms = self.timestamp_ms(record);
+        let timestamp_ms = record.timestamp_ms();
 
         request.since_ms.is_none_or(|since_ms| timestamp_ms >= since_ms)
             && request.until_ms.is_none_or(|until_ms| timestamp_ms < until_ms)
@@ -217,7 +210,7 @@ mod tests {
     }
 
     fn searched(partition: &Partition) -> SearchedPartition<'_> {
-        SearchedPartition { partition, known_end: 4, shows_append_time: false }
+        SearchedPartition { partition, known_end: 4 }
     }
 
     fn ranges(offsets: Range<u64>) -> Vec<SearchRange> {

@@ -2,13 +2,18 @@
 
 use super::{EndCause, Mismatch, Model, Versions};
 use crate::histories::TopicPartition;
-use seedlog_state::groups::{Committer, GroupChange, Groups, TransactionOffsets};
+use seedlog_state::groups::{Committer, GroupChange, Groups, MemberUpdate, Members, TransactionOffsets};
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Group {
+    /// With the consumer protocol, this is the group epoch.
     pub generation: u32,
+    /// The last generation of the classic protocol.
+    pub classic_generation: u32,
+    /// `Some` if the group uses the consumer protocol. It has the same keys as `members`.
+    pub epochs: Option<BTreeMap<String, MemberEpochs>>,
     /// The assignment of each member of the generation that has neither left nor been removed.
     pub members: BTreeMap<String, Vec<u8>>,
     /// The members with which the generation began, in the order of their assignments.
@@ -30,6 +35,13 @@ pub struct PendingOffset {
     metadata: String,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MemberEpochs {
+    current: u32,
+    /// For each partition that the member holds: its epoch when it got the partition.
+    held_since: BTreeMap<PartitionId, u32>,
+}
+
 impl Group {
     /// The response to `require_stable`: `None` while an open transaction has sent an offset, and -1 without an offset.
     pub fn stable_offset(&self, place: TopicPartition) -> Option<i64> {
@@ -42,11 +54,20 @@ impl Group {
         self.members.is_empty() && self.pending.is_empty()
     }
 
-    /// Whether the group may accept an offset commit from this committer.
-    fn accepts(&self, committer: &Committer) -> bool {
+    /// Whether the member `id` is still the owner of these partitions, as far as the group can tell from `generation`.
+    fn is_current<'a>(&self, id: &str, generation: u32, mut partitions: impl Iterator<Item = &'a PartitionId>) -> bool {
+        let Some(epochs) = &self.epochs else { return generation == self.generation && self.members.contains_key(id) };
+        epochs.get(id).is_some_and(|member| {
+            let was_held = |id| member.held_since.get(id).is_some_and(|since| *since <= generation);
+            generation == member.current || (generation < member.current && partitions.all(was_held))
+        })
+    }
+
+    /// Whether the group may accept an offset commit for these partitions from this committer.
+    fn accepts<'a>(&self, committer: &Committer, partitions: impl Iterator<Item = &'a PartitionId>) -> bool {
         match committer {
             Committer::Member { generation, id, .. } | Committer::AdvancingMember { generation, id, .. } => {
-                *generation == self.generation && self.is_assigned && self.members.contains_key(id)
+                self.is_assigned && self.is_current(id, *generation, partitions)
             }
             Committer::Admin { generation } => *generation == self.generation,
             Committer::NonMember | Committer::Mirror { .. } => self.members.is_empty(),
@@ -60,7 +81,8 @@ impl Group {
             GroupChange::ReplaceMember { generation, .. } | GroupChange::RemoveMembers { generation, .. } => {
                 *generation == self.generation
             }
-            GroupChange::CommitOffsets { by, .. } => self.accepts(by),
+            GroupChange::UpdateMembers(update) => update.epoch == self.generation,
+            GroupChange::CommitOffsets { by, offsets } => self.accepts(by, offsets.keys()),
             GroupChange::Delete => self.is_unused(),
         }
     }
@@ -99,6 +121,8 @@ impl Model {
             GroupChange::BeginGeneration(next) => {
                 self.rare_states.push("rebalanced");
                 group.generation = next.number;
+                group.classic_generation = next.number;
+                group.epochs = None;
                 group.is_assigned = false;
                 group.first_members = next.members.into_iter().map(|member| member.id).collect();
                 group.members = group.first_members.iter().map(|id| (id.clone(), Vec::new())).collect();
@@ -119,6 +143,10 @@ impl Model {
             GroupChange::RemoveMembers { ids, .. } => {
                 group.members.retain(|id, _| !ids.contains(id));
                 format!("removes {ids:?} from group {name}")
+            }
+            GroupChange::UpdateMembers(update) => {
+                let changes = self.update_members(&mut group, update);
+                format!("updates group {name} to epoch {}: {changes}", group.generation)
             }
             GroupChange::CommitOffsets { by, offsets } => {
                 let is_forward_only = matches!(by, Committer::AdvancingMember { .. });
@@ -154,6 +182,36 @@ impl Model {
         Ok(())
     }
 
+    /// Applies an update of the consumer protocol, and describes it.
+    fn update_members(&mut self, group: &mut Group, update: MemberUpdate) -> String {
+        if group.epochs.is_none() && !group.members.is_empty() {
+            self.rare_states.push("group_converted");
+        }
+        let mut epochs = group.epochs.take().unwrap_or_default();
+        let mut changes = Vec::new();
+        for (id, row) in update.rows {
+            let old = epochs.remove(&id).unwrap_or_default();
+            let Some(row) = row else {
+                changes.push(format!("{id} is removed"));
+                continue;
+            };
+            let held = row.held().filter_map(|it| self.partition_ids.get(&it.topic)?.get(it.number as usize));
+            let held_since = held.map(|id| (*id, old.held_since.get(id).copied().unwrap_or(row.epoch))).collect();
+            let [assigned, revoking] = [&row.assigned, &row.revoking].map(|partitions| {
+                partitions.keys().map(|it| format!("#{}/{}", it.topic, it.number)).collect::<Vec<_>>().join(" ")
+            });
+            changes.push(format!("{id} has [{assigned}] and gives up [{revoking}] in epoch {}", row.epoch));
+            epochs.insert(id, MemberEpochs { current: row.epoch, held_since });
+        }
+
+        group.generation += 1;
+        group.is_assigned = true;
+        group.first_members = epochs.keys().cloned().collect();
+        group.members = epochs.keys().map(|id| (id.clone(), Vec::new())).collect();
+        group.epochs = Some(epochs);
+        changes.join(", ")
+    }
+
     /// Adds the offsets that a transaction has sent. A member of the current generation may send them before it has its
     /// assignment.
     pub(super) fn add_pending_offsets(&mut self, producer_id: u64, sent: TransactionOffsets) -> Result<(), Mismatch> {
@@ -161,7 +219,7 @@ impl Model {
         let now_ns = self.now_ns;
         let mut group = self.group(&name).now().clone().unwrap_or_default();
         if let Some(Committer::Member { generation, id, .. }) = &by
-            && (*generation != group.generation || !group.members.contains_key(id))
+            && !group.is_current(id, *generation, offsets.keys())
         {
             let what = format!("group {name} is in generation {}, and accepts offsets of {by:?}", group.generation);
             return Err(Mismatch { check: "once", what });
@@ -235,10 +293,15 @@ impl Model {
         for (name, expected) in &self.groups {
             let is_same = match (groups.get(name), expected.now()) {
                 (Some(found), Some(expected)) => {
-                    let generation = found.generation();
+                    let has_same_members = match &found.members {
+                        Members::Classic(it) => {
+                            it.present_members().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
+                        }
+                        Members::Consumer(table) => table.iter().map(|(id, _)| id).eq(expected.members.keys()),
+                    };
                     let offset_of = |id| expected.offsets.get(&self.partitions[id].name);
-                    generation.number == expected.generation
-                        && generation.present_members().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
+                    found.members.epoch() == expected.generation
+                        && has_same_members
                         && found.pending_partitions().count() == expected.pending.len()
                         && found.offsets.len() == expected.offsets.len()
                         && found.offsets.iter().all(|(id, committed)| offset_of(id) == Some(&committed.offset))

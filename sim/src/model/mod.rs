@@ -32,9 +32,10 @@ pub use versions::Versions;
 use crate::histories::TopicPartition;
 use seedlog_log::WrittenEntry;
 use seedlog_state::entry::{EntryId, EntryKind};
+use seedlog_state::groups::GroupChange;
 use seedlog_state::refusal::{BadGroup, Refusal};
 use seedlog_state::topics::{PartitionId, TopicId};
-use seedlog_state::{Command, Outcome};
+use seedlog_state::{Command, FeatureLevel, Outcome};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -46,6 +47,8 @@ pub struct Model {
     /// By name. `None` while there is no such topic or group.
     topics: BTreeMap<String, Versions<Option<Topic>>>,
     groups: BTreeMap<String, Versions<Option<Group>>>,
+    /// By Kafka's names of the topic settings.
+    pub cluster_defaults: Versions<BTreeMap<&'static str, String>>,
     /// This map and `partitions` include deleted topics.
     partition_ids: BTreeMap<TopicId, Vec<PartitionId>>,
     partitions: BTreeMap<PartitionId, Partition>,
@@ -160,6 +163,14 @@ impl Model {
 
     fn apply_command(&mut self, command: Command, proposed: &ProposedEntry) -> Result<(), Mismatch> {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
+        // The simulated nodes of version 0.1 trust `Command::level`, whereas real ones could not decode this entry.
+        if matches!(command, Command::Group { change: GroupChange::UpdateMembers(_), .. })
+            && state.level < FeatureLevel::V0_2
+        {
+            let what = format!("entry {} uses the consumer protocol at level {}", entry.id.index, state.level);
+            return Err(Mismatch { check: "feature level", what });
+        }
+
         match command {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),
             Command::SetTopic { topic, change } => {
@@ -168,6 +179,7 @@ impl Model {
                 }
                 self.change_topic(&self.name_of(topic), &change);
             }
+            Command::SetTopicDefaults(changes) => self.change_defaults(changes),
             Command::DeleteTopic { topic } => self.delete_topic(topic),
             Command::Trim(points) => {
                 for (id, offset) in points {

@@ -8,7 +8,7 @@ use seedlog_state::Outcome;
 use seedlog_state::cleaner::Relocation;
 use seedlog_state::entry::Append;
 use seedlog_state::producers::ProducerSequence;
-use seedlog_state::settings::{ConfigChange, MirrorConditions, Retention, TopicChange};
+use seedlog_state::settings::{ConfigChange, ConfigKey, Configs, MirrorConditions, Retention, TopicChange};
 use seedlog_state::topics::{PartitionId, TopicId, Topics};
 use std::collections::BTreeMap;
 
@@ -21,6 +21,7 @@ pub struct Topic {
     pub partitions: u32,
     /// By Kafka's names.
     pub configs: BTreeMap<&'static str, String>,
+    pub cluster_defaults: BTreeMap<&'static str, String>,
     pub mirror_of: String,
     /// How often `mirror_of` has changed.
     pub mirror_claim: u32,
@@ -43,11 +44,13 @@ impl Topic {
 
     pub fn shows_append_time(&self) -> bool {
         self.configs.get("message.timestamp.type").is_some_and(|kind| kind == "LogAppendTime")
+            && self.mirror_of.is_empty()
     }
 
     /// The value of a numeric setting, or 0 if it is absent or negative.
     pub fn numeric_config(&self, name: &str) -> u64 {
-        self.configs.get(name).and_then(|value| value.parse().ok()).unwrap_or(0)
+        let inherited = self.cluster_defaults.get(name).filter(|_| self.mirror_of.is_empty());
+        self.configs.get(name).or(inherited).and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 }
 
@@ -100,7 +103,9 @@ impl Model {
     pub(super) fn change_topic(&mut self, name: &str, change: &TopicChange) {
         let old = self.topic(name).now().clone();
         let verb = if old.is_some() { "changes" } else { "creates" };
-        let mut topic = old.clone().unwrap_or(Topic { id: self.partitions.len() as TopicId, ..Topic::default() });
+        let cluster_defaults = self.cluster_defaults.now().clone();
+        let mut topic =
+            old.clone().unwrap_or(Topic { id: self.partitions.len() as TopicId, cluster_defaults, ..Topic::default() });
         while topic.partitions < change.partitions.unwrap_or(1) {
             let id = self.partitions.len() as PartitionId;
             let display_name = format!("{name}#{}/{}", topic.id, topic.partitions);
@@ -135,6 +140,23 @@ impl Model {
         }
         let now_ns = self.now_ns;
         self.topic(name).set(now_ns, Some(topic));
+    }
+
+    pub(super) fn change_defaults(&mut self, changes: BTreeMap<ConfigKey, Option<String>>) {
+        let mut defaults = self.cluster_defaults.now().clone();
+        for (key, value) in changes {
+            match value {
+                Some(value) => defaults.insert(key.definition().name, value),
+                None => defaults.remove(key.definition().name),
+            };
+        }
+
+        for versions in self.topics.values_mut() {
+            let topic = versions.now().clone().map(|topic| Topic { cluster_defaults: defaults.clone(), ..topic });
+            versions.set(self.now_ns, topic);
+        }
+        self.events.push(format!("sets the defaults {defaults:?}"));
+        self.cluster_defaults.set(self.now_ns, defaults);
     }
 
     /// The topic of a partition that exists.
@@ -181,6 +203,8 @@ impl Model {
         let append = Append::decode(&entry.payload).expect("the node has decoded it");
         self.check_writer(append.partition, append.conditions.mirror_claim)?;
 
+        // A record keeps the timestamp type that its topic has now.
+        let shows_append_time = self.topic_of(append.partition).is_some_and(Topic::shows_append_time);
         let partition = self.partitions.entry(append.partition).or_default();
         let first_offset = partition.end();
         let count = append.gap + append.batch.span();
@@ -202,6 +226,7 @@ impl Model {
             term: entry.id.term,
             append_time_ms: state.time_ms.cast_signed(),
             batch: append.batch.bytes().clone(),
+            shows_append_time,
             ..StoredBatch::default()
         };
         let records = if append.batch.count() == 0 { Ok(Vec::new()) } else { batch.decode_records() };
@@ -300,12 +325,8 @@ impl Model {
                 mirror_of: info.settings.mirror_of.clone(),
                 mirror_claim: info.settings.mirror_claim,
                 partitions: info.partitions.len() as u32,
-                configs: info
-                    .settings
-                    .configs
-                    .iter()
-                    .map(|(key, value)| (key.definition().name, value.clone()))
-                    .collect(),
+                configs: by_name(&info.settings.configs),
+                cluster_defaults: by_name(&info.settings.cluster_defaults),
             });
             if found != *expected.now() {
                 return Err(format!("the nodes have topic {name} as {found:?}, expected {:?}", expected.now()));
@@ -321,4 +342,8 @@ impl Model {
         }
         Ok(())
     }
+}
+
+fn by_name(configs: &Configs) -> BTreeMap<&'static str, String> {
+    configs.iter().map(|(key, value)| (key.definition().name, value.clone())).collect()
 }

@@ -49,6 +49,11 @@ impl Plan {
     pub fn exclude_last_release(&mut self) {
         self.to_next_version = !self.previous_version.is_empty();
     }
+
+    /// Whether the cluster has the feature level of version 0.2 from its start.
+    pub fn has_level_6(&self) -> bool {
+        self.previous_version.is_empty() || self.to_next_version
+    }
 }
 #[cfg(test)]
 mod tests {

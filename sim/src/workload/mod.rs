@@ -7,6 +7,7 @@ mod clients;
 pub(crate) mod compaction;
 pub(crate) mod conditional;
 pub(crate) mod consumer_groups;
+pub(crate) mod consumer_protocol;
 pub(crate) mod idempotent;
 pub(crate) mod kafka;
 pub(crate) mod kafka_admin;
@@ -47,6 +48,7 @@ const BUILT_IN: &[Registration] = &[
     Registration::of::<compaction::Compaction>(),
     Registration::of::<transactions::Transactions>(),
     Registration::of::<kafka_groups::KafkaGroups>(),
+    Registration::of::<consumer_protocol::ConsumerProtocol>(),
     Registration::of::<kafka_admin::KafkaAdmin>(),
     Registration::of::<search::Search>(),
     Registration::of::<backups::Backups>(),

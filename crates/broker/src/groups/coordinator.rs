@@ -44,11 +44,12 @@ pub(super) async fn coordinate_here(
     request: Request,
 ) -> Result<Response, ReadError> {
     check_join_is_fresh(node, &request)?;
+    let is_join = request.is_join();
     let pending = queue.push(request)?;
     let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
-    if response.forces_rejoin() {
+    if response.forces_rejoin() || (is_join && response.is_success_of_consumer_group()) {
         // Confirm the leadership first. A partitioned leader sees all sessions expire, and its errors would cause a
-        // needless rebalance on the next leader.
+        // needless rebalance on the next leader. It could also give a member partitions that have moved since.
         node.confirm_leadership().await?;
     }
     Ok(response)
@@ -57,7 +58,7 @@ pub(super) async fn coordinate_here(
 /// Refuses a join request that may be stale, because it would start a rebalance or fence the next instance of a static
 /// member.
 pub(super) fn check_join_is_fresh(node: &Node, request: &Request) -> Result<(), ReadError> {
-    if matches!(request, Request::Join(..)) && node.check_request_is_fresh().is_err() {
+    if request.is_join() && node.check_request_is_fresh().is_err() {
         return Err(ReadError::NotLeader { leader: None });
     }
     Ok(())
@@ -106,7 +107,8 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::Unbo
 
 impl TermCoordinator {
     fn new(node: &Node, term: u64) -> TermCoordinator {
-        let coordinator = Coordinator::new(&node.monitor().state().groups, node.config().limits);
+        let config = node.config();
+        let coordinator = Coordinator::new(&node.monitor().state().groups, config.limits, config.group_session_timeout);
         TermCoordinator {
             term,
             coordinator,

@@ -34,9 +34,7 @@ impl Group<'_> {
     /// If no leader responds. The member may send the request again.
     pub async fn coordinate(&self, mut request: Request) -> Result<Response, ReadError> {
         assert_eq!(request.group(), self.name, "the caller has opened another group");
-        if let Request::Join(_, client) = &mut request {
-            client.principal = self.node.principal();
-        }
+        request.set_principal(self.node.principal());
         let deadline = clock::now() + self.node.config().leader_wait_max;
         self.node.call_leader(deadline, |known_leader| self.attempt(known_leader, &request)).await
     }

@@ -4,7 +4,7 @@
 use seedlog_raft::{Node, ReadError};
 use seedlog_runtime::select;
 use seedlog_state::producers::ProducerSequence;
-use seedlog_state::settings::WriteLimits;
+use seedlog_state::settings::{TimestampTypes, WriteLimits};
 use seedlog_state::topics::{DEFAULT_PARTITION, Isolation, PartitionId, PartitionState};
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
@@ -49,9 +49,9 @@ impl Partition {
         self.node.applied().state.sequences_of(producer).position(producer, self.id)
     }
 
-    /// Whether Kafka clients see the append time as a record's timestamp, according to the applied state.
-    pub fn shows_append_time(&self) -> bool {
-        self.node.applied().state.topics.shows_append_time(self.id)
+    /// Which records show their append time as their timestamp, according to the applied state.
+    pub fn timestamp_types(&self) -> TimestampTypes {
+        self.node.applied().state.topics.timestamp_types(self.id)
     }
 
     /// The topic's requirements for new batches, according to the applied state.

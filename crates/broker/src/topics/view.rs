@@ -8,6 +8,7 @@ use seedlog_log::{self as log, BatchPage, ReadBounds, ReadRequest, Reader};
 use seedlog_raft::{Node, PartitionWatch, ReadError};
 use seedlog_runtime::select;
 use seedlog_state::entry::EntryId;
+use seedlog_state::settings::TimestampTypes;
 use seedlog_state::topics::{Isolation, PartitionId, PartitionState, Topics};
 use std::ops::Range;
 use std::sync::Arc;
@@ -57,9 +58,9 @@ impl ReadView {
         self.topics.partition(id)
     }
 
-    /// As [`Partition::shows_append_time`](crate::Partition::shows_append_time).
-    pub fn shows_append_time(&self, id: PartitionId) -> bool {
-        self.topics.shows_append_time(id)
+    /// As [`Partition::timestamp_types`](crate::Partition::timestamp_types).
+    pub fn timestamp_types(&self, id: PartitionId) -> TimestampTypes {
+        self.topics.timestamp_types(id)
     }
 
     /// Reads about `bytes_max` bytes of all slices together, as [`Reader::read_partitions`] does, and returns the

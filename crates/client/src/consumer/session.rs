@@ -99,6 +99,7 @@ impl GroupSession {
             instance_id: None,
             protocol_type: consumer::PROTOCOL_TYPE.to_owned(),
             protocols: self.options.strategies.iter().map(protocol).collect(),
+            reason: None,
         }
     }
 
@@ -180,7 +181,7 @@ impl GroupSession {
 
 /// Ends the session of a member at once. If the group no longer has the member, nothing happens.
 pub async fn leave(coordinator: &mut CoordinatorClient, group: &str, member_id: String) -> Result<(), Error> {
-    let members = vec![LeavingMember { member_id, instance_id: None }];
+    let members = vec![LeavingMember { member_id, instance_id: None, reason: None }];
     let request = LeaveGroupRequest { group: group.to_owned(), members, ..LeaveGroupRequest::default() };
     coordinator.call(&request, false, |it| (it.error, "")).await.map(drop)
 }

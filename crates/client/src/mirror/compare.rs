@@ -56,7 +56,7 @@ impl Mirror {
         let diverged =
             |offset| MirrorError::Diverged { topic: status.topic.clone(), partition: status.partition, offset };
         match last {
-            (Some(at_source), Some(in_copy)) if at_source != in_copy => return Err(diverged(offset)),
+            (Some(at_source), Some(in_copy)) if !is_same_record(&at_source, &in_copy) => return Err(diverged(offset)),
             (Some(_), Some(_)) => {}
             _ => return compare_ids(pair),
         }
@@ -71,6 +71,16 @@ impl Mirror {
         }
         Ok(())
     }
+}
+
+/// Whether one record is a copy of the other. A copy has its own append time. If the original shows its append time,
+/// that is the copy's timestamp.
+fn is_same_record(first: &Record, second: &Record) -> bool {
+    let has_same_timestamp = first.timestamp_ms == second.timestamp_ms
+        || first.timestamp_ms == Some(second.append_time_ms)
+        || second.timestamp_ms == Some(first.append_time_ms);
+    let without_times = |record: &Record| Record { timestamp_ms: None, append_time_ms: 0, ..record.clone() };
+    has_same_timestamp && without_times(first) == without_times(second)
 }
 
 /// The fallback when no record can be compared: the copy must already name the cluster id and topic id of this source.
@@ -96,7 +106,7 @@ async fn first_missing(
 }
 
 impl PartitionReader {
-    /// The record at `offset` without the fields that differ in a copy. `None` in a gap.
+    /// The record at `offset` with its producer's timestamp, and without its term. `None` in a gap.
     async fn comparable_record(&self, offset: u64) -> Result<Option<Record>, MirrorError> {
         let fetch = Fetch { start: Start::Offset(offset), records_max: 1, bytes_max: 1, wait: Duration::ZERO };
         let fetched = self.partition.read(|client| async move { client.fetch_batches(fetch).await }).await;
@@ -104,10 +114,10 @@ impl PartitionReader {
             return Ok(None);
         };
 
-        let as_produced = StoredBatch { term: 0, append_time_ms: 0, shows_append_time: false, ..stored };
+        let mut as_produced = StoredBatch { term: 0, shows_append_time: false, ..stored };
         let undecodable =
             |_| MirrorError::from_call(self.side)(Error::BadResponse { what: "a batch that does not decode" });
-        let records = as_produced.decode_records().map_err(undecodable)?;
+        let records = as_produced.take_records().map_err(undecodable)?;
         Ok(records.into_iter().find(|record| record.offset == offset))
     }
 

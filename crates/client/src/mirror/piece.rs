@@ -33,8 +33,8 @@ impl CopyPiece {
             middle = record?.offset_delta + 1;
         }
 
-        let first = CopyPiece { gap: self.gap, batch: slice_batch(&self.batch, 0..middle)? };
-        let second = CopyPiece { gap: 0, batch: slice_batch(&self.batch, middle..self.batch.span())? };
+        let first = CopyPiece { gap: self.gap, batch: slice_batch(&self.batch, 0..middle, None)? };
+        let second = CopyPiece { gap: 0, batch: slice_batch(&self.batch, middle..self.batch.span(), None)? };
         Ok([first, second])
     }
 }
@@ -62,14 +62,19 @@ pub(super) fn pieces(batches: Vec<StoredBatch>, offsets: Range<u64>) -> Result<V
     Ok(pieces)
 }
 
-/// The batch for the destination, which does not know the producers of the source.
+/// The batch for the destination, which does not know the producers of the source. Its records have the timestamps
+/// that the source shows.
 fn batch_for_destination(stored: StoredBatch) -> Result<Batch, BadBatch> {
     let batch = Batch::parse(stored.batch)?;
-    if stored.skip == 0 { Ok(batch.with_producer(None)) } else { slice_batch(&batch, stored.skip..batch.span()) }
+    if stored.skip == 0 && !stored.shows_append_time {
+        return Ok(batch.with_producer(None));
+    }
+    slice_batch(&batch, stored.skip..batch.span(), stored.shows_append_time.then_some(stored.append_time_ms))
 }
 
 /// The records with the offset deltas `kept` as a new batch with the same codec. Its deltas count from `kept.start`.
-fn slice_batch(batch: &Batch, kept: Range<u32>) -> Result<Batch, BadBatch> {
+/// `timestamp_ms` replaces the timestamps of all records.
+fn slice_batch(batch: &Batch, kept: Range<u32>, timestamp_ms: Option<i64>) -> Result<Batch, BadBatch> {
     let mut builder = Builder::with_capacity(0);
     let mut next_delta = kept.start;
     for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(kept.start) {
@@ -78,7 +83,7 @@ fn slice_batch(batch: &Batch, kept: Range<u32>) -> Result<Batch, BadBatch> {
             break;
         }
         builder.skip(record.offset_delta - next_delta);
-        builder.push(record.timestamp_ms, record.key, record.value, record.headers);
+        builder.push(timestamp_ms.unwrap_or(record.timestamp_ms), record.key, record.value, record.headers);
         next_delta = record.offset_delta + 1;
     }
     Ok(builder.finish(batch.compression()?))
@@ -111,6 +116,12 @@ mod tests {
         let copy = pieces(vec![stored(10, 2, "01_3_5"), stored(20, 0, "_1")], 12..25).unwrap();
         assert_eq!(copy, [piece(0, "_3_5"), piece(4, "_1"), piece(3, "")]);
         assert_eq!(copy[0].batch.compression(), Ok(Compression::Zstd));
+    }
+
+    #[test]
+    fn a_copy_has_the_timestamps_that_the_source_shows() {
+        let appended = StoredBatch { shows_append_time: true, append_time_ms: 9, ..stored(0, 0, "0_2") };
+        assert_eq!(pieces(vec![appended], 0..3).unwrap(), [piece(0, "9_9")]);
     }
 
     #[test]

@@ -37,6 +37,8 @@ admin_without! {
     continue_at(ContinueAtRequest) -> ContinueAtResponse;
     list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
     abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
+    get_topic_defaults(GetTopicDefaultsRequest) -> GetTopicDefaultsResponse;
+    set_topic_defaults(SetTopicDefaultsRequest) -> SetTopicDefaultsResponse;
     set_user(SetUserRequest) -> SetUserResponse;
     list_users(ListUsersRequest) -> ListUsersResponse;
     set_quota(SetQuotaRequest) -> SetQuotaResponse;

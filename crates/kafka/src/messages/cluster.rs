@@ -97,21 +97,38 @@ messages! {
         is_fenced: bool [2..],
     }
 
+    /// See [`FindCoordinatorRequest::of_group`].
     FindCoordinatorRequest {
-        key: String,
+        key: String [..COORDINATOR_LIST_FROM_VERSION],
         /// 0 for a consumer group, 1 for a transactional id.
         key_type: i8 [1..],
+        keys: Vec<String> [COORDINATOR_LIST_FROM_VERSION..],
     }
 
     FindCoordinatorResponse {
         throttle_time_ms: i32 [1..],
+        error: ErrorCode [..COORDINATOR_LIST_FROM_VERSION],
+        error_message: Option<String> [1..COORDINATOR_LIST_FROM_VERSION],
+        node: CoordinatorNode [..COORDINATOR_LIST_FROM_VERSION],
+        coordinators: Vec<FoundCoordinator> [COORDINATOR_LIST_FROM_VERSION..],
+    }
+
+    FoundCoordinator {
+        key: String,
+        node: CoordinatorNode,
         error: ErrorCode,
-        error_message: Option<String> [1..],
-        node_id: i32 = -1,
+        error_message: Option<String>,
+    }
+
+    CoordinatorNode {
+        id: i32 = -1,
         host: String,
         port: i32 = -1,
     }
 }
+
+/// From this version on, FindCoordinator has a list of keys (KIP-699).
+pub const COORDINATOR_LIST_FROM_VERSION: i16 = 4;
 
 /// The value of `authorized_operations` if the client has not asked. Other values have one bit for each ACL operation.
 pub const OPERATIONS_OMITTED: i32 = i32::MIN;
@@ -122,5 +139,20 @@ pub const CONTROLLER_ENDPOINTS: i8 = 2;
 impl MetadataTopic {
     pub fn named(name: impl Into<String>) -> MetadataTopic {
         MetadataTopic { name: Some(name.into()), ..MetadataTopic::default() }
+    }
+}
+
+impl FindCoordinatorRequest {
+    /// Asks for the coordinator of one group, in any version.
+    pub fn of_group(group: &str) -> FindCoordinatorRequest {
+        FindCoordinatorRequest { key: group.to_owned(), key_type: 0, keys: vec![group.to_owned()] }
+    }
+}
+
+impl FindCoordinatorResponse {
+    /// The result for the only key of the request, in any version.
+    pub fn into_single(mut self) -> FoundCoordinator {
+        let FindCoordinatorResponse { node, error, error_message, .. } = self;
+        self.coordinators.pop().unwrap_or(FoundCoordinator { key: String::new(), node, error, error_message })
     }
 }

@@ -98,6 +98,8 @@ impl Resource {
 
 impl DescribedConfig {
     pub const OF_TOPIC: i8 = 1;
+    /// Kafka's `DYNAMIC_DEFAULT_BROKER_CONFIG`.
+    pub const OF_CLUSTER: i8 = 3;
     pub const DEFAULT: i8 = 5;
 }
 

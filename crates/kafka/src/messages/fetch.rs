@@ -7,7 +7,7 @@ use crate::wire::{Uuid, messages};
 
 messages! {
     FetchRequest {
-        replica_id: i32 = -1,
+        replica_id: i32 [..=14] = -1,
         max_wait_ms: i32,
         min_bytes: i32,
         max_bytes: i32 = i32::MAX,
@@ -95,6 +95,8 @@ pub const LATEST: i64 = -1;
 pub const EARLIEST: i64 = -2;
 /// Stands for the first record with the largest timestamp, from version 7 on.
 pub const MAX_TIMESTAMP: i64 = -3;
+/// Stands for the first record that is not in tiered storage, from version 8 on.
+pub const EARLIEST_LOCAL: i64 = -4;
 
 /// The isolation level that hides open and aborted transactions.
 pub const READ_COMMITTED: i8 = 1;

@@ -14,6 +14,7 @@ messages! {
         instance_id: Option<String> [5..],
         protocol_type: String,
         protocols: Vec<GroupProtocol>,
+        reason: Option<String> [8..],
     }
 
     GroupProtocol {
@@ -29,6 +30,8 @@ messages! {
         /// After an error, seedlog puts the reason here. Kafka's own clients ignore it.
         protocol: String,
         leader_id: String,
+        /// Tells a restarted static leader that the group keeps its assignments (KIP-814).
+        skip_assignment: bool [9..],
         member_id: String,
         members: Vec<JoinedMember>,
     }
@@ -84,6 +87,7 @@ messages! {
     LeavingMember {
         member_id: String,
         instance_id: Option<String>,
+        reason: Option<String> [5..],
     }
 
     LeaveGroupResponse {
@@ -93,12 +97,14 @@ messages! {
     }
 
     LeftMember {
-        member: LeavingMember,
+        member_id: String,
+        instance_id: Option<String>,
         error: ErrorCode,
     }
 
     OffsetCommitRequest {
         group: String,
+        /// The generation or, with the consumer protocol, the member's epoch.
         generation: i32 = -1,
         member_id: String,
         instance_id: Option<String> [7..],
@@ -124,16 +130,30 @@ messages! {
         error: ErrorCode,
     }
 
+    /// See [`OffsetFetchRequest::of_group`].
     OffsetFetchRequest {
-        group: String,
-        /// `None` means all topics.
-        topics: Option<Vec<ByTopic<i32>>>,
+        group: GroupOffsetsQuery [..GROUP_LIST_FROM_VERSION],
+        groups: Vec<GroupOffsetsQuery> [GROUP_LIST_FROM_VERSION..],
         /// Whether to wait for the offsets of open transactions.
         require_stable: bool [7..],
     }
 
+    GroupOffsetsQuery {
+        name: String,
+        member_id: Option<String> [9..],
+        member_epoch: i32 [9..] = -1,
+        /// `None` means all topics.
+        topics: Option<Vec<ByTopic<i32>>>,
+    }
+
     OffsetFetchResponse {
         throttle_time_ms: i32 [3..],
+        group: GroupOffsets [..GROUP_LIST_FROM_VERSION],
+        groups: Vec<GroupOffsets> [GROUP_LIST_FROM_VERSION..],
+    }
+
+    GroupOffsets {
+        name: String [GROUP_LIST_FROM_VERSION..],
         topics: Vec<ByTopic<CommittedOffset>>,
         error: ErrorCode [2..],
     }
@@ -144,5 +164,23 @@ messages! {
         leader_epoch: i32 [5..] = -1,
         metadata: Option<String>,
         error: ErrorCode,
+    }
+}
+
+/// From this version on, OffsetFetch has a list of groups (KIP-709).
+pub const GROUP_LIST_FROM_VERSION: i16 = 8;
+
+impl OffsetFetchRequest {
+    /// Asks for the offsets of one group, in any version. `None` means all topics.
+    pub fn of_group(name: &str, topics: Option<Vec<ByTopic<i32>>>) -> OffsetFetchRequest {
+        let group = GroupOffsetsQuery { name: name.to_owned(), topics, ..GroupOffsetsQuery::default() };
+        OffsetFetchRequest { groups: vec![group.clone()], group, require_stable: false }
+    }
+}
+
+impl OffsetFetchResponse {
+    /// The result for the only group of the request, in any version.
+    pub fn into_single(mut self) -> GroupOffsets {
+        self.groups.pop().unwrap_or(self.group)
     }
 }

@@ -128,6 +128,7 @@ messages! {
 
     DescribeLogDirsResponse {
         throttle_time_ms: i32,
+        error: ErrorCode [3..],
         directories: Vec<LogDir>,
     }
 
@@ -135,6 +136,8 @@ messages! {
         error: ErrorCode,
         path: String,
         topics: Vec<ByTopic<PartitionSize>>,
+        total_bytes: i64 [4..] = -1,
+        usable_bytes: i64 [4..] = -1,
     }
 
     PartitionSize {

@@ -9,11 +9,13 @@ use seedlog_state::access::{
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::cleaner::{CompactionSummary, PassEnd, Relocation};
 use seedlog_state::entry::{Append, Conditions, Entry, EntryId, EntryKind};
-use seedlog_state::groups::{Committer, Generation, GroupChange, GroupMember, GroupOffset, TransactionOffsets};
+use seedlog_state::groups::{
+    Committer, Generation, GroupChange, GroupMember, GroupOffset, MemberRow, MemberUpdate, TransactionOffsets,
+};
 use seedlog_state::owners::PrincipalId;
 use seedlog_state::quotas::{EntityName, QuotaChange, QuotaEntity, QuotaKind};
 use seedlog_state::settings::{ConfigKey, Retention, TopicChange};
-use seedlog_state::topics::PartitionId;
+use seedlog_state::topics::{PartitionId, TopicPartition};
 use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding, TransactionProgress};
 use seedlog_state::{Command, FeatureLevel, Outcome};
 
@@ -76,6 +78,9 @@ impl History {
         self.apply(EntryKind::Command, register);
         self.append(0, Batch::from_iter(["one"]));
         self.run(Command::CountTime { term: 1, ms: 60_000 });
+        self.run(Command::SetTopicDefaults([(ConfigKey::MaxMessageBytes, Some("999".into()))].into()));
+        let change = TopicChange::default().with(ConfigKey::TimestampType, "LogAppendTime");
+        self.run(Command::SetTopic { topic: 0, change });
     }
 
     fn mirror(&mut self) {
@@ -146,6 +151,16 @@ impl History {
         for change in changes {
             self.run(Command::Group { name: "g".into(), change });
         }
+
+        let partition = TopicPartition { topic: COMPACTED, number: 0 };
+        let row = MemberRow {
+            epoch: 1,
+            target: [partition].into(),
+            assigned: [(partition, 1)].into(),
+            ..MemberRow::default()
+        };
+        let update = MemberUpdate { rows: [("a".into(), Some(row))].into(), ..MemberUpdate::default() };
+        self.run(Command::Group { name: "n".into(), change: GroupChange::UpdateMembers(update) });
     }
 
     fn grant(&mut self) {

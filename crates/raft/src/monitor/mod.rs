@@ -5,6 +5,7 @@
 
 pub(crate) mod disk_use;
 pub(crate) mod observe;
+pub(crate) mod replication;
 pub(crate) mod status;
 
 use crate::monitor::status::Status;
@@ -17,12 +18,12 @@ use crate::telemetry::write_metrics::WritePathMetrics;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 use seedlog_runtime::clock;
-use seedlog_state::State;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::groups::Groups;
 use seedlog_state::limits::StateLimits;
 use seedlog_state::quotas::Quotas;
 use seedlog_state::topics::{TopicId, TopicInfo, Topics};
+use seedlog_state::{FeatureLevel, State};
 use seedlog_trace::Tracer;
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,6 +129,11 @@ impl Monitor {
     /// The index of the last applied entry. 0 before the first one.
     pub fn applied_index(&self) -> u64 {
         self.node.progress().now().last.map_or(0, |last| last.index)
+    }
+
+    /// The cluster's feature level.
+    pub fn level(&self) -> FeatureLevel {
+        self.node.progress().now().level
     }
 
     /// About the size of the next checkpoint on the disk.

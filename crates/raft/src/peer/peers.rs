@@ -118,11 +118,22 @@ impl Peers {
     /// If the node does not lead, or does not respond in time.
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogId, Status> {
         let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
-        let request = v1::ReadIndexRequest { route: self.route(leader.node_id) };
+        let request = v1::ReadIndexRequest { route: self.route(leader.node_id), include_log_ends: false };
         self.call_limit.begin(leader.node_id)?;
         let response = as_encoded(peer.response(self.peer_timeout, peer.client().read_index(request)).await?)?;
         self.call_limit.note_response(leader.node_id);
         response.read.map(wire::decode_log_id).ok_or_else(|| Status::internal("the response has no log id"))
+    }
+
+    /// Asks the leader where the log of each member ends.
+    ///
+    /// # Errors
+    /// As [`Peers::read_index`].
+    pub async fn log_ends(&self, leader: &LeaderHint) -> Result<BTreeMap<u64, u64>, Status> {
+        let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
+        let request = v1::ReadIndexRequest { route: self.route(leader.node_id), include_log_ends: true };
+        let response = as_encoded(peer.response(self.peer_timeout, peer.client().read_index(request)).await?)?;
+        Ok(response.log_ends.into_iter().map(|end| (end.node_id, end.end_index)).collect())
     }
 
     /// Gives the request of a group's member to the leader.

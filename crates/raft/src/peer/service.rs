@@ -236,7 +236,9 @@ impl Raft for PeerService {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let read = node.confirm_leadership().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        respond(v1::ReadIndexResponse { read: Some(wire::encode_log_id(read)) })
+        let log_ends = if request.include_log_ends { node.monitor().known_log_ends() } else { Default::default() };
+        let log_ends = log_ends.into_iter().map(|(node_id, end_index)| v1::LogEnd { node_id, end_index }).collect();
+        respond(v1::ReadIndexResponse { read: Some(wire::encode_log_id(read)), log_ends })
     }
 
     async fn coordinate(

@@ -72,7 +72,9 @@ impl EntryRequirements {
                 Command::Transaction { change, .. } if change.may_end() => Some(WritePurpose::Trim),
                 Command::Transaction { .. } => Some(WritePurpose::Records),
                 Command::Relocate(_) => Some(WritePurpose::Freeing),
-                Command::SetTopic { .. } | Command::ContinueAt { .. } => Some(WritePurpose::TopicChange),
+                Command::SetTopic { .. } | Command::SetTopicDefaults(_) | Command::ContinueAt { .. } => {
+                    Some(WritePurpose::TopicChange)
+                }
                 // An operator must be able to lock out the client that fills the disk.
                 Command::Access(_) | Command::SetQuotas(_) => Some(WritePurpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.

@@ -79,10 +79,10 @@ pub fn found_cluster(
 /// cluster's history. It must join again and start at the committed offsets, because Kafka clients cannot notice
 /// another cluster.
 fn ends_of_generations(state: &State, last: EntryId) -> Vec<Entry> {
-    let with_members = state.groups.iter().filter(|(_, group)| !group.generation().members.is_empty());
+    let with_members = state.groups.iter().filter(|(_, group)| !group.members.is_empty());
     let end = |((name, group), index): ((&str, &Group), u64)| {
-        let number = group.generation().number.wrapping_add(1);
-        let protocol_type = group.generation().protocol_type.clone();
+        let number = group.members.epoch().wrapping_add(1);
+        let protocol_type = group.members.protocol_type().to_owned();
         let change = GroupChange::BeginGeneration(Generation { number, protocol_type, ..Generation::default() });
         let payload = Command::Group { name: name.to_owned(), change }.encode().into();
         Entry { id: EntryId { index, ..last }, kind: EntryKind::Command, time_ms: state.time_ms, payload }

@@ -39,6 +39,8 @@ pub use serve::{Listener, Services};
 pub use stream::{ByteReader, ByteWriter};
 pub use undecodable::is_undecodable;
 pub use wire::{MESSAGE_BYTES_MAX, node_message_bytes_max, node_wire, wire, wire_stream};
+#[cfg(not(madsim))]
+pub(crate) use {multiplexer::KAFKA_FIRST_BYTE_MAX, socket::Socket};
 
 /// Serves a connection of a Kafka client to its end. An error of the kind `InvalidData` is logged.
 pub type KafkaHandler = Arc<dyn Fn(Caller, ByteReader, ByteWriter) -> BoxFuture<'static, io::Result<()>> + Send + Sync>;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-const KAFKA_FIRST_BYTE_MAX: u8 = 6;
+pub(crate) const KAFKA_FIRST_BYTE_MAX: u8 = 6;
 
 pub struct Multiplexer {
     source: ConnectionSource,
@@ -72,7 +72,7 @@ impl ConnectionSource {
             }
             ConnectionSource::Tls(handshakes) => {
                 let accepted = handshakes.next().await;
-                (Socket::Right(Box::new(accepted.stream)), accepted.connection, accepted.identity.map(Arc::new))
+                (accepted.socket, accepted.connection, accepted.identity.map(Arc::new))
             }
         };
 

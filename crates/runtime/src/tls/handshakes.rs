@@ -2,11 +2,11 @@
 
 use super::ServerTls;
 use super::explain::server_error_message;
-use super::plaintext::speaks_tls;
+use super::plaintext::{Greeting, read_greeting};
 use super::refusal::HandshakeFailure;
 use crate::accept::{KAFKA_TLS_CONNECTION_BYTES, OpenConnection, accept};
 use crate::clock;
-use crate::rpc::Identity;
+use crate::rpc::{Identity, Socket};
 use crate::warnings::warn;
 use rustls::server::Acceptor;
 use std::collections::VecDeque;
@@ -17,7 +17,6 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_rustls::LazyConfigAcceptor;
-use tokio_rustls::server::TlsStream;
 
 /// How long a handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,9 +25,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// With one limit for both kinds, clients that stall after their first message would push out new ones.
 const HANDSHAKES_MAX: usize = 256;
 
-/// A connection whose handshake has succeeded.
-pub struct TlsConnection {
-    pub stream: TlsStream<TcpStream>,
+/// A connection whose handshake has succeeded, or a Kafka connection that needs none.
+pub struct AdmittedConnection {
+    pub socket: Socket,
     pub connection: OpenConnection,
     /// `None` if certificates are optional, and the client has presented none.
     pub identity: Option<Identity>,
@@ -37,7 +36,7 @@ pub struct TlsConnection {
 pub struct Handshakes {
     listener: TcpListener,
     tls: Arc<ServerTls>,
-    running: JoinSet<Option<TlsConnection>>,
+    running: JoinSet<Option<AdmittedConnection>>,
     /// The same handshakes, the oldest first, and some that have ended.
     by_age: VecDeque<PendingHandshake>,
 }
@@ -54,7 +53,7 @@ impl Handshakes {
     }
 
     /// Returns the next connection.
-    pub async fn next(&mut self) -> TlsConnection {
+    pub async fn next(&mut self) -> AdmittedConnection {
         loop {
             crate::select! {
                 Some(done) = self.running.join_next() => if let Ok(Some(accepted)) = done {
@@ -105,7 +104,7 @@ async fn handshake(
     connection: OpenConnection,
     tls: Arc<ServerTls>,
     has_client_hello: Arc<AtomicBool>,
-) -> Option<TlsConnection> {
+) -> Option<AdmittedConnection> {
     let address = socket.peer_addr().map_or_else(|_| "a client".to_owned(), |address| address.to_string());
     let account = connection.account().clone();
     let outcome = negotiate(socket, connection, &tls, &has_client_hello);
@@ -126,15 +125,19 @@ async fn handshake(
     None
 }
 
-/// Returns `None` if the client does not use TLS.
+/// Returns `None` if the client does not use TLS, although it must.
 async fn negotiate(
     mut socket: TcpStream,
     connection: OpenConnection,
     tls: &ServerTls,
     has_client_hello: &AtomicBool,
-) -> io::Result<Option<TlsConnection>> {
-    if !speaks_tls(&mut socket).await? {
-        return Ok(None);
+) -> io::Result<Option<AdmittedConnection>> {
+    match read_greeting(&mut socket).await? {
+        Greeting::Tls => {}
+        Greeting::Kafka if tls.accepts_plaintext_kafka() => {
+            return Ok(Some(AdmittedConnection { socket: Socket::Left(socket), connection, identity: None }));
+        }
+        Greeting::Kafka | Greeting::Other => return Ok(None),
     }
 
     let begun = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
@@ -143,5 +146,5 @@ async fn negotiate(
 
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let identity = tls.identity(chain).map_err(io::Error::other)?;
-    Ok(Some(TlsConnection { stream, connection, identity }))
+    Ok(Some(AdmittedConnection { socket: Socket::Right(stream.into()), connection, identity }))
 }

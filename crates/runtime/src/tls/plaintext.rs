@@ -1,6 +1,7 @@
 //! Notices a client that does not speak TLS, and tells it so if it speaks HTTP.
 
 use crate::clock;
+use crate::rpc::KAFKA_FIRST_BYTE_MAX;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -21,14 +22,24 @@ const HTTP_2_RESPONSE: &[u8] = &[
     0, 0, 0, 0, 0, 0, 0, 12, // last stream 0, error 12
 ];
 
-/// Whether the client speaks TLS. Waits for its first bytes.
-pub async fn speaks_tls(socket: &mut TcpStream) -> io::Result<bool> {
+/// The protocol with which a client begins.
+pub enum Greeting {
+    Tls,
+    Kafka,
+    Other,
+}
+
+/// Waits for the client's first bytes. Those of TLS and Kafka stay unread.
+pub async fn read_greeting(socket: &mut TcpStream) -> io::Result<Greeting> {
     let mut first = [0; 3];
     if socket.peek(&mut first).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     if first[0] == HANDSHAKE {
-        return Ok(true);
+        return Ok(Greeting::Tls);
+    }
+    if first[0] <= KAFKA_FIRST_BYTE_MAX {
+        return Ok(Greeting::Kafka);
     }
 
     if first[0].is_ascii_uppercase() {
@@ -39,7 +50,7 @@ pub async fn speaks_tls(socket: &mut TcpStream) -> io::Result<bool> {
         // matter: the client has the response, or it is too slow.
         let _ = clock::timeout(RESPONSE_TIMEOUT, discard_input(socket)).await;
     }
-    Ok(false)
+    Ok(Greeting::Other)
 }
 
 async fn discard_input(socket: &mut TcpStream) {

@@ -33,6 +33,8 @@ pub struct ServerFiles {
     pub peer_ca: PathBuf,
     /// Whether a client may connect without a certificate, to log in with a password.
     pub is_certificate_optional: bool,
+    /// Whether a Kafka client may connect without TLS. It has no identity until it logs in.
+    pub accepts_plaintext_kafka: bool,
 }
 
 /// Returns the subject of a certificate. The error says why the certificate has none.
@@ -85,6 +87,10 @@ impl ServerTls {
         hosts.extend(client_host);
         drop(crate::spawn(reload_on_change(Arc::downgrade(&tls), watched, hosts, peers_accept)));
         Ok(tls)
+    }
+
+    pub(super) fn accepts_plaintext_kafka(&self) -> bool {
+        self.files.accepts_plaintext_kafka
     }
 
     pub(super) fn current(&self) -> Arc<LoadedServerConfig> {

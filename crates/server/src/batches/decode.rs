@@ -1,6 +1,6 @@
 //! Decodes batches for the node's own checks and searches, and for the clients that read single records.
 
-use crate::limits::{Limits, READ_RECORDS_MAX};
+use crate::limits::READ_RECORDS_MAX;
 use crate::service::Service;
 use bytes::Bytes;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
@@ -24,17 +24,16 @@ impl Service {
     pub(crate) async fn inspect_batch<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
         &self,
         batch: Batch,
-        read: impl FnOnce(Batch, &Limits) -> Result<T, E> + Send + 'static,
+        read: impl FnOnce(Batch) -> Result<T, E> + Send + 'static,
     ) -> Result<T, E> {
         if batch.compression()? == Compression::None {
-            return read(batch, self.limits());
+            return read(batch);
         }
 
         let permit = self.decompression_permits().acquire_owned().await;
-        let limits = self.limits().clone();
         let read_with_permit = move || {
             let _permit = permit;
-            read(batch, &limits)
+            read(batch)
         };
         blocking(read_with_permit).await
     }

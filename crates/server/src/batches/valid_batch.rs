@@ -1,11 +1,16 @@
 //! The checks of a batch before it is proposed, for all APIs: first its bytes, then the limits of its topic.
+//!
+//! As in Kafka, the limits apply to the compressed size. Only [`DECOMPRESSED_BYTES_MAX`] bounds what a reader must
+//! decompress. Below feature level 6, a node of version 0.1 may read the batch, so its stricter limits apply.
 
 use crate::error::malformed;
 use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
-use seedlog_api::{ApiError, ELEMENTS_MAX, HEADERS_MAX, is_type_header};
+use crate::service::Service;
+use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, ELEMENTS_MAX, HEADERS_MAX, is_type_header};
 use seedlog_broker::Partition;
 use seedlog_records::{BadBatch, Batch, HEADER_BYTES, Record};
 use seedlog_runtime::clock;
+use seedlog_state::FeatureLevel;
 use seedlog_state::settings::WriteLimits;
 
 /// The timestamp of a record that has none.
@@ -24,6 +29,9 @@ pub(crate) struct ValidBatch {
 struct RecordSummary {
     largest_index: usize,
     largest_bytes: usize,
+    /// The size of the records after decompression.
+    decompressed_bytes: usize,
+    headers: usize,
     oldest_ms: Option<i64>,
     newest_ms: Option<i64>,
     /// The index of the first record without a key.
@@ -32,73 +40,64 @@ struct RecordSummary {
 
 impl ValidBatch {
     /// Checks every record of a producer's batch.
-    pub fn new<E: From<BadBatch> + From<ApiError>>(batch: Batch, limits: &Limits) -> Result<ValidBatch, E> {
-        ValidBatch::checked(batch, false, limits)
+    pub fn new<E: From<BadBatch> + From<ApiError>>(batch: Batch) -> Result<ValidBatch, E> {
+        ValidBatch::checked(batch, false)
     }
 
     /// As [`ValidBatch::new`], for a batch that a mirror copies from another cluster. Compaction may have left gaps in
     /// its offsets, and an empty batch is allowed so that the mirror can append only a gap.
-    pub fn from_mirror(batch: Batch, limits: &Limits) -> Result<ValidBatch, ApiError> {
+    pub fn from_mirror(batch: Batch) -> Result<ValidBatch, ApiError> {
         if batch.count() == 0 && batch == Batch::empty() {
             return Ok(ValidBatch { batch, summary: RecordSummary::default(), is_from_mirror: true });
         }
-        ValidBatch::checked(batch, true, limits)
+        ValidBatch::checked(batch, true)
     }
 
-    fn checked<E: From<BadBatch> + From<ApiError>>(
-        batch: Batch,
-        is_from_mirror: bool,
-        limits: &Limits,
-    ) -> Result<ValidBatch, E> {
-        let count = batch.count() as usize;
-        let mut visited = 0;
-        let mut all_headers = 0;
+    fn checked<E: From<BadBatch> + From<ApiError>>(batch: Batch, is_from_mirror: bool) -> Result<ValidBatch, E> {
         let mut summary = RecordSummary::default();
         let visit = |record: &Record<'_>| {
-            let size = RecordSize::checked(record)?;
-            summary.add(record, size.bytes);
-            all_headers += size.headers;
-            visited += 1;
-            if count.max(visited) + all_headers / 4 > ELEMENTS_MAX {
-                let found = format!("the batch has {count} records and at least {all_headers} headers");
-                let limit = format!("the limit is {ELEMENTS_MAX} records, and four headers count as one");
-                return Err(E::from(malformed(format!("{found}; {limit}"))));
-            }
-            Ok(())
+            summary.add(record, RecordSize::checked(record)?);
+            Ok::<(), E>(())
         };
 
-        let bytes_max = limits.batch_bytes_max;
+        let bytes_max = DECOMPRESSED_BYTES_MAX;
         let batch =
             if is_from_mirror { batch.check_with_gaps(bytes_max, visit)? } else { batch.check(bytes_max, visit)? };
         Ok(ValidBatch { batch, summary, is_from_mirror })
     }
 
-    /// Checks the batch against the limits of the partition's topic, or against the defaults if `partition` is `None`.
+    /// Checks the batch against the limits of the partition's topic, or those of a new topic if `partition` is `None`.
     ///
     /// This node may not know yet that a limit was raised. After an error, the caller should therefore catch up with
     /// the leader and check again.
-    pub fn check_for(&self, partition: Option<&Partition>, limits: &Limits) -> Result<(), ApiError> {
+    pub fn check_for(&self, partition: Option<&Partition>, service: &Service) -> Result<(), ApiError> {
+        let limits = service.limits();
+        let level = service.monitor().level();
         // A topic's limits apply to new records. A mirror's source may have accepted these under other limits.
         if self.is_from_mirror {
-            return self.check_batch_bytes(limits);
+            return self.check_node_limits(limits, level);
         }
 
-        let checked = self.check_limits(partition.map(Partition::write_limits).unwrap_or_default(), limits);
+        let of_new_topic = || service.new_topic_settings().write_limits();
+        let checked = self.check_limits(partition.map_or_else(of_new_topic, Partition::write_limits), limits, level);
 
         // The retry of a batch that is in the log succeeds, even if a limit has been lowered since.
         if checked.is_err()
             && let Some(producer) = self.batch.producer()
             && partition.is_some_and(|partition| partition.has_appended(producer, self.batch.count()))
         {
-            return self.check_batch_bytes(limits);
+            return self.check_node_limits(limits, level);
         }
         checked
     }
 
-    fn check_limits(&self, topic: WriteLimits, limits: &Limits) -> Result<(), ApiError> {
+    /// Checks the limits of the topic and those of the node.
+    pub fn check_limits(&self, topic: WriteLimits, limits: &Limits, level: FeatureLevel) -> Result<(), ApiError> {
         let RecordSummary { largest_index, largest_bytes, .. } = self.summary;
         let max = limits.record_bytes_ceiling(topic);
-        if largest_bytes > max {
+        let compressed_bytes = self.batch.bytes().len() - HEADER_BYTES;
+        let fits_compressed = level >= FeatureLevel::V0_2 && compressed_bytes <= max;
+        if largest_bytes > max && !fits_compressed {
             return Err(ApiError::RecordTooLarge { index: largest_index, bytes: largest_bytes, max });
         }
 
@@ -107,7 +106,7 @@ impl ValidBatch {
         if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max) {
             return Err(ApiError::BatchTooLarge { bytes, max });
         }
-        self.check_batch_bytes(limits)?;
+        self.check_node_limits(limits, level)?;
 
         if let Some(index) = self.summary.first_without_key
             && topic.requires_key
@@ -117,10 +116,28 @@ impl ValidBatch {
         self.check_timestamps(topic)
     }
 
-    fn check_batch_bytes(&self, limits: &Limits) -> Result<(), ApiError> {
+    fn check_node_limits(&self, limits: &Limits, level: FeatureLevel) -> Result<(), ApiError> {
         let bytes = self.batch.bytes().len() - HEADER_BYTES;
         let max = limits.batch_bytes_max;
-        if bytes > max { Err(ApiError::BatchTooLarge { bytes, max }) } else { Ok(()) }
+        if bytes > max {
+            return Err(ApiError::BatchTooLarge { bytes, max });
+        }
+        if level >= FeatureLevel::V0_2 {
+            return Ok(());
+        }
+
+        let RecordSummary { decompressed_bytes, headers, .. } = self.summary;
+        if decompressed_bytes > max {
+            return Err(ApiError::DecompressedTooLarge { bytes, max });
+        }
+        let count = self.batch.count() as usize;
+        if count + headers / 4 > ELEMENTS_MAX {
+            let found = format!("the batch has {count} records and {headers} headers");
+            let limit =
+                format!("below feature level 6, the limit is {ELEMENTS_MAX} records, and four headers count as one");
+            return Err(malformed(format!("{found}; {limit}")));
+        }
+        Ok(())
     }
 
     fn check_timestamps(&self, topic: WriteLimits) -> Result<(), ApiError> {
@@ -145,7 +162,9 @@ impl ValidBatch {
 }
 
 impl RecordSummary {
-    fn add(&mut self, record: &Record<'_>, bytes: usize) {
+    fn add(&mut self, record: &Record<'_>, RecordSize { bytes, headers }: RecordSize) {
+        self.decompressed_bytes += record.bytes;
+        self.headers += headers;
         if bytes > self.largest_bytes {
             self.largest_index = record.offset_delta as usize;
             self.largest_bytes = bytes;

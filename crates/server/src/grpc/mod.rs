@@ -232,6 +232,14 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::SetTopic, request, Service::set_topic).await
     }
 
+    async fn get_topic_defaults(&self, request: Request<GetTopicDefaultsRequest>) -> Reply<GetTopicDefaultsResponse> {
+        self.unary_with_hint(Method::GetTopicDefaults, request, Service::get_topic_defaults).await
+    }
+
+    async fn set_topic_defaults(&self, request: Request<SetTopicDefaultsRequest>) -> Reply<SetTopicDefaultsResponse> {
+        self.unary_with_hint(Method::SetTopicDefaults, request, Service::set_topic_defaults).await
+    }
+
     async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Reply<DeleteTopicResponse> {
         self.unary_with_hint(Method::DeleteTopic, request, Service::delete_topic).await
     }

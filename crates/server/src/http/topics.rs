@@ -96,6 +96,7 @@ struct ConfigOut {
     name: String,
     value: String,
     has_effect: bool,
+    is_inherited: bool,
     note: String,
 }
 
@@ -128,7 +129,13 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
 
     let positions =
         found.producer.iter().map(|it| ProducerPositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
-    let config = |TopicConfig { name, value, has_effect, note }| ConfigOut { name, value, has_effect, note };
+    let config = |TopicConfig { name, value, has_effect, note, is_inherited }| ConfigOut {
+        name,
+        value,
+        has_effect,
+        is_inherited,
+        note,
+    };
     let topic = found.topic.unwrap_or_default();
     Ok(response::json(&TopicDescriptionOut {
         allowed: access::allowed_on_topic(service, &topic.name),
@@ -175,7 +182,7 @@ fn parse_change(body: &[u8]) -> Result<TopicChange, BadBody> {
 }
 
 fn topic_json(topic: Topic) -> TopicOut {
-    let Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy, mirror_claim: _ } = topic;
+    let Topic { name, id, partitions, retention, fencing, mirror_of, cleanup_policy, .. } = topic;
     let Retention { bytes_max, age_ms_max } = retention.unwrap_or_default();
     let Fencing { token: fencing_token, required: token_required } = fencing.unwrap_or_default();
     let partitions = partitions

@@ -1,4 +1,5 @@
-//! AlterConfigs and IncrementalAlterConfigs. The changes of one topic apply together or not at all.
+//! AlterConfigs and IncrementalAlterConfigs. The changes of one topic, or of the cluster's defaults, apply together
+//! or not at all.
 
 use super::describe_configs::resource_result;
 use super::duplicates::DuplicateKeys;
@@ -6,13 +7,14 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::topics;
 use crate::topics::configs::key_named;
+use crate::topics::defaults::DefaultChanges;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, ByResource, Config, ConfigChange, IncrementalAlterConfigsRequest,
     Resource,
 };
-use seedlog_state::settings::{self, ConfigKey, TopicChange};
+use seedlog_state::settings::{self, CLUSTER_DEFAULT_KEYS, ConfigKey, TopicChange};
 
 /// Handles AlterConfigs. The settings that the request does not name return to their defaults.
 pub async fn replace(handler: &Handler, request: AlterConfigsRequest) -> AlterConfigsResponse {
@@ -54,12 +56,53 @@ async fn alter_one(
     base: &TopicChange,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
+    if resource.kind == Resource::BROKER && resource.name.is_empty() {
+        return alter_defaults(handler, configs, base, validate_only).await;
+    }
     if resource.kind != Resource::TOPIC || resource.name.is_empty() {
-        let what = "only the settings of a named topic can be altered: broker settings come from flags";
+        let what = "only a named topic or the defaults of all brokers (--entity-default) can be altered: the settings of one \
+                    broker come from its flags";
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
     }
     let change = |_: &_| topic_change(handler, base.clone(), configs);
     topics::alter_topic(handler, Permission::ALTER_CONFIGS, &resource.name, validate_only, change).await
+}
+
+/// Changes what Kafka calls the cluster-wide dynamic defaults of its brokers.
+async fn alter_defaults(
+    handler: &Handler,
+    configs: &[ConfigChange],
+    base: &TopicChange,
+    validate_only: bool,
+) -> Result<(), KafkaError> {
+    handler
+        .service
+        .open_cluster_for(Permission::ALTER_CONFIGS)
+        .map_err(|error| KafkaError::from(error).for_cluster())?;
+    let removed = CLUSTER_DEFAULT_KEYS.into_iter().filter(|key| base.configs.contains_key(key));
+    let mut changes: DefaultChanges = removed.map(|key| (key, None)).collect();
+
+    let duplicates = DuplicateKeys::among(configs.iter().map(|config| &config.name));
+    for config in configs {
+        duplicates.check(&config.name, "setting")?;
+        let operation = parse_operation(config)?;
+        let Some(key) = CLUSTER_DEFAULT_KEYS.into_iter().find(|key| key.definition().broker_name == Some(&config.name))
+        else {
+            let names = CLUSTER_DEFAULT_KEYS.map(|key| key.definition().broker_name.unwrap_or_default()).join(", ");
+            let what = format!("{:.64} cannot be changed at run time; expected one of {names}", config.name);
+            return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
+        };
+        let value = handler.service.check_default(key, operation).map_err(KafkaError::from);
+        changes.insert(
+            key,
+            value.map_err(|error| error.replace_code(ErrorCode::INVALID_CONFIG, ErrorCode::INVALID_REQUEST))?,
+        );
+    }
+
+    if validate_only || changes.is_empty() {
+        return Ok(());
+    }
+    handler.service.change_defaults(changes).await.map_err(|error| KafkaError::from(error).for_cluster())
 }
 
 /// Validates `configs` and adds them to `change`.

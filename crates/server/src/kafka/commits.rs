@@ -7,19 +7,40 @@ use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use crate::native::groups::{by_topic, partition_progress};
 use seedlog_auth::Permission;
-use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
-    ByTopic, CommitResult, CommittedOffset, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
-    OffsetFetchResponse, OffsetToCommit,
+    ByTopic, CommitResult, CommittedOffset, GROUP_LIST_FROM_VERSION, GroupOffsets, GroupOffsetsQuery,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetToCommit,
 };
+use seedlog_kafka::{Api, ErrorCode};
 use seedlog_raft::ProposeError;
 use seedlog_state::groups::{Committer, GroupOffset, METADATA_BYTES_MAX};
 use seedlog_state::refusal::BadGroup;
 use seedlog_state::topics::PartitionId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// From this version on, an OffsetFetch response has an error code for the whole group.
 const GROUP_ERROR_FROM_VERSION: i16 = 2;
+/// From this version on, the sender of an OffsetCommit request may use the consumer protocol.
+const MEMBER_EPOCH_FROM_VERSION: i16 = 9;
+
+/// The sender of a commit. A consumer that assigns its partitions itself has no generation. With the consumer protocol, it
+/// still sends a member id, which the group does not know.
+pub fn committer(
+    handler: &Handler,
+    group: &str,
+    generation: i32,
+    id: String,
+    instance_id: Option<String>,
+) -> Committer {
+    let is_member = || {
+        let (groups, _) = handler.service.monitor().groups();
+        groups.members_of(group).contains(&id)
+    };
+    if generation < 0 && (id.is_empty() || !is_member()) {
+        return Committer::NonMember;
+    }
+    Committer::Member { generation: generation.cast_unsigned(), id, instance_id }
+}
 
 /// Handles OffsetCommit. The offsets of all valid partitions are committed atomically.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
@@ -28,10 +49,7 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
     let CheckedOffsets { offsets, mut results } = check_offsets(handler, group.as_ref().err(), topics).await;
     let offsets: BTreeMap<_, _> = offsets.into_iter().map(|(id, committed)| (id, Some(committed))).collect();
 
-    let by = match u32::try_from(generation) {
-        Err(_) if id.is_empty() => Committer::NonMember,
-        _ => Committer::Member { generation: generation.cast_unsigned(), id, instance_id },
-    };
+    let by = committer(handler, &name, generation, id, instance_id);
     if let Ok(group) = group
         && !offsets.is_empty()
         && let Err(error) = group.commit(by, offsets).await
@@ -91,9 +109,14 @@ pub fn commit_error(handler: &Handler, error: ProposeError, group: &str) -> Kafk
     let mut error = KafkaError::of_group(&handler.service, error, group)
         .replace_code(ErrorCode::NON_EMPTY_GROUP, ErrorCode::UNKNOWN_MEMBER_ID)
         .replace_code(ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
-    let (groups, _) = handler.service.monitor().groups();
-    if groups.get(group).is_none() {
-        error = error.replace_code(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
+    // Only these senders know STALE_MEMBER_EPOCH, and some of them treat ILLEGAL_GENERATION as fatal.
+    let may_have_epoch = handler.api == Api::OffsetCommit && handler.version >= MEMBER_EPOCH_FROM_VERSION;
+    if !may_have_epoch {
+        error = error.replace_code(ErrorCode::STALE_MEMBER_EPOCH, ErrorCode::ILLEGAL_GENERATION);
+        let (groups, _) = handler.service.monitor().groups();
+        if groups.get(group).is_none() {
+            error = error.replace_code(ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION);
+        }
     }
     if error.code == ErrorCode::INVALID_COMMIT_OFFSET_SIZE {
         // The response has no field for a message, so the reason is logged.
@@ -112,17 +135,33 @@ fn to_stored_offset(given: &OffsetToCommit) -> Result<GroupOffset, KafkaError> {
 }
 
 /// Handles OffsetFetch. The leader confirms each request, so that a new owner of a partition sees the last commit of
-/// the old one.
+/// the old one. The member and its epoch are therefore not checked.
 pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let confirmed = match handler.open_group(Permission::DESCRIBE_OFFSETS, &request.group).await {
+    let mut response = OffsetFetchResponse::default();
+    if handler.version < GROUP_LIST_FROM_VERSION {
+        response.group = fetch_group(handler, request.group, request.require_stable).await;
+    }
+    // Otherwise a small request could ask for all offsets of a large group thousands of times.
+    let mut fully_listed = BTreeSet::new();
+    for query in request.groups {
+        if query.topics.is_some() || fully_listed.insert(query.name.clone()) {
+            response.groups.push(fetch_group(handler, query, request.require_stable).await);
+        }
+    }
+    response
+}
+
+async fn fetch_group(handler: &mut Handler, query: GroupOffsetsQuery, must_be_stable: bool) -> GroupOffsets {
+    let group = query.name;
+    let confirmed = match handler.open_group(Permission::DESCRIBE_OFFSETS, &group).await {
         Ok(_) => handler.confirm().await,
         Err(refused) => Err(refused),
     };
     let error = handler.report_coordinator_code(confirmed);
 
-    let asked = match request.topics {
+    let asked = match query.topics {
         None if error == ErrorCode::NONE => {
-            let all = all_partitions(handler, &request.group);
+            let all = all_partitions(handler, &group);
             // The request did not list these topics, so their memory has not been charged yet.
             handler
                 .charge_memory(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum())
@@ -135,22 +174,20 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
         asked => asked.unwrap_or_default(),
     };
 
-    let mut response = OffsetFetchResponse { error, ..OffsetFetchResponse::default() };
+    let mut topics = Vec::new();
     for ByTopic { name, partitions: numbers } in asked {
         let mut partitions = Vec::new();
         for partition in numbers {
             let found = match error {
-                ErrorCode::NONE => {
-                    committed_offset(handler, &request.group, &name, partition, request.require_stable).await
-                }
+                ErrorCode::NONE => committed_offset(handler, &group, &name, partition, must_be_stable).await,
                 error => CommittedOffset { error, ..CommittedOffset::default() },
             };
             handler.charge_memory(ELEMENT_BYTES / 4 + 2 * found.metadata.as_ref().map_or(0, String::len)).await;
             partitions.push(CommittedOffset { partition, metadata: Some(found.metadata.unwrap_or_default()), ..found });
         }
-        response.topics.push(ByTopic { name, partitions });
+        topics.push(ByTopic { name, partitions });
     }
-    response
+    GroupOffsets { name: group, topics, error }
 }
 
 /// The partitions with a committed offset that the caller may read.

@@ -15,8 +15,9 @@ use super::throttle::Throttle;
 use super::turns::ConnectionTurns;
 use super::versions::{self, ClientSoftware};
 use super::{
-    acls, alter_configs, commits, create_topics, delete_offsets, describe_configs, describe_transactions, groups,
-    members, metadata, offsets, quotas, topics, transactions, users,
+    acls, alter_configs, commits, consumer_heartbeat, create_topics, delete_offsets, describe_configs,
+    describe_consumer_groups, describe_transactions, groups, members, metadata, offsets, quorum, quotas, topics,
+    transactions, users,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
@@ -164,7 +165,7 @@ impl Connection {
             // Clients begin with their newest version, and learn the supported ones from a response of version 0.
             Some(Api::ApiVersions) => {
                 frame.skip(frame.bytes_left()).await?;
-                let supported = versions::supported(ErrorCode::UNSUPPORTED_VERSION);
+                let supported = versions::supported(service, ErrorCode::UNSUPPORTED_VERSION);
                 responses.push(ready(Response::new(Api::ApiVersions, &supported, 0, correlation_id, account))).await;
                 return Ok(());
             }
@@ -172,15 +173,13 @@ impl Connection {
         };
         if !matches!(api, Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate) {
             if service.needs_login() || matches!(sasl, SaslState::InProgress { .. }) {
-                return Err(protocol_error(format!(
-                    "the client sent {api:?} before it logged in; it must use SASL_SSL"
-                )));
+                return Err(protocol_error(format!("the client sent {api:?} before it logged in; it must use SASL")));
             }
             *sasl = SaslState::IdentityFinal;
             service.guarded_broker().admit_kafka_connection(service.caller()).map_err(io::Error::other)?;
         }
         frame.finish_header(api.version(version)).await?;
-        if matches!(api, Api::Heartbeat | Api::OffsetCommit | Api::EndTxn) {
+        if matches!(api, Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::OffsetCommit | Api::EndTxn) {
             leader_change.record_leader_request(service);
         }
 
@@ -216,11 +215,12 @@ impl Connection {
             Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
             Api::SaslHandshake => respond!(|handler, request| sasl.handshake(handler, request)),
             Api::SaslAuthenticate => respond!(|handler, request| Box::pin(sasl.authenticate(handler, request)).await?),
-            Api::FindCoordinator => respond!(|handler, request| metadata::find_coordinator(handler, request)),
+            Api::FindCoordinator => respond!(metadata::find_coordinator),
             Api::Metadata => respond!(|handler, request| Box::pin(metadata::metadata(handler, request)).await?),
             Api::DescribeCluster => {
                 respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request)).await?)
             }
+            Api::DescribeQuorum => respond!(quorum::describe),
             Api::InitProducerId => respond!(produce::init_producer_id, turns),
             Api::AddPartitionsToTxn => respond!(transactions::add_partitions, turns),
             Api::AddOffsetsToTxn => respond!(|handler, request| {
@@ -259,6 +259,10 @@ impl Connection {
                 })
             }
             Api::Heartbeat => respond!(members::heartbeat),
+            Api::ConsumerGroupHeartbeat => {
+                respond!(|handler, request| Box::pin(consumer_heartbeat::heartbeat(handler, request, client_id)).await)
+            }
+            Api::ConsumerGroupDescribe => respond!(describe_consumer_groups::describe),
             Api::LeaveGroup => respond!(members::leave),
             Api::OffsetCommit => respond!(commits::commit),
             Api::OffsetFetch => respond!(commits::fetch),

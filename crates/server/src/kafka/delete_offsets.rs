@@ -6,9 +6,9 @@ use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::consumer::{self, Subscription};
 use seedlog_kafka::messages::{ByTopic, CommitResult, OffsetDeleteRequest, OffsetDeleteResponse};
-use seedlog_state::groups::{Committer, Generation};
+use seedlog_state::groups::{Committer, Generation, MemberTable, Members};
 use seedlog_state::refusal::BadGroup;
-use seedlog_state::topics::PartitionId;
+use seedlog_state::topics::{PartitionId, TopicId, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub async fn delete(handler: &Handler, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
@@ -25,9 +25,12 @@ async fn delete_offsets(
     request: OffsetDeleteRequest,
 ) -> Result<Vec<ByTopic<CommitResult>>, KafkaError> {
     let group = handler.open_group(Permission::DELETE, &request.group).await?;
-    let generation = super::groups::confirmed_generation(handler, &request.group).await?;
-    let generation = generation.ok_or_else(|| KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::Unknown))?;
-    let subscribed = subscribed_topics(&generation, &request.topics)?;
+    let members = super::groups::confirmed_members(handler, &request.group).await?;
+    let members = members.ok_or_else(|| KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::Unknown))?;
+    let subscribed = match &members {
+        Members::Classic(generation) => subscribed_topics(generation, &request.topics)?,
+        Members::Consumer(table) => subscribed_in_table(table, &request.topics, &handler.service.monitor().groups().1),
+    };
 
     let mut removals = BTreeMap::new();
     let mut results = Vec::new();
@@ -47,7 +50,7 @@ async fn delete_offsets(
     }
 
     if !removals.is_empty() {
-        let removed = group.commit(Committer::Admin { generation: generation.number }, removals).await;
+        let removed = group.commit(Committer::Admin { generation: members.epoch() }, removals).await;
         // After a rebalance the subscriptions may differ, so the client must send its request again.
         removed.map_err(|error| {
             KafkaError::of_group(&handler.service, error, &request.group)
@@ -90,4 +93,12 @@ fn subscribed_topics<'a>(generation: &Generation, asked: &'a [ByTopic<i32>]) -> 
         subscribed.extend(subscription.topics.iter().filter_map(|topic| asked.get(topic.as_str())));
     }
     Ok(subscribed)
+}
+
+/// As [`subscribed_topics`], for a group that uses the consumer protocol.
+fn subscribed_in_table<'a>(table: &MemberTable, asked: &'a [ByTopic<i32>], topics: &Topics) -> BTreeSet<&'a str> {
+    let subscriptions: BTreeSet<_> = table.rows().map(|row| &row.subscription).collect();
+    let subscribed: BTreeSet<TopicId> = subscriptions.into_iter().flat_map(|it| it.topic_ids(topics)).collect();
+    let names = asked.iter().map(|topic| &*topic.name);
+    names.filter(|name| topics.find(name).is_some_and(|id| subscribed.contains(&id))).collect()
 }

@@ -14,7 +14,7 @@ use seedlog_kafka::messages::{
     ResourceResult, Synonym,
 };
 use seedlog_runtime::yield_now;
-use seedlog_state::settings::{ConfigKey, Settings, ValueType};
+use seedlog_state::settings::{CLUSTER_DEFAULT_KEYS, ConfigKey, Settings, ValueType};
 
 /// The memory charged for each setting, synonym or documentation string in a response, including its encoded copy.
 pub const CONFIG_BYTES: usize = ELEMENT_BYTES / 2;
@@ -63,7 +63,7 @@ async fn resource_configs(handler: &Handler, resource: &Resource) -> Result<Vec<
             handler.confirm().await.map_err(KafkaError::for_cluster)?;
             match &*resource.name {
                 // This name asks for the defaults that were changed at run time, for all brokers.
-                "" => Ok(Vec::new()),
+                "" => Ok(of_cluster(&handler.service.new_topic_settings())),
                 id if id.parse::<i32>().is_ok() => Ok(of_broker(&handler.service)),
                 id => {
                     Err(KafkaError::new(ErrorCode::INVALID_REQUEST, format!("the broker id {id:.64} is not a number")))
@@ -81,55 +81,76 @@ async fn resource_configs(handler: &Handler, resource: &Resource) -> Result<Vec<
 pub fn of_topic(service: &Service, settings: &Settings) -> Vec<DescribedConfig> {
     let describe = |key: &ConfigKey| {
         let definition = key.definition();
-        let default = service.default_config(*key);
-        let mut described = match settings.configs.get(key) {
-            Some(own) => describe_config(definition.name, own, DescribedConfig::OF_TOPIC, definition.value_type),
-            None => {
-                describe_config(definition.name, default.as_ref()?, DescribedConfig::DEFAULT, definition.value_type)
-            }
-        };
-        described.documentation = definition.support.reason().map(|reason| format!("Has no effect: {reason}."));
+        let own = settings.configs.get(key).map(|own| synonym(definition.name, own, DescribedConfig::OF_TOPIC));
+        let sources: Vec<Synonym> = own.into_iter().chain(default_sources(service, settings, *key)).collect();
+        let mut described = from_sources(definition.name, sources, definition.value_type)?;
 
-        // The synonyms say where the value can come from, in the order of precedence.
-        described.synonyms.retain(|synonym| synonym.source == DescribedConfig::OF_TOPIC);
-        if let Some(name) = definition.broker_name.filter(|_| !WITHOUT_DEFAULT_SYNONYM.contains(key)) {
-            let config = Config { name: name.to_owned(), value: default };
-            described.synonyms.push(Synonym { config, source: DescribedConfig::DEFAULT });
+        if definition.broker_name.is_none() || WITHOUT_DEFAULT_SYNONYM.contains(key) {
+            described.synonyms.retain(|synonym| synonym.source != DescribedConfig::DEFAULT);
         }
+        let lower_limit = described.config.value.as_ref().and_then(|value| service.lower_limit_note(*key, value));
+        let no_effect = definition.support.reason().map(|reason| format!("Has no effect: {reason}."));
+        described.documentation = lower_limit.map(|note| format!("Cannot be honoured: {note}.")).or(no_effect);
         Some(described)
     };
     ConfigKey::ALL.iter().filter_map(describe).collect()
 }
 
-/// The node's settings under Kafka's names. All of them are read-only.
-fn of_broker(service: &Service) -> Vec<DescribedConfig> {
-    let read_only_config = |name, value: String, value_type| DescribedConfig {
-        read_only: true,
-        ..describe_config(name, &value, DescribedConfig::DEFAULT, value_type)
+/// The cluster's default and the built-in one, under the name of the broker's setting.
+fn default_sources(service: &Service, settings: &Settings, key: ConfigKey) -> Vec<Synonym> {
+    let name = key.definition().broker_name.unwrap_or_default();
+    let of_cluster = settings.inherited(key).map(|value| synonym(name, value, DescribedConfig::OF_CLUSTER));
+    let built_in = service.default_config(key).map(|value| synonym(name, &value, DescribedConfig::DEFAULT));
+    of_cluster.into_iter().chain(built_in).collect()
+}
+
+/// The defaults that an operator has set for the cluster.
+fn of_cluster(settings: &Settings) -> Vec<DescribedConfig> {
+    let describe = |(key, value): (&ConfigKey, &String)| {
+        let name = key.definition().broker_name?;
+        from_sources(name, vec![synonym(name, value, DescribedConfig::OF_CLUSTER)], key.definition().value_type)
     };
+    settings.cluster_defaults.iter().filter_map(describe).collect()
+}
+
+/// The node's settings under Kafka's names. Only the cluster's defaults can be altered.
+fn of_broker(service: &Service) -> Vec<DescribedConfig> {
     let count = ValueType::Int(1, i32::MAX);
-    let mut configs = vec![
-        read_only_config("auto.create.topics.enable", service.auto_create().is_enabled.to_string(), ValueType::Boolean),
-        read_only_config("num.partitions", service.kafka_partitions().to_string(), count),
-        read_only_config("default.replication.factor", service.voter_count().to_string(), count),
-    ];
+    let mut configs = Vec::new();
+    for (name, value, value_type) in [
+        ("auto.create.topics.enable", service.auto_create().is_enabled.to_string(), ValueType::Boolean),
+        ("num.partitions", service.kafka_partitions().to_string(), count),
+        ("default.replication.factor", service.voter_count().to_string(), count),
+    ] {
+        let described = from_sources(name, vec![synonym(name, &value, DescribedConfig::DEFAULT)], value_type);
+        configs.extend(described.map(|described| DescribedConfig { read_only: true, ..described }));
+    }
+
+    let settings = service.new_topic_settings();
     configs.extend(ConfigKey::ALL.iter().filter_map(|key| {
         let definition = key.definition();
-        Some(read_only_config(definition.broker_name?, service.default_config(*key)?, definition.value_type))
+        let described =
+            from_sources(definition.broker_name?, default_sources(service, &settings, *key), definition.value_type)?;
+        Some(DescribedConfig { read_only: !CLUSTER_DEFAULT_KEYS.contains(key), ..described })
     }));
     configs
 }
 
-fn describe_config(name: &str, value: &str, source: i8, value_type: ValueType) -> DescribedConfig {
-    let config = Config { name: name.to_owned(), value: Some(value.to_owned()) };
-    DescribedConfig {
-        synonyms: vec![Synonym { config: config.clone(), source }],
-        config,
+fn synonym(name: &str, value: &str, source: i8) -> Synonym {
+    Synonym { config: Config { name: name.to_owned(), value: Some(value.to_owned()) }, source }
+}
+
+/// Describes a setting that has the value of the first of its `sources`. `None` if there is none.
+fn from_sources(name: &str, sources: Vec<Synonym>, value_type: ValueType) -> Option<DescribedConfig> {
+    let Synonym { config, source } = sources.first()?.clone();
+    Some(DescribedConfig {
+        config: Config { name: name.to_owned(), ..config },
         is_default: source == DescribedConfig::DEFAULT,
         source,
         value_type: type_code(value_type),
+        synonyms: sources,
         ..DescribedConfig::default()
-    }
+    })
 }
 
 /// The number of the type in Kafka's `DescribeConfigsResponse.ConfigType`.

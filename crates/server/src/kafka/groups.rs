@@ -1,7 +1,7 @@
 //! ListGroups, DescribeGroups and DeleteGroups.
 //!
-//! Members are reported from the replicated state, not from the coordinator's memory. A new member therefore appears
-//! only after all members have joined and the new generation is committed.
+//! Members are reported from the replicated state, not from the coordinator's memory. A new classic member therefore
+//! appears only after all members have joined and the new generation is committed.
 
 use super::duplicates::distinct;
 use super::error::KafkaError;
@@ -16,12 +16,10 @@ use seedlog_kafka::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest, DescribeGroupsResponse,
     DescribedGroup, DescribedMember, ListGroupsRequest, ListGroupsResponse, ListedGroup,
 };
-use seedlog_state::groups::Generation;
+use seedlog_state::groups::{Generation, MemberTable, Members};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-/// Kafka's name for the rebalance protocol of JoinGroup and SyncGroup.
-const GROUP_TYPE: &str = "classic";
+const EMPTY: &str = "Empty";
 const STABLE: &str = "Stable";
 const PREPARING: &str = "PreparingRebalance";
 /// From this version on, DescribeGroups reports a missing group as an error (KIP-1043).
@@ -42,18 +40,22 @@ pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGrou
     }
 
     let (groups, _) = service.monitor().groups();
-    let bytes = groups.iter().map(|(name, group)| name.len() + group.generation().protocol_type.len());
+    let bytes = groups.iter().map(|(name, group)| name.len() + group.members.protocol_type().len());
     handler.charge_memory(bytes.map(|bytes| 2 * bytes + ELEMENT_BYTES / 2).sum()).await;
 
     let states = NameFilter::new(&request.states);
-    let has_type = NameFilter::new(&request.group_types).matches(GROUP_TYPE);
+    let types = NameFilter::new(&request.group_types);
     let may_list = |name| service.may(Permission::LIST_GROUP, &seedlog_auth::group(name));
-    let visible = groups.iter().filter(|(name, _)| has_type && may_list(name));
+    let visible =
+        groups.iter().filter(|(name, group)| types.matches(group.members.rebalance_protocol()) && may_list(name));
     let listed = visible.map(|(name, group)| ListedGroup {
         name: name.to_owned(),
-        protocol_type: group.generation().protocol_type.clone(),
-        state: state_name(service, name, group.generation()).to_owned(),
-        group_type: GROUP_TYPE.to_owned(),
+        protocol_type: group.members.protocol_type().to_owned(),
+        state: match &group.members {
+            Members::Classic(generation) => state_name(service, name, generation).to_owned(),
+            Members::Consumer(table) => table_state_name(table).to_owned(),
+        },
+        group_type: group.members.rebalance_protocol().to_owned(),
     });
     let listed = listed.filter(|group| states.matches(&group.state));
     ListGroupsResponse { groups: listed.collect(), ..ListGroupsResponse::default() }
@@ -75,12 +77,13 @@ impl NameFilter {
 pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
     let mut response = DescribeGroupsResponse::default();
     for name in request.groups {
-        let mut group = match confirmed_generation(handler, &name).await {
-            Ok(Some(generation)) => {
+        let mut group = match confirmed_members(handler, &name).await {
+            Ok(Some(Members::Classic(generation))) => {
                 handler.charge_memory(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
                 describe_generation(&generation, state_name(&handler.service, &name, &generation))
             }
-            Ok(None) => describe_missing_group(handler, &name),
+            Ok(Some(Members::Consumer(_))) => describe_missing_group(handler, &name, "is not a classic group"),
+            Ok(None) => describe_missing_group(handler, &name, "not found"),
             Err(error) => {
                 DescribedGroup { error: handler.report_code(error.for_coordinator_api()), ..DescribedGroup::default() }
             }
@@ -93,25 +96,36 @@ pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> 
     response
 }
 
-fn describe_missing_group(handler: &Handler, name: &str) -> DescribedGroup {
-    let not_found = || KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {name} not found."));
+fn describe_missing_group(handler: &Handler, name: &str, why: &str) -> DescribedGroup {
+    let not_found = || KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {name} {why}."));
     let (error, error_message) = handler.report((handler.version >= NOT_FOUND_FROM_VERSION).then(not_found));
     DescribedGroup { error, error_message, state: "Dead".to_owned(), ..DescribedGroup::default() }
 }
 
-/// The generation of a group according to the leader. `None` if there is no such group.
-pub async fn confirmed_generation(handler: &Handler, name: &str) -> Result<Option<Arc<Generation>>, KafkaError> {
+/// The members of a group according to the leader. `None` if there is no such group.
+pub async fn confirmed_members(handler: &Handler, name: &str) -> Result<Option<Members>, KafkaError> {
     handler.open_group(Permission::DESCRIBE_GROUP, name).await?;
     handler.confirm().await?;
-    Ok(handler.service.monitor().groups().0.get(name).map(|group| group.generation().clone()))
+    Ok(handler.service.monitor().groups().0.get(name).map(|group| group.members.clone()))
 }
 
-/// Kafka's name for the current state of the group.
+/// Kafka's name for the current state of a group that uses the consumer protocol.
+pub fn table_state_name(table: &MemberTable) -> &'static str {
+    if table.is_empty() {
+        EMPTY
+    } else if table.is_reconciled() {
+        STABLE
+    } else {
+        "Reconciling"
+    }
+}
+
+/// Kafka's name for the current state of a classic group.
 fn state_name(service: &Service, name: &str, generation: &Generation) -> &'static str {
     if service.broker_status().waits_for_joins(name) {
         PREPARING
     } else if generation.members.is_empty() {
-        "Empty"
+        EMPTY
     } else if generation.has_lost_members() {
         PREPARING
     } else if generation.is_assigned {

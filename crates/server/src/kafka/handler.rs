@@ -32,7 +32,7 @@ pub struct Handler {
     pub service: Service,
     /// The copy of `service` that the readers of this request share.
     readers_service: OnceLock<Arc<Service>>,
-    api: Api,
+    pub api: Api,
     pub version: i16,
     pub call: Call,
     /// The memory of the response so far.

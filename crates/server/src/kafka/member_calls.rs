@@ -1,4 +1,5 @@
-//! [`MemberCalls`]: limits the JoinGroup and SyncGroup requests that one group member has pending on this node.
+//! [`MemberCalls`]: limits the JoinGroup, SyncGroup and ConsumerGroupHeartbeat requests that one group member has
+//! pending on this node.
 //!
 //! Their responses can be as large as the group, and the leader does not count the memory of its responses to other
 //! nodes. With this limit, those responses take a few times the size of all groups at most.
@@ -30,8 +31,8 @@ pub(crate) struct MemberCallPermit<'a> {
 }
 
 impl MemberCalls {
-    /// Counts `request` as pending. Returns `None` if the limit does not apply: for heartbeats and leaves, whose
-    /// responses are small, and for the join of a member that has no id yet.
+    /// Counts `request` as pending. Returns `None` if the limit does not apply: for classic heartbeats and leaves,
+    /// whose responses are small, and for the join of a member that has no id yet.
     ///
     /// # Errors
     /// If the member has too many calls. The member may try again.
@@ -41,6 +42,7 @@ impl MemberCalls {
             Request::Join(join, _) => Some(&join.member_id),
             Request::Sync(sync) => Some(&sync.member_id),
             Request::Heartbeat(_) | Request::Leave(_) => None,
+            Request::ConsumerHeartbeat(heartbeat) => Some(&heartbeat.request.member_id),
         };
         let Some(id) = id else { return Ok(None) };
         let member = MemberKey { group: request.group().to_owned(), id: id.clone() };
@@ -48,7 +50,7 @@ impl MemberCalls {
         let mut all = self.0.lock();
         let calls = all.entry(member.clone()).or_default();
         if *calls == CALLS_MAX {
-            let what = format!("the member already has {CALLS_MAX} pending joins or syncs, which is the limit");
+            let what = format!("the member already has {CALLS_MAX} pending requests, which is the limit");
             return Err(ApiError::NotReady { what });
         }
         *calls += 1;

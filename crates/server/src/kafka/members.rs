@@ -33,15 +33,8 @@ pub async fn join(
     client_id: Option<String>,
     closed: impl Future<Output = ()>,
 ) -> JoinGroupResponse {
-    let mut id = client_id.unwrap_or_default().replace(char::is_control, "");
-    id.truncate(id.floor_char_boundary(CLIENT_ID_BYTES_MAX));
-    let client = JoiningClient {
-        new_member_id: format!("{id}-{:016x}", seedlog_runtime::rng("member id").random::<u64>()),
-        host: handler.service.caller().address.map(|it| it.ip().to_canonical().to_string()).unwrap_or_default(),
-        supports_member_id_required: handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION,
-        principal: None,
-        id,
-    };
+    let supports_member_id_required = handler.version >= MEMBER_ID_REQUIRED_FROM_VERSION;
+    let client = JoiningClient { supports_member_id_required, ..joining_client(handler, client_id) };
     let group = request.group.clone();
     let member_id = request.member_id.clone();
     let response = match call_coordinator(handler, Request::Join(request, client), closed).await {
@@ -70,6 +63,18 @@ pub async fn join(
     JoinGroupResponse { member_id, ..response }
 }
 
+/// Describes the sender of a join, and chooses the member id that it gets if it has none.
+pub fn joining_client(handler: &Handler, client_id: Option<String>) -> JoiningClient {
+    let mut id = client_id.unwrap_or_default().replace(char::is_control, "");
+    id.truncate(id.floor_char_boundary(CLIENT_ID_BYTES_MAX));
+    JoiningClient {
+        new_member_id: format!("{id}-{:016x}", seedlog_runtime::rng("member id").random::<u64>()),
+        host: handler.service.caller().address.map(|it| it.ip().to_canonical().to_string()).unwrap_or_default(),
+        id,
+        ..JoiningClient::default()
+    }
+}
+
 pub async fn sync(
     handler: &mut Handler,
     request: SyncGroupRequest,
@@ -95,7 +100,8 @@ pub async fn heartbeat(handler: &mut Handler, request: HeartbeatRequest) -> Hear
 pub async fn leave(handler: &mut Handler, mut request: LeaveGroupRequest) -> LeaveGroupResponse {
     let is_single = handler.version < MEMBERS_FROM_VERSION;
     if is_single {
-        request.members = vec![LeavingMember { member_id: std::mem::take(&mut request.member_id), instance_id: None }];
+        request.members =
+            vec![LeavingMember { member_id: std::mem::take(&mut request.member_id), ..Default::default() }];
     }
     match call_coordinator(handler, Request::Leave(request), pending()).await {
         Ok(Response::Leave(response)) => match &response.members[..] {
@@ -107,12 +113,12 @@ pub async fn leave(handler: &mut Handler, mut request: LeaveGroupRequest) -> Lea
 }
 
 /// The error for a call that failed, or that returned the wrong kind of response.
-fn coordinator_error(response: Result<Response, KafkaError>) -> KafkaError {
+pub fn coordinator_error(response: Result<Response, KafkaError>) -> KafkaError {
     response.err().unwrap_or_else(|| KafkaError::from(ApiError::NoLeader)).for_coordinator_api()
 }
 
 /// Checks the permission and the size of a request, sends it to the coordinator, and waits for the response.
-async fn call_coordinator(
+pub async fn call_coordinator(
     handler: &mut Handler,
     request: Request,
     closed: impl Future<Output = ()>,

@@ -12,9 +12,9 @@ use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
 use seedlog_kafka::messages::{
-    BROKER_ENDPOINTS, Broker, CONTROLLER_ENDPOINTS, DescribeClusterRequest, DescribeClusterResponse, DescribedBroker,
-    FindCoordinatorRequest, FindCoordinatorResponse, MetadataRequest, MetadataResponse, MetadataTopic,
-    PartitionMetadata, TopicMetadata,
+    BROKER_ENDPOINTS, Broker, CONTROLLER_ENDPOINTS, COORDINATOR_LIST_FROM_VERSION, CoordinatorNode,
+    DescribeClusterRequest, DescribeClusterResponse, DescribedBroker, FindCoordinatorRequest, FindCoordinatorResponse,
+    FoundCoordinator, MetadataRequest, MetadataResponse, MetadataTopic, PartitionMetadata, TopicMetadata,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID, Uuid};
 use seedlog_state::topics::is_reserved;
@@ -216,18 +216,30 @@ pub async fn describe_cluster(
 }
 
 /// Handles FindCoordinator. The leader coordinates all groups and transactions.
-pub fn find_coordinator(handler: &Handler, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
-    let brokers = Brokers::for_caller(&handler.service, handler.service.open_status().is_ok());
-    let error = match brokers.listed.into_iter().find(|it| it.id == brokers.leader_id) {
-        _ if !(0..=1).contains(&request.key_type) => KafkaError::new(
-            ErrorCode::INVALID_REQUEST,
-            format!("the key type is {}, expected 0 (group) or 1 (transaction)", request.key_type),
-        ),
-        Some(Broker { id, host, port, .. }) => {
-            return FindCoordinatorResponse { node_id: id, host, port, ..FindCoordinatorResponse::default() };
-        }
-        None => KafkaError { code: ErrorCode::COORDINATOR_NOT_AVAILABLE, cause: ApiError::NoLeader },
+pub async fn find_coordinator(handler: &mut Handler, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
+    let found = coordinator(handler, request.key_type);
+    if handler.version < COORDINATOR_LIST_FROM_VERSION {
+        let (error, error_message) = handler.report(found.clone().err());
+        return FindCoordinatorResponse { error, error_message, node: found.unwrap_or_default(), ..Default::default() };
+    }
+
+    let node = found.clone().unwrap_or_default();
+    handler.charge_memory(request.keys.len() * 2 * node.host.len()).await;
+    let for_key = |key| {
+        let (error, error_message) = handler.report(found.as_ref().err().cloned());
+        FoundCoordinator { key, node: node.clone(), error, error_message }
     };
-    let (error, error_message) = handler.report(Some(error));
-    FindCoordinatorResponse { error, error_message, ..FindCoordinatorResponse::default() }
+    FindCoordinatorResponse { coordinators: request.keys.into_iter().map(for_key).collect(), ..Default::default() }
+}
+
+fn coordinator(handler: &Handler, key_type: i8) -> Result<CoordinatorNode, KafkaError> {
+    if !(0..=1).contains(&key_type) {
+        let what = format!("the key type is {key_type}, expected 0 (group) or 1 (transaction)");
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
+    }
+    let brokers = Brokers::for_caller(&handler.service, handler.service.open_status().is_ok());
+    match brokers.listed.into_iter().find(|it| it.id == brokers.leader_id) {
+        Some(Broker { id, host, port, .. }) => Ok(CoordinatorNode { id, host, port }),
+        None => Err(KafkaError { code: ErrorCode::COORDINATOR_NOT_AVAILABLE, cause: ApiError::NoLeader }),
+    }
 }

@@ -7,22 +7,25 @@ use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::fetch::isolation;
 use super::handler::Handler;
+use crate::batches::by_time::TimestampRange;
 use crate::batches::scan::{BatchScan, ScannedBatch};
-use crate::limits::Limits;
 use crate::read::Reader;
 use crate::service::Service;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
-    ByTopic, EARLIEST, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP, OffsetQuery,
+    ByTopic, EARLIEST, EARLIEST_LOCAL, LATEST, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, MAX_TIMESTAMP,
+    OffsetQuery,
 };
 use seedlog_log::CandidateRange;
 use seedlog_records::Batch;
 use seedlog_state::topics::Isolation;
 use std::cmp::Reverse;
+use std::ops::Range;
 
 const MAX_TIMESTAMP_FROM_VERSION: i16 = 7;
+const EARLIEST_LOCAL_FROM_VERSION: i16 = 8;
 
 pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let asked =
@@ -68,11 +71,12 @@ async fn find_offset(
 
     match query.timestamp {
         EARLIEST => Ok(listed_offset(offsets.start, -1)),
+        EARLIEST_LOCAL if handler.version >= EARLIEST_LOCAL_FROM_VERSION => Ok(listed_offset(offsets.start, -1)),
         LATEST => Ok(listed_offset(offsets.end, -1)),
         MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {
-            Ok(search_newest(&reader).await?.filter(is_readable).unwrap_or_default())
+            Ok(Some(search_newest(&reader).await?).filter(is_readable).unwrap_or_default())
         }
-        time_ms @ 0.. => match search_by_timestamp(&reader, time_ms).await?.filter(is_readable) {
+        time_ms @ 0.. => match search_by_timestamp(&reader, reader.offsets()?, time_ms).await?.filter(is_readable) {
             // Version 0 asks where to begin reading.
             None if handler.version == 0 => Ok(listed_offset(offsets.end, -1)),
             found => Ok(found.unwrap_or_default()),
@@ -88,42 +92,64 @@ fn listed_offset(offset: u64, timestamp: i64) -> ListedOffset {
     ListedOffset { offset: offset.cast_signed(), timestamp, ..ListedOffset::default() }
 }
 
-async fn search_by_timestamp(reader: &Reader, time_ms: i64) -> Result<Option<ListedOffset>, ApiError> {
-    let found = reader.first_since(reader.offsets()?, time_ms).await?;
+async fn search_by_timestamp(
+    reader: &Reader,
+    offsets: Range<u64>,
+    time_ms: i64,
+) -> Result<Option<ListedOffset>, ApiError> {
+    let found = reader.first_since(offsets, time_ms).await?;
     Ok(found.map(|found| listed_offset(found.offset, found.timestamp_ms)))
 }
 
-/// The first record with the largest timestamp.
-async fn search_newest(reader: &Reader) -> Result<Option<ListedOffset>, ApiError> {
-    let partition = &reader.partition;
-    let state = partition.state().map_err(|error| reader.api_error(error))?;
-    if partition.shows_append_time() {
-        let Some(time_ms) = last_append_time_ms(reader).await? else { return Ok(None) };
-        return search_by_timestamp(reader, time_ms.cast_signed()).await;
-    }
-    if let Some(found) = search_by_timestamp(reader, state.timestamp_ms_max.cast_signed()).await? {
-        return Ok(Some(found));
-    }
-
-    // The record with the partition's largest timestamp was deleted. Scan the remaining offset ranges in descending
-    // order of their timestamp bounds, until no range can contain a better record.
-    let mut stretches = partition.stretches(0, 0, usize::MAX).await.map_err(|error| reader.api_error(error))?;
-    stretches.sort_by_key(|stretch| Reverse(stretch.timestamp_ms_max));
-    let rank = |found: &ListedOffset| (found.timestamp, Reverse(found.offset));
-    let mut newest = ListedOffset::default();
-    for CandidateRange { offsets, timestamp_ms_max } in stretches {
-        if rank(&listed_offset(offsets.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
-            break;
-        }
-        let found = newest_in_stretch(BatchScan::new(reader, offsets)).await?;
-        newest = std::cmp::max_by_key(newest, found, rank);
-    }
-    Ok(Some(newest))
+/// Among equal timestamps, the earlier record counts as the newer one.
+fn rank(found: &ListedOffset) -> impl Ord + use<> {
+    (found.timestamp, Reverse(found.offset))
 }
 
-/// The append time of the last record. A mirrored partition can end with a gap, so this searches backwards.
-async fn last_append_time_ms(reader: &Reader) -> Result<Option<u64>, ApiError> {
-    let mut unread = reader.offsets()?;
+/// The first record with the largest timestamp.
+async fn search_newest(reader: &Reader) -> Result<ListedOffset, ApiError> {
+    let mut newest = ListedOffset::default();
+    for TimestampRange { offsets, shows_append_time } in reader.timestamp_ranges(reader.offsets()?).await? {
+        let found = match shows_append_time {
+            true => newest_by_append_time(reader, offsets).await?,
+            false => newest_by_create_time(reader, offsets).await?,
+        };
+        newest = std::cmp::max_by_key(newest, found, rank);
+    }
+    Ok(newest)
+}
+
+async fn newest_by_append_time(reader: &Reader, offsets: Range<u64>) -> Result<ListedOffset, ApiError> {
+    let Some(time_ms) = last_append_time_ms(reader, offsets.clone()).await? else { return Ok(ListedOffset::default()) };
+    Ok(search_by_timestamp(reader, offsets, time_ms.cast_signed()).await?.unwrap_or_default())
+}
+
+async fn newest_by_create_time(reader: &Reader, offsets: Range<u64>) -> Result<ListedOffset, ApiError> {
+    let largest_ms = reader.state()?.timestamp_ms_max.cast_signed();
+    if let Some(found) = search_by_timestamp(reader, offsets.clone(), largest_ms).await? {
+        return Ok(found);
+    }
+
+    // The record with the partition's largest timestamp is not among these. Scan the offset ranges in descending order
+    // of their timestamp bounds, until no range can contain a better record.
+    let stretches = reader.partition.stretches(offsets.start, 0, usize::MAX).await;
+    let mut stretches = stretches.map_err(|error| reader.api_error(error))?;
+    stretches.sort_by_key(|stretch| Reverse(stretch.timestamp_ms_max));
+    let mut newest = ListedOffset::default();
+    for CandidateRange { offsets: stretch, timestamp_ms_max } in stretches {
+        if rank(&listed_offset(stretch.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
+            break;
+        }
+        let found =
+            newest_in_stretch(BatchScan::new(reader, stretch.start.max(offsets.start)..stretch.end.min(offsets.end)))
+                .await?;
+        newest = std::cmp::max_by_key(newest, found, rank);
+    }
+    Ok(newest)
+}
+
+/// The append time of the last record among these offsets. They can end with a gap, so this searches backwards.
+async fn last_append_time_ms(reader: &Reader, mut unread: Range<u64>) -> Result<Option<u64>, ApiError> {
     let mut window: u64 = 1;
     let mut time_ms = None;
     while time_ms.is_none() && !unread.is_empty() {
@@ -169,7 +195,7 @@ async fn newest_in_batch(
     ScannedBatch { stored, skipped }: ScannedBatch,
 ) -> Result<ListedOffset, ApiError> {
     let first_offset = stored.first_offset;
-    let find = move |batch: Batch, _: &Limits| {
+    let find = move |batch: Batch| {
         let mut newest = ListedOffset::default();
         for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(skipped) {
             let record = record?;

@@ -348,9 +348,12 @@ async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> 
     let valid = examined.map_err(|error| error.replace_code(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
 
     // The topic's limits may have just been raised, so the leader confirms them before a refusal.
-    if valid.check_for(Some(partition), service.limits()).is_err() {
+    if valid.check_for(Some(partition), service).is_err() {
         handler.confirm().await?;
-        valid.check_for(Some(partition), service.limits())?;
+        // The only malformed batch at this point is one with too many records, which Java's producer can split.
+        let too_large =
+            |error| KafkaError::from(error).replace_code(ErrorCode::INVALID_REQUEST, ErrorCode::MESSAGE_TOO_LARGE);
+        valid.check_for(Some(partition), service).map_err(too_large)?;
     }
     Ok(valid.batch)
 }
@@ -398,12 +401,13 @@ async fn wait_for_commit(
     let mut log_append_time_ms = -1;
     // The append time is read back from the log, but not for a duplicate: a tiny request that reuses the sequence of a
     // large batch could otherwise cause a large disk read.
-    if partition.shows_append_time() && !produced.repeated {
+    if partition.timestamp_types().shows_append_time(u64::MAX) && !produced.repeated {
         let uncommitted = partition.clone().with_isolation(Isolation::Uncommitted);
         let read_back = Box::pin(uncommitted.read(produced.first_offset, 1, 1)).await;
         if let Ok(read) = read_back
             && let Some(stored) = read.batches.first()
             && stored.first_offset == produced.first_offset
+            && partition.timestamp_types().shows_append_time(stored.append_time_ms)
         {
             log_append_time_ms = stored.append_time_ms.cast_signed();
         }

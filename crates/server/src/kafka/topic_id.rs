@@ -25,6 +25,11 @@ pub fn uuid(service: &Service, id: TopicId) -> Uuid {
     prefix | Uuid::from(id)
 }
 
+/// The reverse of [`uuid`]. `None` if the UUID belongs to another cluster.
+pub fn topic_id(service: &Service, given: Uuid) -> Option<TopicId> {
+    Some(given as TopicId).filter(|id| uuid(service, *id) == given)
+}
+
 /// Finds the topic with the UUID `asked`, catching up with the leader before it reports an unknown id. A topic that the
 /// caller may not see is also reported as unknown.
 pub async fn resolve_uuid(handler: &Handler, asked: Uuid) -> Result<ResolvedTopic, KafkaError> {
@@ -39,7 +44,7 @@ pub async fn resolve_uuid(handler: &Handler, asked: Uuid) -> Result<ResolvedTopi
 }
 
 fn find_locally(service: &Service, asked: Uuid) -> Option<ResolvedTopic> {
-    let id = asked as TopicId;
+    let id = topic_id(service, asked)?;
     let name = service.monitor().topic_name(id)?;
-    (uuid(service, id) == asked && service.may_see_topic(&name)).then_some(ResolvedTopic { name, id })
+    service.may_see_topic(&name).then_some(ResolvedTopic { name, id })
 }

@@ -22,6 +22,8 @@ use std::collections::BTreeSet;
 
 /// How many partitions DeleteRecords trims concurrently. Concurrent trims share disk syncs and the purge of segments.
 const TRIMS_IN_FLIGHT_MAX: Threshold = Threshold::new(32, "low_concurrency", 1);
+/// From this version on, DescribeLogDirs reports the size of the volume (KIP-827).
+const VOLUME_BYTES_FROM_VERSION: i16 = 4;
 
 /// Alters the topic `name`. `change` computes the change from the current topic. With `validate_only`, the change is
 /// checked but not applied.
@@ -152,12 +154,21 @@ pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsReques
         ByTopic { name: topic.name.clone(), partitions: partitions.collect() }
     });
     let topics = topics.filter(|topic| !topic.partitions.is_empty()).collect();
-    let directories = match handler.report(listed.err()).0 {
-        // Before version 3, the protocol expresses this error as an empty list.
-        ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Vec::new(),
-        error => vec![LogDir { error, path: "/seedlog".to_owned(), topics }],
-    };
-    DescribeLogDirsResponse { throttle_time_ms: 0, directories }
+    let error = handler.report(listed.err()).0;
+    if error == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
+        // Before version 3, the protocol expresses this error only as an empty list.
+        return DescribeLogDirsResponse { error, ..DescribeLogDirsResponse::default() };
+    }
+
+    let mut directory = LogDir { error, path: "/seedlog".to_owned(), topics, ..LogDir::default() };
+    if handler.version >= VOLUME_BYTES_FROM_VERSION
+        && let Ok(disk) = handler.service.monitor().disk_use().await
+    {
+        // The total is what the log could grow to, so other files on the volume do not count.
+        directory.total_bytes = disk.bytes.saturating_add(disk.free_bytes).try_into().unwrap_or(i64::MAX);
+        directory.usable_bytes = disk.free_bytes.saturating_sub(disk.reserve_bytes).try_into().unwrap_or(i64::MAX);
+    }
+    DescribeLogDirsResponse { directories: vec![directory], ..DescribeLogDirsResponse::default() }
 }
 
 /// Each node has all partitions, so none is ever being reassigned.

@@ -18,7 +18,7 @@ use seedlog_kafka::messages::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use seedlog_raft::ProposeError;
-use seedlog_state::groups::{Committer, TransactionOffsets};
+use seedlog_state::groups::TransactionOffsets;
 use seedlog_state::refusal::{BadTransaction, Refusal};
 use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding};
 
@@ -172,8 +172,8 @@ pub async fn commit_offsets(
     if let Ok(transaction) = transaction
         && !offsets.is_empty()
     {
-        let is_member = generation >= 0 || !id.is_empty();
-        let by = is_member.then(|| Committer::Member { generation: generation.cast_unsigned(), id, instance_id });
+        let has_identity = generation >= 0 || !id.is_empty();
+        let by = has_identity.then(|| commits::committer(handler, &group, generation, id, instance_id));
         let offsets = TransactionOffsets { group: group.clone(), by, offsets };
         let producer = to_producer_epoch(request.producer_id, request.producer_epoch);
         let turn = turns.of_producer(producer).offsets;

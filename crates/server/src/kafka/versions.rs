@@ -3,12 +3,15 @@
 use super::error::KafkaError;
 use super::frame::protocol_error;
 use super::handler::Handler;
+use crate::service::Service;
 use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
+use seedlog_state::FeatureLevel;
 use std::io;
 
 /// From this version on, a client names its library (KIP-511).
 const SOFTWARE_FROM_VERSION: i16 = 3;
+const CONSUMER_PROTOCOL_APIS: [Api; 2] = [Api::ConsumerGroupHeartbeat, Api::ConsumerGroupDescribe];
 
 /// The name and version of the client's library, once it has sent them.
 #[derive(Default)]
@@ -43,14 +46,23 @@ pub fn api_versions(
         }
         software.0 = Some(format!("{software_name:.64} {software_version:.64}"));
     }
-    supported(ErrorCode::NONE)
+    supported(&handler.service, ErrorCode::NONE)
 }
 
 /// Lists the supported versions of all APIs.
-pub fn supported(error: ErrorCode) -> ApiVersionsResponse {
+pub fn supported(service: &Service, error: ErrorCode) -> ApiVersionsResponse {
+    // franz-go uses the consumer protocol if any broker offers it, even if its coordinator is an older node. The levels
+    // of the members are known from the start of a node, whereas that of the cluster may not be applied yet.
+    let has_old_member = service.monitor().level() < FeatureLevel::V0_2
+        && service.monitor().status().members.iter().any(|member| member.level < FeatureLevel::V0_2);
+    let is_offered = |api: &&Api| !(has_old_member && CONSUMER_PROTOCOL_APIS.contains(api));
     let version_range =
         |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
-    ApiVersionsResponse { error, apis: Api::ALL.iter().map(version_range).collect(), throttle_time_ms: 0 }
+    ApiVersionsResponse {
+        error,
+        apis: Api::ALL.iter().filter(is_offered).map(version_range).collect(),
+        throttle_time_ms: 0,
+    }
 }
 
 /// Whether `name` consists of letters and digits, optionally with dots and hyphens between them.

@@ -158,9 +158,8 @@ impl Reader {
         let _permit = if from < self.end() { account.begin_read().await } else { None };
         let mut charge = account.charge(0);
         let read = self.batches(from, limits, &mut charge, |length| length - HEADER_BYTES).await?;
-        let shows_append_time = self.partition.shows_append_time();
-        let batches: Vec<StoredBatch> =
-            read.batches.iter().map(|batch| self.to_message(batch, from, shows_append_time)).collect();
+        let types = self.partition.timestamp_types();
+        let batches: Vec<StoredBatch> = read.batches.iter().map(|batch| self.to_message(batch, from, &types)).collect();
 
         let bookmark = self.service.bookmark();
         let mut response = ConsumeResponse {

@@ -2,14 +2,13 @@
 
 use crate::batches::valid_batch::ValidBatch;
 use crate::error::malformed;
-use crate::limits::Limits;
 use crate::native::bookmarks::bookmark_message;
 use crate::native::partitioning;
 use crate::open::{AuthorizedTopic, TargetPartition};
 use crate::service::Service;
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
-use seedlog_api::{ApiError, DEFAULT_TOPIC, encode};
+use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, DEFAULT_TOPIC, encode};
 use seedlog_auth::Permission;
 use seedlog_broker::{ProducedBatch, Topic};
 use seedlog_records::{Batch, Compression, ProducerSequence};
@@ -129,7 +128,7 @@ impl ValidProduceRequest<'_> {
     pub async fn confirmed_target(&self) -> Result<TargetPartition, ApiError> {
         let conditions = &self.append.conditions;
         let producer = self.append.batch.producer();
-        let fits_new_topic = self.valid.check_for(None, self.service.limits());
+        let fits_new_topic = self.valid.check_for(None, self.service);
         let suits_new_topic = fits_new_topic.is_ok()
             && self.topic_id.is_none()
             && conditions.mirror_claim.is_none()
@@ -153,7 +152,7 @@ impl ValidProduceRequest<'_> {
         // The limits are the same for all partitions. The partition matters only for recognizing a producer's retry,
         // and such a request has to name it.
         let partition = topic.partition(self.partition.unwrap_or(0));
-        self.valid.check_for(partition.as_ref(), self.service.limits())?;
+        self.valid.check_for(partition.as_ref(), self.service)?;
 
         let Append { conditions, batch, .. } = &self.append;
         let partitions = topic.partitions();
@@ -164,7 +163,7 @@ impl ValidProduceRequest<'_> {
             return self.opened.partition_of(topic, self.partition);
         }
 
-        let of_keys = move |batch, limits: &Limits| partitioning::of_keys(&batch, partitions, limits.batch_bytes_max);
+        let of_keys = move |batch| partitioning::of_keys(&batch, partitions, DECOMPRESSED_BYTES_MAX);
         let number = self.service.inspect_batch(batch.clone(), of_keys).await?;
         let number = number.unwrap_or_else(|| self.service.round_robin().next(topic.id(), partitions));
         self.opened.partition_of(topic, Some(number))
@@ -226,13 +225,19 @@ fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiErr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::Limits;
     use seedlog_api::ELEMENTS_MAX;
     use seedlog_api::v1::{Header, Record};
+    use seedlog_state::FeatureLevel;
 
     fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
+        accept_at(FeatureLevel::SUPPORTED, request, limits)
+    }
+
+    fn accept_at(level: FeatureLevel, request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
         let append = parse_append(request)?;
-        let valid = ValidBatch::new::<ApiError>(append.batch, limits)?;
-        valid.check_for(None, limits)?;
+        let valid = ValidBatch::new::<ApiError>(append.batch)?;
+        valid.check_limits(Default::default(), limits, level)?;
         Ok(Append { batch: valid.batch, ..append })
     }
 
@@ -281,17 +286,28 @@ mod tests {
         assert!(refusal(one(larger)).contains("1048577"));
     }
 
+    fn compressed(records: &[Record]) -> ProduceRequest {
+        let batch = encode(records, 0, Compression::Zstd).unwrap().bytes().clone();
+        ProduceRequest { batch, ..ProduceRequest::default() }
+    }
+
     #[test]
-    fn compression_lifts_no_limit() {
-        let compressed = |records: Vec<Record>| ProduceRequest {
-            batch: encode(&records, 0, Compression::Zstd).unwrap().bytes().clone(),
-            ..ProduceRequest::default()
-        };
-        let sent = compressed(vec![record(0); ELEMENTS_MAX]);
-        assert_eq!(accept(sent.clone(), &Limits::default()).unwrap().batch.bytes(), &sent.batch);
-        assert!(refusal(compressed(vec![record(0); ELEMENTS_MAX + 1])).contains("65537 records"));
-        assert!(refusal(compressed(vec![record(2 << 20)])).contains("2097152"));
-        assert!(refusal(compressed(vec![record(1 << 20); 4])).contains("more than the limit of 4194304 bytes"));
+    fn from_level_6_on_the_limits_apply_to_the_compressed_size() {
+        for (records, refusal_at_level_5) in [
+            (vec![record(0); ELEMENTS_MAX + 1], "65537 records"),
+            (vec![record(2 << 20)], "2097152"),
+            (vec![record(1 << 20); 5], "more than the limit of 4194304 bytes"),
+        ] {
+            let sent = compressed(&records);
+            assert_eq!(accept(sent.clone(), &Limits::default()).unwrap().batch.bytes(), &sent.batch);
+            let refused = accept_at(FeatureLevel::FIRST, sent, &Limits::default()).unwrap_err().to_string();
+            assert!(refused.contains(refusal_at_level_5), "{refused}");
+        }
+    }
+
+    #[test]
+    fn no_batch_may_decompress_to_more_than_the_ceiling() {
+        assert!(refusal(compressed(&[record(6 << 20)])).contains("more than the limit of 6291456 bytes"));
     }
 
     #[tokio::test]

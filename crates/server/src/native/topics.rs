@@ -286,8 +286,8 @@ fn topic_message(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Top
         CleanupPolicy { compacts: false, deletes: false } => NO_CLEANUP,
     };
     let is_compacted = settings.cleanup().compacts;
-    let shows_append_time = settings.shows_append_time();
-    let Settings { fence, mirror_of, mirror_claim, .. } = settings;
+    let timestamp_types = settings.timestamp_types();
+    let Settings { fence, mirror_of, mirror_claim, configs, .. } = settings;
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
         next_offset: partition.next_offset,
@@ -301,7 +301,7 @@ fn topic_message(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Top
         first_open_offset: partition.first_open_offset,
         gaps_end: partition.gaps_end,
         first_reset_offset: partition.first_reset_offset,
-        timestamp_ms_max: timestamp_ms_max(partition, shows_append_time),
+        timestamp_ms_max: timestamp_ms_max(partition, &timestamp_types),
     });
     Topic {
         name,
@@ -312,5 +312,7 @@ fn topic_message(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Top
         mirror_of,
         mirror_claim,
         cleanup_policy: cleanup_policy.to_owned(),
+        has_own_bytes_max: configs.contains_key(&ConfigKey::RetentionBytes),
+        has_own_age_ms_max: configs.contains_key(&ConfigKey::RetentionMs),
     }
 }

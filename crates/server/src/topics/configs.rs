@@ -63,6 +63,11 @@ impl Service {
             return refuse(format!("expected {}", definition.value_type));
         };
 
+        // Kafka's protocol cannot carry a warning, and a refusal would stop applications that never send such batches.
+        if let Some(note) = self.lower_limit_note(key, &value) {
+            tracing::warn!("a client sets {} to {value}, but {note}", definition.name);
+        }
+
         // As in Kafka, a number above the replication factor means all replicas.
         let is_above_majority = |replicas: usize| replicas.min(self.voter_count()) > self.majority();
         let reason = definition.support.reason().unwrap_or_default();
@@ -77,22 +82,30 @@ impl Service {
         }
     }
 
-    /// The settings that were set for a topic, sorted by name.
-    pub(crate) fn describe_configs(&self, settings: &Settings) -> Vec<TopicConfig> {
+    /// Says which lower limit applies, if this node cannot honour the value of `max.message.bytes`.
+    pub(crate) fn lower_limit_note(&self, key: ConfigKey, value: &str) -> Option<String> {
         let node_limit = self.limits().batch_bytes_max;
-        let is_capped = settings.write_limits().message_bytes_max.is_some_and(|max| max > node_limit + HEADER_BYTES);
-        let describe = |(key, value): (&ConfigKey, &String)| {
+        let is_capped =
+            key == ConfigKey::MaxMessageBytes && value.parse().is_ok_and(|max: usize| max > node_limit + HEADER_BYTES);
+        is_capped.then(|| format!("the node's batch-bytes-max of {node_limit} bytes applies"))
+    }
+
+    /// The settings that a topic has set or inherits from the cluster, sorted by name.
+    pub(crate) fn describe_configs(&self, settings: &Settings) -> Vec<TopicConfig> {
+        let describe = |key: &ConfigKey| {
             let definition = key.definition();
-            let note = match key {
-                ConfigKey::MaxMessageBytes if is_capped => {
-                    format!("the node's batch-bytes-max of {node_limit} bytes applies")
-                }
-                _ => definition.support.reason().unwrap_or_default().to_owned(),
-            };
-            let has_effect = definition.support == ConfigSupport::Enforced;
-            TopicConfig { name: definition.name.to_owned(), value: value.clone(), has_effect, note }
+            let own = settings.configs.get(key);
+            let value = own.or(settings.inherited(*key))?;
+            let note = self.lower_limit_note(*key, value).or(definition.support.reason().map(str::to_owned));
+            Some(TopicConfig {
+                name: definition.name.to_owned(),
+                value: value.clone(),
+                has_effect: definition.support == ConfigSupport::Enforced,
+                note: note.unwrap_or_default(),
+                is_inherited: own.is_none(),
+            })
         };
-        let mut configs: Vec<TopicConfig> = settings.configs.iter().map(describe).collect();
+        let mut configs: Vec<TopicConfig> = ConfigKey::ALL.iter().filter_map(describe).collect();
         configs.sort_by(|a, b| a.name.cmp(&b.name));
         configs
     }

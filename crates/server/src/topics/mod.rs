@@ -2,4 +2,5 @@
 
 pub(crate) mod auto_create;
 pub(crate) mod configs;
+pub(crate) mod defaults;
 pub(crate) mod similar_names;

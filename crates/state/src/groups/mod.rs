@@ -1,14 +1,20 @@
-//! The replicated state of consumer groups: their current generations and committed offsets.
+//! The replicated state of consumer groups: their members and committed offsets.
 //!
 //! The coordinator (`seedlog-groups`) proposes the membership changes. Offset commits are validated here, against the
-//! stored generation, so a replaced member is fenced no matter which node is the leader. Each group also *reserves*
+//! stored members, so a replaced member is fenced no matter which node is the leader. Each group also *reserves*
 //! bytes, which the leader counts against its [limits](crate::limits).
 
 pub(crate) mod generation;
+mod member_table;
+mod members;
 mod pending;
 
 pub use generation::{Generation, GroupMember};
-
+pub use member_table::{
+    Assignor, ClassicSettings, HELD_PARTITION_BYTES, MemberRow, MemberTable, MemberUpdate, TARGET_PARTITION_BYTES,
+    TopicSubscription,
+};
+pub use members::Members;
 pub use pending::TransactionOffsets;
 
 use crate::codec;
@@ -40,7 +46,7 @@ pub struct Groups {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Group {
-    members: Members,
+    pub members: Members,
     pub offsets: BTreeMap<PartitionId, GroupOffset>,
     pending: BTreeMap<pending::PendingOffsetKey, pending::PendingOffset>,
     /// The times of the most recent rebalances, in milliseconds since 1970. A change from or to an empty group is not
@@ -57,18 +63,6 @@ pub struct Group {
     /// The total size of the committed and pending offsets.
     #[serde(skip)]
     offset_bytes: usize,
-}
-
-/// The members of a group by its rebalance protocol. The enum leaves room in the data format for that of KIP-848.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Members {
-    Classic(Arc<Generation>),
-}
-
-impl Default for Members {
-    fn default() -> Members {
-        Members::Classic(Arc::default())
-    }
 }
 
 /// A group's committed offset in one partition.
@@ -108,12 +102,14 @@ pub enum GroupChange {
         generation: u32,
         ids: Vec<String>,
     },
+    /// The only change of the consumer protocol. Needs level 6.
+    UpdateMembers(MemberUpdate),
 }
 
 /// Who commits offsets, which determines the conditions that the commit must meet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Committer {
-    /// Generation and member must be current.
+    /// Generation and member must be current. With the consumer protocol, `generation` is the member's epoch.
     Member { generation: u32, id: String, instance_id: Option<String> },
     /// The group must have no members.
     NonMember,
@@ -162,6 +158,11 @@ impl Groups {
         self.by_name.get(name).map(|group| &**group)
     }
 
+    /// The members of a group. A group that does not exist is classic, and has none.
+    pub fn members_of(&self, name: &str) -> Members {
+        self.get(name).map(|group| group.members.clone()).unwrap_or_default()
+    }
+
     /// Sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Group)> {
         self.by_name.iter().map(|(name, group)| (&**name, &**group))
@@ -185,7 +186,7 @@ impl Groups {
     pub fn expired(&self, counted_ms: u64, idle_ms: u64, without_offsets_ms: u64) -> impl Iterator<Item = &str> {
         let expired = self.iter().filter(move |(_, group)| {
             let limit_ms = if group.offsets.is_empty() { without_offsets_ms } else { idle_ms };
-            let is_unused = group.generation().members.is_empty() && group.pending.is_empty();
+            let is_unused = group.members.is_empty() && group.pending.is_empty();
             is_unused && counted_ms.saturating_sub(group.changed_ms) >= limit_ms
         });
         expired.map(|(name, _)| name)
@@ -199,9 +200,8 @@ impl Groups {
 
     /// The bytes that the group needs for `change`, besides its current offsets. `None` if the change cannot make the
     /// group larger.
-    pub(crate) fn bytes_needed_for(&self, name: &str, change: &GroupChange) -> Option<usize> {
-        let group = self.get(name);
-        let current = group.map(|group| group.generation().clone()).unwrap_or_default();
+    pub(crate) fn bytes_needed_for(&self, name: &str, change: &GroupChange, topics: &Topics) -> Option<usize> {
+        let current = self.members_of(name);
         match change {
             GroupChange::BeginGeneration(next) if next.members.is_empty() => None,
             GroupChange::BeginGeneration(next) => Some(next.bytes().max(next.expected_bytes)),
@@ -209,12 +209,14 @@ impl Groups {
                 Some(current.bytes() + assignments.iter().map(Vec::len).sum::<usize>())
             }
             GroupChange::ReplaceMember { old_id, member, .. } => {
-                Some(with_replaced_member(&current, old_id, member.clone()).ok()?.bytes())
+                Some(with_replaced_member(current.generation()?, old_id, member.clone()).ok()?.bytes())
             }
             GroupChange::CommitOffsets { by, offsets } => {
-                let growth = commit_growth_bytes(group, offsets);
-                (growth > 0 && check_committer(&current, by).is_ok()).then(|| current.bytes() + growth)
+                let growth = commit_growth_bytes(self.get(name), offsets);
+                let is_valid = || current.check_commit(by, false, offsets.keys(), topics).is_ok();
+                (growth > 0 && is_valid()).then(|| current.bytes() + growth)
             }
+            GroupChange::UpdateMembers(update) => Some(update.expected_bytes).filter(|bytes| *bytes > 0),
             GroupChange::Delete | GroupChange::RemoveMembers { .. } => None,
         }
     }
@@ -229,43 +231,54 @@ impl Groups {
     ) -> Result<(), Refusal> {
         change.check()?;
 
-        let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
-        let stale = |given| Err(BadGroup::Generation { given, current: current.number }.into());
-        let next = match change {
-            GroupChange::BeginGeneration(next) if next.number == current.number.wrapping_add(1) => next,
-            GroupChange::BeginGeneration(next) => return stale(next.number.wrapping_sub(1)),
-            GroupChange::Assign { generation, assignments } if generation == current.number && !current.is_assigned => {
-                let mut next = Generation { is_assigned: true, ..(*current).clone() };
+        let members = self.members_of(name);
+        let epoch = members.epoch();
+        let stale = |given| Err(BadGroup::Generation { given, current: epoch }.into());
+        let next = match (change, members.generation()) {
+            (GroupChange::BeginGeneration(next), _) if next.number == epoch.wrapping_add(1) => next,
+            (GroupChange::BeginGeneration(next), _) => return stale(next.number.wrapping_sub(1)),
+            (GroupChange::Assign { generation, assignments }, Some(current))
+                if generation == epoch && !current.is_assigned =>
+            {
+                let mut next = Generation { is_assigned: true, ..(**current).clone() };
                 for (member, given) in next.members.iter_mut().zip(assignments) {
                     member.assignment = given;
                 }
                 next
             }
-            GroupChange::ReplaceMember { generation, old_id, member } if generation == current.number => {
-                with_replaced_member(&current, &old_id, member)?
+            (GroupChange::ReplaceMember { generation, old_id, member }, Some(current)) if generation == epoch => {
+                with_replaced_member(current, &old_id, member)?
             }
-            GroupChange::RemoveMembers { generation, ids } if generation == current.number => {
+            (GroupChange::RemoveMembers { generation, ids }, Some(current)) if generation == epoch => {
                 let group = self.by_name.get_mut(name).map(Arc::make_mut).ok_or(BadGroup::Unknown)?;
-                let Members::Classic(stored) = &mut group.members;
-                let members = &mut Arc::make_mut(stored).members;
-                for member in members.iter_mut() {
+                let mut next = (**current).clone();
+                for member in &mut next.members {
                     member.is_gone |= ids.contains(&member.id);
                 }
+                group.members = Members::Classic(next.into());
                 return Ok(());
             }
-            GroupChange::Assign { generation, .. }
-            | GroupChange::ReplaceMember { generation, .. }
-            | GroupChange::RemoveMembers { generation, .. } => return stale(generation),
-            GroupChange::CommitOffsets { by, offsets } => {
-                check_committer(&current, &by)?;
+            (
+                GroupChange::Assign { generation, .. }
+                | GroupChange::ReplaceMember { generation, .. }
+                | GroupChange::RemoveMembers { generation, .. },
+                _,
+            ) => return stale(generation),
+            (GroupChange::UpdateMembers(update), _) if update.epoch != epoch => return stale(update.epoch),
+            (GroupChange::UpdateMembers(update), _) => {
+                self.update_members(name, &members, update, topics, now);
+                return Ok(());
+            }
+            (GroupChange::CommitOffsets { by, offsets }, _) => {
+                members.check_commit(&by, false, offsets.keys(), topics)?;
                 self.check_topics_are_assigned(name, &by, offsets.keys(), topics)?;
                 if matches!(by, Committer::AdvancingMember { .. }) {
                     self.check_no_offset_moves_back(name, &offsets)?;
                 }
                 return self.commit(name, &by, offsets, topics, now);
             }
-            GroupChange::Delete => {
-                check_committer(&current, &Committer::NonMember)?;
+            (GroupChange::Delete, _) => {
+                members.check_outsider(&Committer::NonMember)?;
                 if self.get(name).is_some_and(|group| !group.pending.is_empty()) {
                     return Err(BadGroup::PendingOffsets.into());
                 }
@@ -273,12 +286,12 @@ impl Groups {
             }
         };
 
-        self.store_generation(name, &current, next, topics, now);
+        self.store_generation(name, &members, next, topics, now);
         Ok(())
     }
 
-    /// Refuses a member's commit for a topic that is newer than its assignment. Kafka clients identify topics by name,
-    /// so the offset may belong to a deleted topic of the same name.
+    /// In a classic group, refuses a member's commit for a topic that is newer than its assignment. Kafka clients
+    /// identify topics by name, so the offset may belong to a deleted topic of the same name.
     fn check_topics_are_assigned<'a>(
         &self,
         name: &str,
@@ -286,8 +299,8 @@ impl Groups {
         mut partitions: impl Iterator<Item = &'a PartitionId>,
         topics: &Topics,
     ) -> Result<(), BadGroup> {
-        let topics_end = self.get(name).map_or(0, |group| group.topics_end);
-        let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= topics_end);
+        let Some(Group { members: Members::Classic(_), topics_end, .. }) = self.get(name) else { return Ok(()) };
+        let is_new = |id: &PartitionId| topics.partition(*id).is_some_and(|it| it.topic >= *topics_end);
         if matches!(by, Committer::Member { .. } | Committer::AdvancingMember { .. }) && partitions.any(is_new) {
             return Err(BadGroup::NewTopic);
         }
@@ -311,28 +324,36 @@ impl Groups {
         Ok(())
     }
 
-    /// Replaces the `current` generation of a group by a changed or a new one.
-    fn store_generation(
-        &mut self,
-        name: &str,
-        current: &Generation,
-        next: Generation,
-        topics: &Topics,
-        now: ApplyTime,
-    ) {
-        let is_new = next.number != current.number;
+    /// Replaces the `current` members of a group by a changed or a new generation.
+    fn store_generation(&mut self, name: &str, current: &Members, next: Generation, topics: &Topics, now: ApplyTime) {
+        let is_new = next.number != current.epoch();
         let expected_bytes = if is_new { next.expected_bytes } else { 0 };
         let group = self.reserve(name, next.bytes().max(expected_bytes), now);
 
-        if is_new && !current.members.is_empty() && !next.members.is_empty() {
-            group.rebalances_ms.push(now.time_ms);
-            let excess = group.rebalances_ms.len().saturating_sub(REBALANCES_KEPT);
-            group.rebalances_ms.drain(..excess);
+        if is_new && !current.is_empty() && !next.members.is_empty() {
+            group.note_rebalance(now);
         }
-        if is_new || next.is_assigned != current.is_assigned {
+        if is_new || current.generation().is_some_and(|current| current.is_assigned != next.is_assigned) {
             group.topics_end = topics.next_id();
         }
         group.members = Members::Classic(next.into());
+
+        let freed = group.release_unused_bytes(name);
+        self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
+    }
+
+    /// Applies an update to the `current` members of a group. A classic generation is replaced by the update's rows.
+    fn update_members(&mut self, name: &str, current: &Members, update: MemberUpdate, topics: &Topics, now: ApplyTime) {
+        let expected_bytes = update.expected_bytes;
+        let mut next = current.table().map(|table| MemberTable::clone(table)).unwrap_or_default();
+        next.apply(update);
+        let group = self.reserve(name, next.bytes().max(expected_bytes), now);
+
+        if next.len() != current.len() && !current.is_empty() && !next.is_empty() {
+            group.note_rebalance(now);
+        }
+        group.topics_end = topics.next_id();
+        group.members = Members::Consumer(next.into());
 
         let freed = group.release_unused_bytes(name);
         self.reserved_bytes = self.reserved_bytes.saturating_sub(freed);
@@ -360,9 +381,9 @@ impl Groups {
         offsets.retain(|partition, _| !is_copied || old(partition).is_none_or(|old| old.is_copied));
         let growth = commit_growth_bytes(group, &offsets);
         if growth > 0 {
-            let generation_bytes = group.map_or(0, |group| group.generation().bytes());
+            let member_bytes = group.map_or(0, |group| group.members.bytes());
             let topics_end = group.map_or(topics.next_id(), |group| group.topics_end);
-            let group = self.reserve(name, generation_bytes + growth, now);
+            let group = self.reserve(name, member_bytes + growth, now);
             group.topics_end = topics_end;
         }
 
@@ -420,8 +441,13 @@ impl Groups {
         for (_, group) in self.iter() {
             let mut partitions = group.offsets.keys().copied().chain(group.pending_partitions());
             require(partitions.all(|id| topics.partition(id).is_some()), "a deleted partition has no offsets")?;
-            let are_sorted = group.generation().members.is_sorted_by(|a, b| a.id < b.id);
-            require(are_sorted, "the members of a generation have distinct ids, in order")?;
+            match &group.members {
+                Members::Classic(generation) => {
+                    let are_sorted = generation.members.is_sorted_by(|a, b| a.id < b.id);
+                    require(are_sorted, "the members of a generation have distinct ids, in order")?;
+                }
+                Members::Consumer(table) => table.check_invariants()?,
+            }
         }
 
         let recomputed = Groups { by_name: self.by_name.clone(), reserved_bytes: 0 }.with_derived();
@@ -433,7 +459,11 @@ impl Groups {
         for (_, group) in self.by_name.iter_mut() {
             let committed_bytes: usize = group.offsets.values().map(GroupOffset::bytes).sum();
             let pending_bytes: usize = group.pending.values().map(pending::PendingOffset::bytes).sum();
-            Arc::make_mut(group).offset_bytes = committed_bytes + pending_bytes;
+            let group = Arc::make_mut(group);
+            group.offset_bytes = committed_bytes + pending_bytes;
+            if let Members::Consumer(table) = &mut group.members {
+                *table = MemberTable::clone(table).with_derived().into();
+            }
             if group.reserved_bytes > RESERVED_BYTES_MAX {
                 return None;
             }
@@ -444,17 +474,18 @@ impl Groups {
 }
 
 impl Group {
-    pub fn generation(&self) -> &Arc<Generation> {
-        let Members::Classic(generation) = &self.members;
-        generation
+    fn note_rebalance(&mut self, now: ApplyTime) {
+        self.rebalances_ms.push(now.time_ms);
+        let excess = self.rebalances_ms.len().saturating_sub(REBALANCES_KEPT);
+        self.rebalances_ms.drain(..excess);
     }
 
     /// Shrinks the reservation of a group without members to its actual size. Returns the bytes released.
     fn release_unused_bytes(&mut self, name: &str) -> usize {
-        if !self.generation().members.is_empty() {
+        if !self.members.is_empty() {
             return 0;
         }
-        let kept = GROUP_BYTES + name.len() + self.offset_bytes + self.generation().bytes();
+        let kept = GROUP_BYTES + name.len() + self.offset_bytes + self.members.bytes();
         let freed = self.reserved_bytes.saturating_sub(kept);
         self.reserved_bytes -= freed;
         freed
@@ -478,26 +509,16 @@ fn commit_growth_bytes(group: Option<&Group>, offsets: &BTreeMap<PartitionId, Op
     added.saturating_sub(replaced.map(GroupOffset::bytes).sum())
 }
 
-fn check_committer(current: &Generation, committer: &Committer) -> Result<(), BadGroup> {
-    if let Committer::Admin { generation } = *committer {
-        let stale = BadGroup::Generation { given: generation, current: current.number };
-        return if generation == current.number { Ok(()) } else { Err(stale) };
-    }
-    let (Committer::Member { generation, id, instance_id }
-    | Committer::AdvancingMember { generation, id, instance_id }) = committer
-    else {
-        let members = current.members.len();
-        return if members == 0 { Ok(()) } else { Err(BadGroup::HasMembers { members }) };
-    };
-
+/// Checks that a member of a classic group may commit offsets.
+fn check_committer(current: &Generation, generation: u32, id: &str, instance_id: Option<&str>) -> Result<(), BadGroup> {
     if current.member(id).is_none_or(|member| member.is_gone) {
-        let successor = instance_id.as_ref().and_then(|instance| current.static_member(instance));
+        let successor = instance_id.and_then(|instance| current.static_member(instance));
         // librdkafka forgets its id after a long outage, and would fail permanently if it was told that it is fenced.
         let is_replaced = !id.is_empty() && successor.is_some_and(|member| !member.is_gone);
         return Err(if is_replaced { BadGroup::FencedInstance } else { BadGroup::UnknownMember });
     }
-    if *generation != current.number {
-        return Err(BadGroup::Generation { given: *generation, current: current.number });
+    if generation != current.number {
+        return Err(BadGroup::Generation { given: generation, current: current.number });
     }
     if current.is_assigned { Ok(()) } else { Err(BadGroup::Rebalancing) }
 }

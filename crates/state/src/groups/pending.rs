@@ -1,8 +1,8 @@
 //! Pending offsets: the offsets that open transactions have sent for a group with TxnOffsetCommit. They become
 //! committed offsets when the transaction commits, and are dropped when it aborts.
 
-use super::{ApplyTime, Committer, Group, GroupOffset, Groups, check_committer, check_metadata};
-use crate::refusal::{BadGroup, Refusal};
+use super::{ApplyTime, Committer, Group, GroupOffset, Groups, check_metadata};
+use crate::refusal::Refusal;
 use crate::topics::{PartitionId, Topics};
 use crate::transactions::TransactionEnding;
 use serde::{Deserialize, Serialize};
@@ -46,9 +46,9 @@ impl PendingOffset {
 impl Groups {
     /// As [`Groups::bytes_needed_for`], for the offsets of a transaction.
     pub(crate) fn bytes_needed_for_pending(&self, sent: &TransactionOffsets) -> usize {
-        let generation_bytes = self.get(&sent.group).map_or(0, |group| group.generation().bytes());
+        let member_bytes = self.get(&sent.group).map_or(0, |group| group.members.bytes());
         let offset_bytes: usize = sent.offsets.values().map(|committed| PENDING_BYTES + committed.bytes()).sum();
-        generation_bytes + offset_bytes
+        member_bytes + offset_bytes
     }
 
     /// Stores the offsets that the entry `index` sends for the open transaction of a producer.
@@ -62,7 +62,7 @@ impl Groups {
     ) -> Result<(), Refusal> {
         check_metadata(sent.offsets.values())?;
         if let Some(by) = &sent.by {
-            self.check_member(&sent.group, by)?;
+            self.members_of(&sent.group).check_commit(by, true, sent.offsets.keys(), topics)?;
             self.check_topics_are_assigned(&sent.group, by, sent.offsets.keys(), topics)?;
         }
         if sent.offsets.keys().any(|id| topics.partition(*id).is_none()) {
@@ -80,16 +80,6 @@ impl Groups {
             group.pending.insert(key, pending);
         }
         Ok(())
-    }
-
-    /// Checks the member as for an ordinary commit, except that it need not have its assignment yet. As in Kafka, this
-    /// is safe because the next owner of a partition waits for pending offsets.
-    fn check_member(&self, name: &str, by: &Committer) -> Result<(), BadGroup> {
-        let current = self.get(name).map(|group| group.generation().clone()).unwrap_or_default();
-        match check_committer(&current, by) {
-            Err(BadGroup::Rebalancing) => Ok(()),
-            checked => checked,
-        }
     }
 
     /// Commits or drops the pending offsets of a producer. The group does not grow.

@@ -52,7 +52,7 @@ fn only_a_current_member_of_an_assigned_generation_commits() {
     assert_eq!(log.begin("g", 2, &["b1"], 0), Err(BadGroup::Generation { given: 1, current: 2 }.into()));
     assert!(log.assign(1).is_err() && log.assign(2).is_ok() && log.assign(2).is_err());
     log.change("g", GroupChange::ReplaceMember { generation: 2, old_id: "a1".into(), member: member("a2") }).unwrap();
-    assert_eq!(log.0.get("g").unwrap().generation().member("a2").unwrap().assignment, [7]);
+    assert_eq!(log.0.get("g").unwrap().members.generation().unwrap().member("a2").unwrap().assignment, [7]);
     for (committer, refusal) in [
         (by(1, "a2"), BadGroup::Generation { given: 1, current: 2 }),
         (by(2, "b1"), BadGroup::UnknownMember),
@@ -129,7 +129,7 @@ fn mirror(claim: u32, fencing_token: Option<u64>) -> Committer {
 fn a_mirror_that_has_lost_the_topic_or_is_fenced_commits_no_offset() {
     let mut log = Log::new();
     let change = TopicChange { mirror_of: Some("other".into()), fencing_token: Some(5), ..TopicChange::default() };
-    log.1.set(1, change, 0).unwrap();
+    log.1.set(1, change, 0, None).unwrap();
 
     assert_eq!(log.commit("g", mirror(1, Some(5)), 1, 7), Err(Refusal::StaleClaim { expected: 1, current: 2 }));
     assert_eq!(log.commit("g", mirror(2, Some(4)), 1, 7), Err(Refusal::Fenced { given: Some(4), current: 5 }));

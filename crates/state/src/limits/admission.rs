@@ -117,13 +117,13 @@ impl Admission<'_> {
             Command::Group { name, change } => {
                 let is_commit = matches!(change, GroupChange::CommitOffsets { .. });
                 let reason = if is_commit { GroupGrowth::Offsets } else { GroupGrowth::Members };
-                if let Some(bytes) = state.groups.bytes_needed_for(name, change) {
+                if let Some(bytes) = state.groups.bytes_needed_for(name, change, &state.topics) {
                     self.admit_group(name, bytes, reason)?;
                 }
             }
             Command::Transaction { name, change } => self.admit_transaction(name, change)?,
             // These limits do not depend on memory, so the state machine checks them.
-            Command::Access(_) | Command::SetQuotas(_) => {}
+            Command::Access(_) | Command::SetQuotas(_) | Command::SetTopicDefaults(_) => {}
             // The leader keeps to the limit of extents when it plans a relocation.
             Command::Relocate(_)
             | Command::DeleteTopic { .. }

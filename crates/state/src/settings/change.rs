@@ -53,6 +53,11 @@ impl TopicChange {
         self
     }
 
+    /// Whether the change may affect [`Settings::shows_append_time`](super::Settings::shows_append_time).
+    pub(crate) fn may_switch_timestamps(&self) -> bool {
+        self.configs.contains_key(&ConfigKey::TimestampType) || self.mirror_of.is_some()
+    }
+
     /// # Errors
     /// If the change is too long for any topic. A node does not propose such a change.
     pub fn check(&self) -> Result<(), Refusal> {

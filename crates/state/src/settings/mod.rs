@@ -5,10 +5,12 @@ mod stored;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timestamps;
 mod value;
 
 pub use change::{CONFIG_BYTES_MAX, ConfigChange, MirrorConditions, TopicChange};
 pub use table::{ConfigDefinition, ConfigKey, ConfigSupport};
+pub use timestamps::TimestampTypes;
 pub use value::ValueType;
 
 use crate::refusal::{BadTopic, Refusal};
@@ -19,7 +21,11 @@ use std::sync::Arc;
 use stored::StoredSetting;
 use value::{items, list};
 
-type Configs = BTreeMap<ConfigKey, String>;
+pub type Configs = BTreeMap<ConfigKey, String>;
+
+/// The settings for which a cluster can have a default of its own.
+pub const CLUSTER_DEFAULT_KEYS: [ConfigKey; 3] =
+    [ConfigKey::RetentionMs, ConfigKey::RetentionBytes, ConfigKey::MaxMessageBytes];
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<StoredSetting>", into = "Vec<StoredSetting>")]
@@ -32,6 +38,10 @@ pub struct Settings {
     pub mirror_claim: u32,
     /// The configs that were set for this topic. All others have their defaults.
     pub configs: Arc<Configs>,
+    /// The defaults that an operator has set for the cluster. Every topic has the same. Needs level 6.
+    pub cluster_defaults: Arc<Configs>,
+    /// See [`TimestampTypes::switches_ms`]. Needs level 6.
+    pub timestamp_switches_ms: Arc<[u64]>,
 }
 
 /// Kafka's `cleanup.policy`.
@@ -122,9 +132,16 @@ impl Settings {
         self.configs.get(&key).map_or(key.definition().default, String::as_str)
     }
 
-    /// The topic's own value, if it has one that is a valid `T`.
+    /// The cluster's default, if it applies where the topic has no value of its own. A mirrored topic inherits no
+    /// retention, because it may be the only copy of the records that its source has lost.
+    pub fn inherited(&self, key: ConfigKey) -> Option<&String> {
+        let is_retention = matches!(key, ConfigKey::RetentionMs | ConfigKey::RetentionBytes);
+        self.cluster_defaults.get(&key).filter(|_| !is_retention || self.mirror_of.is_empty())
+    }
+
+    /// The topic's own value or the inherited one, if that is a valid `T`.
     fn number<T: std::str::FromStr>(&self, key: ConfigKey) -> Option<T> {
-        self.configs.get(&key)?.parse().ok()
+        self.configs.get(&key).or_else(|| self.inherited(key))?.parse().ok()
     }
 
     pub fn cleanup(&self) -> CleanupPolicy {
@@ -166,9 +183,20 @@ impl Settings {
         if self.cleanup().deletes { self.retention() } else { Retention::default() }
     }
 
-    /// Whether Kafka clients get the append time as the timestamp of a record. The other APIs give both times.
+    /// Whether new records show their append time as their timestamp. Those of a mirror keep the source's timestamp.
     pub fn shows_append_time(&self) -> bool {
-        self.value(ConfigKey::TimestampType) == table::APPEND_TIME
+        self.value(ConfigKey::TimestampType) == table::APPEND_TIME && self.mirror_of.is_empty()
+    }
+
+    pub fn timestamp_types(&self) -> TimestampTypes {
+        let switches_ms = self.timestamp_switches_ms.clone();
+        TimestampTypes { new_records_show_append_time: self.shows_append_time(), switches_ms }
+    }
+
+    /// Notes that [`Settings::shows_append_time`] has changed at `now_ms`, so that earlier records keep their type.
+    /// `last_append_ms` is the append time of the topic's last record, or `None` if it has no records.
+    pub(crate) fn note_timestamp_switch(&mut self, now_ms: u64, last_append_ms: Option<u64>) {
+        self.timestamp_switches_ms = timestamps::with_switch(&self.timestamp_switches_ms, now_ms, last_append_ms);
     }
 
     pub fn write_limits(&self) -> WriteLimits {
@@ -196,6 +224,7 @@ impl Settings {
             mirror_of,
             mirror_claim: self.mirror_claim.wrapping_add(has_new_owner.into()),
             configs: self.changed_configs(change.configs).into(),
+            ..self.clone()
         };
         check_config_bytes(changed.configs.values())?;
         if let Some(min_ms) = changed.number(ConfigKey::MinCompactionLagMs)

@@ -11,6 +11,10 @@ pub(super) enum StoredSetting {
     MirrorOf(String),
     Config(ConfigKey, String),
     MirrorClaim(u32),
+    /// From level 6 on.
+    ClusterDefault(ConfigKey, String),
+    /// From level 6 on.
+    TimestampSwitches(Vec<u64>),
 }
 
 impl From<Settings> for Vec<StoredSetting> {
@@ -26,6 +30,11 @@ impl From<Settings> for Vec<StoredSetting> {
             list.push(StoredSetting::MirrorOf(settings.mirror_of));
         }
         list.extend(settings.configs.iter().map(|(key, value)| StoredSetting::Config(*key, value.clone())));
+        let defaults = settings.cluster_defaults.iter();
+        list.extend(defaults.map(|(key, value)| StoredSetting::ClusterDefault(*key, value.clone())));
+        if !settings.timestamp_switches_ms.is_empty() {
+            list.push(StoredSetting::TimestampSwitches(settings.timestamp_switches_ms.to_vec()));
+        }
         list
     }
 }
@@ -34,14 +43,17 @@ impl From<Vec<StoredSetting>> for Settings {
     fn from(list: Vec<StoredSetting>) -> Settings {
         let mut settings = Settings::default();
         let mut configs = Configs::new();
+        let mut defaults = Configs::new();
         for setting in list {
             match setting {
                 StoredSetting::Fence(fence) => settings.fence = fence,
                 StoredSetting::MirrorOf(source) => settings.mirror_of = source,
                 StoredSetting::MirrorClaim(claim) => settings.mirror_claim = claim,
                 StoredSetting::Config(key, value) => drop(configs.insert(key, value)),
+                StoredSetting::ClusterDefault(key, value) => drop(defaults.insert(key, value)),
+                StoredSetting::TimestampSwitches(times_ms) => settings.timestamp_switches_ms = times_ms.into(),
             }
         }
-        Settings { configs: configs.into(), ..settings }
+        Settings { configs: configs.into(), cluster_defaults: defaults.into(), ..settings }
     }
 }

@@ -85,7 +85,7 @@ const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "prod
 const UNLIMITED: &str = "9223372036854775807";
 
 const COMPRESSION: &str = "a batch is stored as its producer compressed it";
-const DECOMPRESSION: &str = "the node's batch-bytes-max limits the decompressed size";
+const DECOMPRESSION: &str = "a batch may always have 6 MiB after decompression";
 const ELECTIONS: &str = "only a node with all acknowledged records can become the leader";
 const FILES: &str = "all topics share the node's segment files";
 const SHARE_GROUPS: &str = "seedlog has no share groups";
@@ -107,12 +107,12 @@ table! {
     RetentionBytes = "retention.bytes" / "log.retention.bytes":
         Enforced, Long(i64::MIN), "-1";
     /// The maximum size of a batch after compression. If it is not set, the node's `record-bytes-max` limits each
-    /// record instead. The node's `batch-bytes-max` always applies, and `seedlog topic describe` shows when that is the
-    /// lower limit.
+    /// record, unless its whole batch is within that limit after compression. The node's `batch-bytes-max` always
+    /// applies, and `seedlog topic describe` shows when that is the lower limit.
     MaxMessageBytes = "max.message.bytes" / "message.max.bytes":
         Enforced, Int(0, i32::MAX), "";
-    /// Whether Kafka consumers see the producer's timestamp or the append time. A change also applies to existing
-    /// records. gRPC and HTTP always return both times.
+    /// Whether Kafka consumers see the producer's timestamp or the append time. A change applies to later records only,
+    /// and mirrored records keep the timestamp that their source showed. gRPC and HTTP always return both times.
     TimestampType = "message.timestamp.type" / "log.message.timestamp.type":
         Enforced, OneOf(&["CreateTime", APPEND_TIME]), "CreateTime";
     /// How far a record's timestamp may be behind the clock of the node that receives it. Ignored with `LogAppendTime`.

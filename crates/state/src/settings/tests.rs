@@ -82,3 +82,17 @@ fn settings_are_stored_as_a_list_of_variants() {
     assert_eq!(codec::encode(&settings), bytes);
     assert_eq!(codec::decode(&bytes), Some(settings));
 }
+
+#[test]
+fn a_cluster_default_applies_unless_the_topic_has_its_own_value_or_is_a_mirrored_one() {
+    let defaults = [(ConfigKey::RetentionMs, "7".to_owned()), (ConfigKey::MaxMessageBytes, "9".to_owned())];
+    let inheriting = Settings { cluster_defaults: Configs::from(defaults).into(), ..Settings::default() };
+    let unlimited = change(&inheriting, ConfigKey::RetentionMs, ConfigChange::Set("-1".into())).unwrap();
+    let mirrored = Settings { mirror_of: "m".into(), ..inheriting.clone() };
+
+    for (settings, age_ms_max) in [(inheriting, 7), (unlimited, 0), (mirrored, 0)] {
+        assert_eq!(settings.effective_retention().age_ms_max, age_ms_max);
+        assert_eq!(settings.check_batch(10), Err(Refusal::BatchTooLarge { bytes: 10, max: 9 }));
+        assert_eq!(codec::decode(&codec::encode(&settings)), Some(settings));
+    }
+}

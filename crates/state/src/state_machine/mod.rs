@@ -154,7 +154,16 @@ impl State {
                 }
             }
         };
-        Ok(EntryDecision { placement, time_ms: self.time_ms.max(entry.time_ms), effect, principal })
+        let time_ms = self.earliest_time_ms(&effect).max(entry.time_ms);
+        Ok(EntryDecision { placement, time_ms, effect, principal })
+    }
+
+    /// Append times never decrease. A change of a timestamp type gets a new one, which separates the earlier records
+    /// from the later ones.
+    fn earliest_time_ms(&self, effect: &EntryEffect) -> u64 {
+        let EntryEffect::Command(command) = effect else { return self.time_ms };
+        let may_switch = matches!(&**command, Command::SetTopic { change, .. } if change.may_switch_timestamps());
+        self.time_ms.saturating_add((may_switch && self.level >= FeatureLevel::V0_2).into())
     }
 
     /// Decides whether a batch is appended. Duplicates are detected before the conditions and settings are checked, so
@@ -266,7 +275,8 @@ impl State {
                 Outcome::Topic(created.into())
             }
             Command::SetTopic { topic, change } => {
-                let changed = self.topics_mut().set(topic, change, entry.index)?;
+                let time_ms = Some(self.time_ms).filter(|_| self.level >= FeatureLevel::V0_2);
+                let changed = self.topics_mut().set(topic, change, entry.index, time_ms)?;
                 Outcome::Topic(changed.into())
             }
             Command::DeleteTopic { topic } => {
@@ -369,6 +379,10 @@ impl State {
             }
             Command::SetQuotas(changes) => {
                 self.quotas = Arc::new(self.quotas.updated(changes)?);
+                Outcome::Nothing
+            }
+            Command::SetTopicDefaults(changes) => {
+                self.topics_mut().set_defaults(changes);
                 Outcome::Nothing
             }
             #[cfg(feature = "next_version")]

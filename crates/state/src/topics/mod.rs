@@ -7,7 +7,7 @@ pub(crate) mod partition;
 
 pub use partition::{
     BytePosition, DEFAULT_PARTITION, Isolation, NUMBER_MAX, PartitionId, PartitionState, Placement, TopicId,
-    bytes_between,
+    TopicPartition, bytes_between,
 };
 pub use seedlog_records::DEFAULT_TOPIC;
 
@@ -17,11 +17,12 @@ use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
 use crate::owners::{Holdings, Owner};
 use crate::refusal::{BadTopic, Refusal};
-use crate::settings::{MirrorConditions, Settings, TopicChange};
+use crate::settings::{ConfigKey, Configs, MirrorConditions, Settings, TimestampTypes, TopicChange};
 use crate::transactions::{TransactionEnding, TransactionRanges, TransactionStart};
 use imbl::OrdMap;
 use seedlog_records::check_topic_name;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most partitions of one topic. The description of a topic must fit into a message.
@@ -121,15 +122,33 @@ impl Topics {
         self.partitions.get(&id)
     }
 
+    /// The topic and the number of a partition.
+    pub fn topic_partition(&self, id: PartitionId) -> Option<TopicPartition> {
+        let topic = self.partition(id)?.topic;
+        let number = self.get(topic)?.partitions.binary_search(&id).ok()?;
+        Some(TopicPartition { topic, number: number as u32 })
+    }
+
+    /// The reverse of [`Topics::topic_partition`].
+    pub fn partition_id(&self, TopicPartition { topic, number }: TopicPartition) -> Option<PartitionId> {
+        self.get(topic)?.partitions.get(number as usize).copied()
+    }
+
     /// A partition and the settings of its topic.
     pub fn with_settings(&self, id: PartitionId) -> Option<(&PartitionState, &Settings)> {
         let partition = self.partition(id)?;
         Some((partition, &self.get(partition.topic)?.settings))
     }
 
-    /// Whether Kafka clients see the append time as the timestamp of the partition's records.
-    pub fn shows_append_time(&self, id: PartitionId) -> bool {
-        self.with_settings(id).is_some_and(|(_, settings)| settings.shows_append_time())
+    /// Which of the partition's records show their append time as their timestamp.
+    pub fn timestamp_types(&self, id: PartitionId) -> TimestampTypes {
+        self.with_settings(id).map(|(_, settings)| settings.timestamp_types()).unwrap_or_default()
+    }
+
+    /// The settings of a topic that has set nothing itself.
+    pub fn new_topic_settings(&self) -> Settings {
+        let cluster_defaults = self.by_id[&DEFAULT_PARTITION].settings.cluster_defaults.clone();
+        Settings { cluster_defaults, ..Settings::default() }
     }
 
     /// The partitions of all topics, sorted by id.
@@ -155,6 +174,12 @@ impl Topics {
     /// The id that the next new partition will get.
     pub fn next_id(&self) -> PartitionId {
         self.next_id
+    }
+
+    /// A number that grows whenever a partition is created or a topic is deleted.
+    pub fn layout_version(&self) -> u64 {
+        let deleted_partitions = u64::from(self.next_id) - self.partitions.len() as u64;
+        u64::from(self.next_id) + deleted_partitions
     }
 
     pub fn location(&self, partition: PartitionId) -> PartitionLocation {
@@ -292,18 +317,50 @@ impl Topics {
             return Err(Refusal::TopicExists);
         }
 
-        self.store(self.next_id, Topic { name: name.into(), ..Topic::default() }, change)
+        let topic = Topic { name: name.into(), settings: self.new_topic_settings(), ..Topic::default() };
+        self.store(self.next_id, topic, change)
     }
 
-    /// Changes a topic's settings or partition count. `index` is the index of the entry with the change.
-    pub(crate) fn set(&mut self, id: TopicId, change: TopicChange, index: u64) -> Result<TopicInfo, Refusal> {
+    /// Sets the cluster's defaults. `None` removes one.
+    pub(crate) fn set_defaults(&mut self, changes: BTreeMap<ConfigKey, Option<String>>) {
+        let mut defaults = Configs::clone(&self.new_topic_settings().cluster_defaults);
+        for (key, value) in changes {
+            match value {
+                Some(value) => defaults.insert(key, value),
+                None => defaults.remove(&key),
+            };
+        }
+
+        let defaults = Arc::new(defaults);
+        for (_, topic) in self.by_id.iter_mut() {
+            topic.settings.cluster_defaults = defaults.clone();
+        }
+    }
+
+    /// Changes a topic's settings or partition count. `index` is the index of the entry with the change. `time_ms` is its
+    /// append time, or `None` below level 6, where a new timestamp type applies to all records.
+    pub(crate) fn set(
+        &mut self,
+        id: TopicId,
+        change: TopicChange,
+        index: u64,
+        time_ms: Option<u64>,
+    ) -> Result<TopicInfo, Refusal> {
         if id == DEFAULT_PARTITION && change.partitions.is_some_and(|wanted| wanted != 1) {
             return Err(BadTopic::Default.into());
         }
 
         let topic = self.get(id).ok_or(Refusal::UnknownTopic)?.clone();
         let old_compaction = topic.settings.compaction();
+        let showed_append_time = topic.settings.shows_append_time();
         let mut changed = self.store(id, topic, change)?;
+
+        if let Some(time_ms) = time_ms.filter(|_| changed.settings.shows_append_time() != showed_append_time) {
+            let with_records = changed.partitions.iter().filter(|partition| partition.kept_records() > 0);
+            let last_append_ms = with_records.map(|partition| partition.last_time_ms).max();
+            changed.settings.note_timestamp_switch(time_ms, last_append_ms);
+            self.by_id[&id].settings = changed.settings.clone();
+        }
 
         // A pass that began with the old settings must remove no further record.
         if changed.settings.compaction() != old_compaction {

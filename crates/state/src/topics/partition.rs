@@ -13,6 +13,13 @@ pub type PartitionId = u32;
 /// The id of the topic's first partition.
 pub type TopicId = u32;
 
+/// A partition as clients name it. Unlike a [`PartitionId`], it still tells its topic after that has been deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TopicPartition {
+    pub topic: TopicId,
+    pub number: u32,
+}
+
 /// The only partition of the topic `default`, and the id of this topic.
 pub const DEFAULT_PARTITION: PartitionId = 0;
 

@@ -3,21 +3,13 @@
 use super::*;
 use seedlog_client::kafka::messages::{EARLIEST, LATEST, ListedOffset, MAX_TIMESTAMP};
 
-/// The timestamp of a record in a topic without `LogAppendTime`.
-pub fn created_ms(record: &Record) -> i64 {
+/// The timestamp that a record of the model shows.
+pub fn time_of(record: &Record) -> i64 {
     record.timestamp_ms.unwrap_or(-1)
 }
 
-/// Fails the run unless the model explains the `listed` offset. `asked` is the timestamp in the request, and `time_of`
-/// returns a record's timestamp according to the topic's timestamp type.
-pub fn check_listed(
-    context: &ClientContext,
-    place: TopicPartition,
-    called_ns: u64,
-    asked: i64,
-    listed: &ListedOffset,
-    time_of: fn(&Record) -> i64,
-) {
+/// Fails the run unless the model explains the `listed` offset. `asked` is the timestamp in the request.
+pub fn check_listed(context: &ClientContext, place: TopicPartition, called_ns: u64, asked: i64, listed: &ListedOffset) {
     let question = match asked {
         EARLIEST => "the start".to_owned(),
         LATEST => "the end".to_owned(),

@@ -119,9 +119,9 @@ impl KafkaSession {
     /// Asks for the coordinator of the group, and sends the next requests there.
     pub async fn find_coordinator(&mut self, context: &ClientContext, group: &str) -> Option<()> {
         let called_ns = now_ns();
-        let found = self.call(FindCoordinatorRequest { key: group.to_owned(), key_type: 0 }).await?;
+        let found = self.call(FindCoordinatorRequest::of_group(group)).await?.into_single().node;
         let named = format!("{}:{}", found.host, found.port);
-        let is_at = |(_, agent): &(u32, Arc<Agent>)| seedlog_raft::broker_id(agent.identity().node_id) == found.node_id;
+        let is_at = |(_, agent): &(u32, Arc<Agent>)| seedlog_raft::broker_id(agent.identity().node_id) == found.id;
         let node = context.world.agents().into_iter().find(is_at).map(|(number, _)| number);
 
         let leader = context.world.leader().map(|(number, _)| number);

@@ -31,13 +31,15 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// The calls that need the permission to read, or any permission.
-const READING_CALLS: [&str; 15] = [
+const READING_CALLS: [&str; 17] = [
     "KafkaDescribeProducers",
     "GetOffsets",
     "CommitOffsets",
     "DescribeGroup",
     "KafkaJoinGroup",
     "KafkaOffsetFetch",
+    "KafkaConsumerGroupHeartbeat",
+    "KafkaConsumerGroupDescribe",
     "Consume",
     "ConsumeStream",
     "Search",

@@ -5,10 +5,11 @@ use crate::checks::access::AccessDecision;
 use crate::client::kafka::*;
 use crate::policy::{READING_USER, rules_for_users};
 use seedlog_client::kafka::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DeleteRecordsRequest, DescribeProducersRequest,
-    DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, EndTxnRequest, FETCH_BY_ID_FROM_VERSION,
-    InitProducerIdRequest, JoinGroupRequest, ListTransactionsRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    ProducePartition, ProduceRequest, TrimPoint, TxnOffset, TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
+    DeleteRecordsRequest, DescribeProducersRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
+    EndTxnRequest, FETCH_BY_ID_FROM_VERSION, InitProducerIdRequest, JoinGroupRequest, ListTransactionsRequest,
+    OffsetDeleteRequest, OffsetFetchRequest, ProducePartition, ProduceRequest, TrimPoint, TxnOffset,
+    TxnOffsetCommitRequest,
 };
 use seedlog_records::Batch;
 use seedlog_state::access::Mechanism;
@@ -61,7 +62,14 @@ pub async fn request(call: &str, name: String, connection: &mut Connection) -> i
             connection.call(&DeleteRecordsRequest { topics, timeout_ms: 0 }).await?.topics[0].partitions[0].error
         }
         "KafkaJoinGroup" => connection.call(&JoinGroupRequest { group: name, ..Default::default() }).await?.error,
-        "KafkaOffsetFetch" => connection.call(&OffsetFetchRequest { group: name, ..Default::default() }).await?.error,
+        "KafkaOffsetFetch" => connection.call(&OffsetFetchRequest::of_group(&name, None)).await?.into_single().error,
+        "KafkaConsumerGroupHeartbeat" => {
+            connection.call(&ConsumerGroupHeartbeatRequest { group: name, ..Default::default() }).await?.error
+        }
+        "KafkaConsumerGroupDescribe" => {
+            let request = ConsumerGroupDescribeRequest { groups: vec![name], ..Default::default() };
+            connection.call(&request).await?.groups[0].error
+        }
         "KafkaOffsetDelete" => connection.call(&OffsetDeleteRequest { group: name, topics: Vec::new() }).await?.error,
         "KafkaMetadata" => {
             let topics = Some(vec![MetadataTopic::named(name)]);

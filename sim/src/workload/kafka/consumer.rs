@@ -3,7 +3,7 @@
 //! Beside the records, it checks the limits, that each partition gets its turn, and when a response arrives.
 
 use super::*;
-use crate::client::kafka::list_offsets::{check_listed, created_ms};
+use crate::client::kafka::list_offsets::check_listed;
 use seedlog_client::kafka::messages::{EARLIEST, ListOffsetsRequest, OffsetQuery};
 
 const MAX_WAIT_MS: u64 = 3_000;
@@ -238,7 +238,7 @@ impl Consumer {
             .partitions
             .pop()
             .filter(|it| it.error == ErrorCode::NONE)?;
-        check_listed(&self.context, place, called_ns, EARLIEST, &listed, created_ms);
+        check_listed(&self.context, place, called_ns, EARLIEST, &listed);
         self.positions[nth].next = listed.offset.cast_unsigned();
         self.positions[nth].passed_over = 0;
         Some(())

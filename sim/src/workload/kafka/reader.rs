@@ -2,7 +2,7 @@
 //! of a timestamp. A node that lags must not show in any response.
 
 use super::*;
-use crate::client::kafka::list_offsets::{check_listed, created_ms};
+use crate::client::kafka::list_offsets::check_listed;
 use seedlog_client::kafka::messages::{EARLIEST, LATEST, ListOffsetsRequest, ListedOffset, MAX_TIMESTAMP, OffsetQuery};
 use std::collections::BTreeMap;
 
@@ -164,7 +164,7 @@ impl PartitionReader {
         let called_ns = now_ns();
         let listed = self.list(asked).await?;
         let ClientContext { world, place, .. } = &self.context;
-        check_listed(&self.context, *place, called_ns, asked, &listed, created_ms);
+        check_listed(&self.context, *place, called_ns, asked, &listed);
         world.count("kafka_offset_by_time");
         Some(())
     }
@@ -172,7 +172,7 @@ impl PartitionReader {
     async fn newest(&mut self) -> Option<()> {
         let called_ns = now_ns();
         let listed = self.list(MAX_TIMESTAMP).await?;
-        check_listed(&self.context, self.context.place, called_ns, MAX_TIMESTAMP, &listed, created_ms);
+        check_listed(&self.context, self.context.place, called_ns, MAX_TIMESTAMP, &listed);
         Some(())
     }
 

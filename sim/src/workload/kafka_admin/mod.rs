@@ -31,6 +31,7 @@ impl Workload for KafkaAdmin {
         "kafka_old_epoch_refused",
         "kafka_batch_overtook",
         "kafka_append_time_read",
+        "topic_default_changed",
     ];
     const WEIGHT: u32 = 2;
     const CREATES_GROUPS: bool = true;

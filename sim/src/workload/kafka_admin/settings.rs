@@ -26,7 +26,9 @@ pub async fn work(context: ClientContext) {
     let mut admin =
         SettingsAdmin { session: KafkaSession::new(&context), group: format!("admin-{}", context.client), context };
     while !admin.context.is_over() {
-        if admin.context.rng.random_bool(0.7) {
+        if admin.context.plan.has_level_6() && admin.context.rng.random_bool(0.15) {
+            admin.change_default_retention().await;
+        } else if admin.context.rng.random_bool(0.7) {
             admin.change_setting().await;
             admin.session.switch_node();
             admin.check_large_record().await;
@@ -73,6 +75,28 @@ impl SettingsAdmin {
 
         if self.succeeded("IncrementalAlterConfigs", response.map(|it| it.resources[0].error)) {
             self.check_setting(name, called_ns, value.map(|value| value.to_string()));
+        }
+    }
+
+    /// The model checks that each topic inherits the default. It is too long to delete a record.
+    async fn change_default_retention(&mut self) {
+        let rng = &mut self.context.rng;
+        let value = rng.random_bool(0.7).then(|| rng.random_range(1_u64 << 40..1 << 41).to_string());
+        let operation = if value.is_some() { ConfigChange::SET } else { ConfigChange::DELETE };
+        let configs = vec![ConfigChange { name: "log.retention.ms".to_owned(), operation, value: value.clone() }];
+        let resources =
+            vec![ByResource { resource: Resource { kind: Resource::BROKER, name: String::new() }, configs }];
+        let called_ns = now_ns();
+        let response = self.session.call(IncrementalAlterConfigsRequest { resources, validate_only: false }).await;
+
+        if self.succeeded("a change of the defaults", response.map(|it| it.resources[0].error)) {
+            let ClientContext { client, world, .. } = &self.context;
+            world.count("topic_default_changed");
+            world.verify("kafka", format_args!("client {client} set the default retention"), |model| {
+                model
+                    .cluster_defaults
+                    .check_linearizable(called_ns, value, |defaults| defaults.get("retention.ms").cloned())
+            });
         }
     }
 
@@ -166,12 +190,15 @@ impl SettingsAdmin {
     async fn check_offset(&mut self) {
         let place = self.context.place;
         let topics = Some(by_topic(place, vec![place.partition.cast_signed()]));
-        let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let request = OffsetFetchRequest::of_group(&self.group, topics);
         let called_ns = now_ns();
         let Some(response) = self.session.call(request).await else { return };
-        let found = &response.topics[0].partitions[0];
-        let offset = Some(found.offset).filter(|offset| *offset != -1);
-        if self.succeeded("OffsetFetch", Some(found.error)) {
+        let response = response.into_single();
+        if self.succeeded("OffsetFetch", Some(response.error))
+            && let found = &response.topics[0].partitions[0]
+            && self.succeeded("OffsetFetch", Some(found.error))
+        {
+            let offset = Some(found.offset).filter(|offset| *offset != -1);
             check_committed(&self.context.world, &self.group, place, called_ns, offset);
         }
     }

@@ -5,6 +5,7 @@ mod short_session;
 mod sole_member;
 
 use super::consumer_groups::ConsumerGroups;
+use super::consumer_protocol::ConsumerProtocol;
 use super::transactions::Transactions;
 use crate::client::kafka::*;
 use crate::client::*;
@@ -59,6 +60,7 @@ impl Workload for KafkaGroups {
 /// Lets idle groups expire within the run, unless another workload needs its committed offsets.
 pub fn draw_group_retention(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     let needs_offsets = plan.workloads.contains::<ConsumerGroups>()
+        || plan.workloads.contains::<ConsumerProtocol>()
         || plan.workloads.contains::<Transactions>()
         || !super::custom().is_empty();
     if !needs_offsets && rng.random_bool(0.6) {

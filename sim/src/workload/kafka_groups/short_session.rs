@@ -127,6 +127,7 @@ impl ShortSessionMember {
             instance_id: None,
             protocol_type: "test".to_owned(),
             protocols: vec![GroupProtocol { name: "only".to_owned(), subscription: "wanted".into() }],
+            reason: None,
         };
         let called_ns = now_ns();
         let joined = self.session.call(request).await?;
@@ -196,7 +197,7 @@ impl ShortSessionMember {
     }
 
     async fn leave(&mut self) -> Option<()> {
-        let members = vec![LeavingMember { member_id: self.id.clone(), instance_id: None }];
+        let members = vec![LeavingMember { member_id: self.id.clone(), instance_id: None, reason: None }];
         let left =
             self.session.call(LeaveGroupRequest { group: GROUP.to_owned(), member_id: self.id.clone(), members }).await;
         let errors = left.iter().flat_map(|left| left.members.iter().map(|member| member.error).chain([left.error]));

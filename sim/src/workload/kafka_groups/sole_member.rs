@@ -115,6 +115,7 @@ impl SoleMember {
                 instance_id: self.instance_id.clone(),
                 protocol_type: "test".to_owned(),
                 protocols: vec![GroupProtocol { name: "only".to_owned(), ..Default::default() }],
+                reason: None,
             };
             match self.session.call(request).await? {
                 offer if offer.error == ErrorCode::MEMBER_ID_REQUIRED => self.now.id = offer.member_id,
@@ -181,11 +182,12 @@ impl SoleMember {
     async fn fetch(&mut self) {
         self.session.switch_node();
         let topics = Some(by_topic(self.context.place, vec![self.context.place.partition as i32]));
-        let request = OffsetFetchRequest { group: self.group.clone(), topics, ..Default::default() };
+        let request = OffsetFetchRequest::of_group(&self.group, topics);
         let called_ns = now_ns();
         let Some(response) = self.session.call(request).await else {
             return;
         };
+        let response = response.into_single();
         if self.check_success("an OffsetFetch", response.error)
             && let found = &response.topics[0].partitions[0]
             && self.check_success("an OffsetFetch", found.error)

@@ -208,7 +208,7 @@ impl Searcher {
         let offset = self.rng.random_range(searched.partition.start().saturating_sub(3)..=searched.partition.end());
         let committed = searched.partition.records.range(..=offset).next_back();
         let record = committed.map(|(_, it)| it.record.clone()).unwrap_or_default();
-        Record { partition: number as u32, timestamp_ms: Some(searched.timestamp_ms(&record)), ..record }
+        Record { partition: number as u32, timestamp_ms: Some(record.timestamp_ms()), ..record }
     }
 }
 
@@ -225,21 +225,17 @@ impl TopicBeforeRequest {
         let known_ends = self.stable_ends.iter().copied().chain(std::iter::repeat(0));
         partitions(model, self.place)
             .zip(known_ends)
-            .map(|(partition, known_end)| SearchedPartition {
-                partition,
-                known_end,
-                shows_append_time: self.shows_append_time,
-            })
+            .map(|(partition, known_end)| SearchedPartition { partition, known_end })
             .collect()
     }
 
-    /// Runs `check`, unless the timestamps of the topic had no single meaning during the request.
+    /// Runs `check`, unless the topic was deleted during the request.
     fn compare(
         &self,
         model: &mut Model,
         check: impl FnOnce(&[SearchedPartition<'_>]) -> Result<(), String>,
     ) -> Result<(), String> {
-        let is_same = |it: &Topic| it.id == self.place.topic_id && it.shows_append_time() == self.shows_append_time;
+        let is_same = |it: &Topic| it.id == self.place.topic_id;
         let is_unchanged =
             model.topic(self.place.topic).since(self.called_ns).all(|it| it.as_ref().is_some_and(is_same));
         if is_unchanged { check(&self.searched(model)) } else { Ok(()) }

@@ -63,7 +63,7 @@ impl GroupFiller {
         self.fill().await?;
         self.use_admission(group, &member).await?;
 
-        let members = vec![LeavingMember { member_id: member.member_id.clone(), instance_id: None }];
+        let members = vec![LeavingMember { member_id: member.member_id.clone(), instance_id: None, reason: None }];
         self.join(&format!("{group}-late")).await;
         self.session.call(LeaveGroupRequest { group: group.to_owned(), member_id: member.member_id, members }).await?;
         Some(())

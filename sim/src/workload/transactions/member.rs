@@ -25,11 +25,13 @@ struct CopyingMember {
     positions: BTreeMap<u32, u64>,
     /// The number of transactions so far. The partitions take turns.
     turn: usize,
+    mixes_protocols: bool,
 }
 
-pub async fn work(context: ClientContext) {
+pub async fn work(mut context: ClientContext, transactions: Transactions) {
     let name = format!("copier-{}", context.client);
-    let membership = Membership::new(&context);
+    let mut membership = Membership::new(&context);
+    membership.uses_consumer_protocol = transactions.mixes_protocols && context.rng.random_bool(0.5);
     let producer = TransactionalProducer::new(context, name, SHORT_TIMEOUT_MS);
     let mut member = CopyingMember {
         producer,
@@ -38,6 +40,7 @@ pub async fn work(context: ClientContext) {
         has_committed: false,
         positions: BTreeMap::new(),
         turn: 0,
+        mixes_protocols: transactions.mixes_protocols,
     };
 
     while !member.producer.context().is_over() {
@@ -70,6 +73,7 @@ impl CopyingMember {
 
         self.turn += 1;
         let partitions = self.membership.partitions.as_ref()?;
+        self.positions.retain(|partition, _| partitions.contains(partition));
         let partition = partitions[self.turn.checked_rem(partitions.len())?];
         let first = match self.positions.remove(&partition) {
             Some(first) => first,
@@ -144,6 +148,7 @@ impl CopyingMember {
 
         self.has_epoch = false;
         self.membership.leave().await;
+        self.membership.uses_consumer_protocol = self.mixes_protocols && self.producer.context().rng.random_bool(0.7);
     }
 
     async fn recover(&mut self, failure: TransactionFailure) {

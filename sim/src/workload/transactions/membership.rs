@@ -1,10 +1,12 @@
 //! The consumer of a member: it joins the group, and asks where its partitions of the inputs continue.
 
 use super::*;
+use seedlog_client::kafka::Tagged;
 use seedlog_client::kafka::consumer::{self, Assignment, Subscription};
 use seedlog_client::kafka::messages::{
-    GroupProtocol, HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeavingMember,
-    MemberAssignment, OffsetFetchRequest, SyncGroupRequest,
+    ConsumerGroupHeartbeatRequest, GroupProtocol, HeartbeatRequest, JOIN_EPOCH, JoinGroupRequest, JoinGroupResponse,
+    LEAVE_EPOCH, LeaveGroupRequest, LeavingMember, MemberAssignment, OffsetFetchRequest, PartitionsById,
+    SyncGroupRequest,
 };
 
 const SESSION_MS: i32 = 3_000;
@@ -21,15 +23,28 @@ pub struct Membership {
     pub identity: MemberIdentity,
     /// `None` if the member must join.
     pub partitions: Option<Vec<u32>>,
+    /// Each process of a member chooses its protocol, as in a deploy that goes back and forth.
+    pub uses_consumer_protocol: bool,
+    topic_id: Uuid,
 }
 
 /// Each method returns `None` if its request has failed.
 impl Membership {
     pub fn new(context: &ClientContext) -> Membership {
-        Membership { session: new_session(context), identity: MemberIdentity::default(), partitions: None }
+        Membership {
+            session: new_session(context),
+            identity: MemberIdentity::default(),
+            partitions: None,
+            uses_consumer_protocol: false,
+            topic_id: Uuid::default(),
+        }
     }
 
     pub async fn join(&mut self, context: &ClientContext) -> Option<()> {
+        if self.uses_consumer_protocol {
+            return self.consumer_heartbeat(context).await;
+        }
+
         let subscription = Subscription { topics: vec![INPUTS.to_owned()], ..Subscription::default() };
         let mut request = JoinGroupRequest {
             group: GROUP.to_owned(),
@@ -38,7 +53,11 @@ impl Membership {
             member_id: self.identity.member_id.clone(),
             instance_id: None,
             protocol_type: consumer::PROTOCOL_TYPE.to_owned(),
-            protocols: vec![GroupProtocol { name: "rotating".to_owned(), subscription: subscription.to_bytes(false) }],
+            protocols: vec![GroupProtocol {
+                name: "roundrobin".to_owned(),
+                subscription: subscription.to_bytes(false),
+            }],
+            reason: None,
         };
         let mut joined = self.session.call(request.clone()).await?;
         if joined.error == ErrorCode::MEMBER_ID_REQUIRED {
@@ -67,24 +86,72 @@ impl Membership {
     }
 
     pub async fn heartbeat(&mut self, context: &ClientContext) -> Option<()> {
+        if self.uses_consumer_protocol {
+            return self.consumer_heartbeat(context).await;
+        }
+
         let MemberIdentity { member_id, generation } = self.identity.clone();
         let request = HeartbeatRequest { group: GROUP.to_owned(), generation, member_id, instance_id: None };
         let response = self.session.call(request).await?;
         self.handle(context, "Heartbeat", response.error)
     }
 
+    /// Joins, or reports the current partitions. The member has no open transaction, so it takes a new assignment at once.
+    async fn consumer_heartbeat(&mut self, context: &ClientContext) -> Option<()> {
+        if self.identity.member_id.is_empty() {
+            self.identity.member_id = format!("{}-{}", context.client, now_ns());
+        }
+        let owned = |partitions: &Vec<u32>| PartitionsById {
+            topic_id: self.topic_id,
+            partitions: partitions.iter().map(|number| number.cast_signed()).collect(),
+        };
+        let request = ConsumerGroupHeartbeatRequest {
+            group: GROUP.to_owned(),
+            member_id: self.identity.member_id.clone(),
+            member_epoch: if self.partitions.is_some() { self.identity.generation } else { JOIN_EPOCH },
+            rebalance_timeout_ms: REBALANCE_MS,
+            topics: Some(vec![INPUTS.to_owned()]),
+            owned: Some(self.partitions.iter().map(owned).collect()),
+            ..Default::default()
+        };
+        let response = self.session.call(request).await?;
+        self.handle(context, "ConsumerGroupHeartbeat", response.error)?;
+
+        let Tagged(assignment) = response.assignment?;
+        self.identity.generation = response.member_epoch;
+        self.topic_id = assignment.topics.first().map_or(self.topic_id, |topic| topic.topic_id);
+        self.partitions =
+            Some(assignment.topics.into_iter().flat_map(|it| it.partitions).map(i32::cast_unsigned).collect());
+        Some(())
+    }
+
     /// The group need not wait for the session of this member, whatever the response is.
     pub async fn leave(&mut self) {
         let MemberIdentity { member_id, .. } = std::mem::take(&mut self.identity);
         self.partitions = None;
-        let members = vec![LeavingMember { member_id: member_id.clone(), instance_id: None }];
+        if self.uses_consumer_protocol {
+            let group = GROUP.to_owned();
+            self.session
+                .call(ConsumerGroupHeartbeatRequest {
+                    group,
+                    member_id,
+                    member_epoch: LEAVE_EPOCH,
+                    ..Default::default()
+                })
+                .await;
+            return;
+        }
+
+        let members = vec![LeavingMember { member_id: member_id.clone(), ..Default::default() }];
         self.session.call(LeaveGroupRequest { group: GROUP.to_owned(), member_id, members }).await;
     }
 
     fn handle(&mut self, context: &ClientContext, request: &str, error: ErrorCode) -> Option<()> {
         match error {
             ErrorCode::NONE => return Some(()),
-            ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION => self.partitions = None,
+            ErrorCode::REBALANCE_IN_PROGRESS | ErrorCode::ILLEGAL_GENERATION | ErrorCode::FENCED_MEMBER_EPOCH => {
+                self.partitions = None
+            }
             ErrorCode::UNKNOWN_MEMBER_ID => {
                 self.identity = MemberIdentity::default();
                 self.partitions = None;
@@ -117,7 +184,8 @@ pub async fn fetch_stable_offset(session: &mut KafkaSession, context: &ClientCon
     let place = place_of(world, INPUTS)?.with(partition);
     let topics = Some(by_topic(place, vec![partition.cast_signed()]));
     let called_ns = now_ns();
-    let response = session.call(OffsetFetchRequest { group: GROUP.to_owned(), topics, require_stable: true }).await?;
+    let request = OffsetFetchRequest { require_stable: true, ..OffsetFetchRequest::of_group(GROUP, topics) };
+    let response = session.call(request).await?.into_single();
 
     let found = response.topics.first().map(|topic| &topic.partitions[0]);
     let error = found.filter(|_| response.error == ErrorCode::NONE).map_or(response.error, |found| found.error);

@@ -48,6 +48,8 @@ pub struct Transactions {
     pub producers: u32,
     /// Members of a group that copy its inputs, and commit their offsets in the transaction.
     pub members: u32,
+    /// Whether some processes of these members use the consumer protocol.
+    pub mixes_protocols: bool,
     /// Whether a client takes a new id for each transaction, and commits from a new connection.
     pub has_checkpointer: bool,
     /// Whether each output has a consumer.
@@ -99,6 +101,7 @@ impl Workload for Transactions {
         let mut transactions = Transactions {
             producers: if members == 0 { 2 } else { rng.random_range(0..=1) },
             members,
+            mixes_protocols: members > 0 && rng.random_bool(0.5),
             has_checkpointer: rng.random_bool(0.5),
             has_readers: rng.random_bool(0.7),
             has_operator: members > 0,
@@ -141,7 +144,7 @@ async fn work(plan: Plan, world: World, transactions: Transactions) {
 
     let mut writing = Vec::new();
     for client in (COPYING_MEMBERS..).step_by(100).take(transactions.members as usize) {
-        writing.push(seedlog_runtime::spawn(member::work(context(client, plain))));
+        writing.push(seedlog_runtime::spawn(member::work(context(client, plain), transactions)));
     }
     for client in STEADY_PRODUCERS..STEADY_PRODUCERS + transactions.producers {
         writing.push(seedlog_runtime::spawn(steady::work(context(client, plain))));

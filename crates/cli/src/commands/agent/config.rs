@@ -62,6 +62,7 @@ impl Settings {
         config.auto_create.bytes_max = self.auto_create_max_bytes.as_ref().map(|size| size.value.0);
         config.kafka_partitions = self.kafka_partitions.value;
         config.group_retention = Duration::from_millis(self.group_retention.value.0);
+        config.group_session_timeout = Duration::from_millis(self.group_session_timeout.value.0);
 
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();

@@ -34,6 +34,7 @@ pub struct SecuritySettings {
     /// Certificate, key and CA for the connections to other nodes. By default those above.
     peer: [Option<Setting<PathBuf>>; 3],
     passwords: Setting<bool>,
+    kafka_sasl_plaintext: Setting<bool>,
 }
 
 /// The files with which a node uses TLS.
@@ -74,6 +75,7 @@ impl Settings {
             files: files.map(Clone::clone),
             peer: peer.map(Clone::clone),
             passwords: self.passwords.clone(),
+            kafka_sasl_plaintext: self.kafka_sasl_plaintext.clone(),
         }
     }
 }
@@ -87,6 +89,7 @@ impl SecuritySettings {
             files: [cert, key, ca, model, policy, gossip],
             peer,
             passwords: Setting { value: true, from: SettingSource::Default },
+            kafka_sasl_plaintext: Setting { value: false, from: SettingSource::Default },
         }
     }
 
@@ -125,6 +128,11 @@ impl SecuritySettings {
         config.dialer = Dialer::with_tls(peer_tls.followed());
         config.acl = Some(acl);
         config.passwords.is_enabled = self.passwords.value;
+        if self.kafka_sasl_plaintext.value {
+            tracing::info!(
+                "Kafka clients may log in without TLS, so their passwords and records can be read in the network"
+            );
+        }
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
             tracing::error!("the server certificate {fault}, so seedlog clients and nodes cannot connect");
         }
@@ -143,6 +151,11 @@ impl SecuritySettings {
     /// # Errors
     /// If a setting is missing.
     pub fn certificates(&self) -> Result<Option<CertificateFiles>, SettingError> {
+        let accepts_plaintext_kafka = self.kafka_sasl_plaintext.value;
+        if accepts_plaintext_kafka && !self.passwords.value {
+            return Err(SettingError::PlaintextWithoutPasswords { from: self.kafka_sasl_plaintext.from.clone() });
+        }
+
         let Some(given) = self.tls_setting_sources().next() else { return Ok(None) };
         let [Some(cert), Some(key), Some(ca), Some(_), Some(_), Some(_)] = &self.files else {
             let missing =
@@ -162,7 +175,8 @@ impl SecuritySettings {
             }
         };
         let is_certificate_optional = self.passwords.value;
-        let server = ServerFiles { own, client_ca: absolute(ca)?, peer_ca, is_certificate_optional };
+        let server =
+            ServerFiles { own, client_ca: absolute(ca)?, peer_ca, is_certificate_optional, accepts_plaintext_kafka };
         Ok(Some(CertificateFiles { server, to_peers }))
     }
 }

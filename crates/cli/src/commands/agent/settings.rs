@@ -49,6 +49,9 @@ settings! {
         kafka_partitions: Setting<u32> = defaults().kafka_partitions, same;
         /// Delete a consumer group and its offsets after this long with no members and no commits
         group_retention: Setting<Age> = Age(defaults().group_retention.as_millis() as u64), same;
+        /// Remove a consumer with group.protocol=consumer from its group after this long without a heartbeat (Kafka's
+        /// group.consumer.session.timeout.ms)
+        group_session_timeout: Setting<Age> = Age(defaults().group_session_timeout.as_millis() as u64), same;
         /// Longest transaction.timeout.ms that a Kafka producer may request (Kafka's transaction.max.timeout.ms)
         transaction_timeout_max: Setting<Age> = Age(defaults().limits.transaction_timeout_ms_max.into()), same;
     }
@@ -86,6 +89,8 @@ settings! {
         acl_policy_file: Option<Setting<PathBuf>>;
         /// Let clients log in with a user name and a password instead of a certificate; needs TLS
         passwords: Setting<bool> = defaults().passwords.is_enabled;
+        /// Let Kafka clients log in without TLS (SASL_PLAINTEXT), in a network that you trust; needs passwords
+        kafka_sasl_plaintext: Setting<bool> = false;
         /// Gossip encryption keys, one per line; can be used without TLS. All nodes need the same file
         gossip_key_file: Option<Setting<PathBuf>>;
         /// Peer certificate, presented to other nodes [default: server-tls-cert-file]

@@ -56,10 +56,16 @@ pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
     output::result(format, &as_json(&group), &as_text(&group))
 }
 
+/// A node of version 0.1 names no protocol, and has only classic groups.
+fn protocol(group: &Group) -> &str {
+    if group.protocol.is_empty() { "classic" } else { &group.protocol }
+}
+
 fn as_text(group: &Group) -> String {
     let facts = [
         ("state", format!("{}, {}", state(group), counted(group.members.len() as u64, "member"))),
         ("generation", group.generation.to_string()),
+        ("protocol", sanitized_cell(protocol(group))),
         ("strategy", sanitized_cell(&group.strategy)),
         ("lag", lag_text(group)),
     ];
@@ -154,6 +160,7 @@ pub fn as_json(group: &Group) -> Value {
         "name": group.name,
         "generation": group.generation,
         "is_rebalancing": group.is_rebalancing,
+        "protocol": protocol(group),
         "strategy": group.strategy,
         "lag": group.lag(),
         "uncommitted_partitions": group.uncommitted_partitions(),

@@ -1,5 +1,6 @@
 //! `seedlog topic`: creates, lists, describes, changes and deletes topics.
 
+pub mod defaults;
 pub mod delete;
 mod lookup;
 pub mod settings;

@@ -10,14 +10,14 @@ use crate::output::{self, Output, counted};
 use crate::question::confirm_current;
 use crate::size::Size;
 use clap::{ArgGroup, Args};
-use seedlog_client::{ApiError, ConfigChange, DEFAULT_TOPIC, Error, Retention, Topic, TopicChange};
+use seedlog_client::{ApiError, Client, ConfigChange, DEFAULT_TOPIC, Error, Retention, Topic, TopicChange};
 use seedlog_state::settings::ConfigKey;
 use std::str::FromStr;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 A topic name is 1 to 249 characters from a-z, A-Z, 0-9, `.`, `_` and `-`. By default a topic has one partition and
-unlimited retention. Records are ordered only within a partition.
+the retention of `seedlog topic defaults`. Records are ordered only within a partition.
 
 A compacted topic keeps the last record of each key, and requires keys. Tune it with --config and these settings:
 segment.ms, segment.bytes, delete.retention.ms, min.cleanable.dirty.ratio, min.compaction.lag.ms and
@@ -56,6 +56,7 @@ After you add partitions, a key may map to a different partition than before.
 Examples:
   seedlog topic set orders --max-age 36h --max-bytes 10GiB
   seedlog topic set orders --max-age none          keeps the size limit
+  seedlog topic set orders --max-age default       returns to the cluster's default
   seedlog topic set orders --none                  keeps all records
   seedlog topic set orders --partitions 6
   seedlog topic set users --cleanup-policy compact
@@ -112,11 +113,11 @@ struct SettingFlags {
     #[arg(long, value_name = "N")]
     partitions: Option<u32>,
 
-    /// Retention time, measured from when a record was appended, such as 7d or 12h; or `none`
+    /// Retention time, measured from when a record was appended, such as 7d or 12h; or `none`, or `default`
     #[arg(long, visible_alias = "retention", value_name = "AGE")]
     max_age: Option<Limit<Age>>,
 
-    /// Retention size per partition, such as 10GiB; or `none`
+    /// Retention size per partition, such as 10GiB; or `none`, or `default`
     #[arg(long, value_name = "SIZE")]
     max_bytes: Option<Limit<Size>>,
 
@@ -156,33 +157,60 @@ fn config_line(config: &ConfigChange) -> String {
 
 impl SettingFlags {
     fn change(&self) -> Result<TopicChange, Failure> {
-        // The node takes 0 as "no limit", but `--max-bytes 0` reads like "keep nothing".
-        if self.max_age == Some(Limit(Some(Age(0)))) || self.max_bytes == Some(Limit(Some(Size(0)))) {
-            return Err(Failure::usage(
-                "a limit of 0 would keep no records: use `seedlog topic empty` to delete all, or `none` to keep all",
-            ));
-        }
-
-        Ok(TopicChange {
+        check_keeps_records(self.max_age, self.max_bytes)?;
+        let mut change = TopicChange {
             partitions: self.partitions,
             cleanup_policy: self.cleanup_policy.clone(),
             configs: self.config.clone(),
-            bytes_max: self.max_bytes.map(|Limit(limit)| limit.map_or(0, |Size(bytes)| bytes)),
-            age_ms_max: self.max_age.map(|Limit(limit)| limit.map_or(0, |Age(ms)| ms)),
             ..TopicChange::default()
-        })
+        };
+
+        let reset = |key: ConfigKey| ConfigChange { name: key.definition().name.to_owned(), value: None };
+        match self.max_age {
+            Some(Limit::Default) => change.configs.push(reset(ConfigKey::RetentionMs)),
+            limit => change.age_ms_max = limit.map(|limit| limit.value().map_or(0, |Age(ms)| ms)),
+        }
+        match self.max_bytes {
+            Some(Limit::Default) => change.configs.push(reset(ConfigKey::RetentionBytes)),
+            limit => change.bytes_max = limit.map(|limit| limit.value().map_or(0, |Size(bytes)| bytes)),
+        }
+        Ok(change)
     }
 }
 
-/// A limit, or `none`.
+/// Rejects a limit of 0. The node takes it as "no limit", but `--max-bytes 0` reads like "keep nothing".
+pub(super) fn check_keeps_records(max_age: Option<Limit<Age>>, max_bytes: Option<Limit<Size>>) -> Result<(), Failure> {
+    if max_age == Some(Limit::Of(Age(0))) || max_bytes == Some(Limit::Of(Size(0))) {
+        return Err(Failure::usage(
+            "a limit of 0 would keep no records: use `seedlog topic empty` to delete all, or `none` to keep all",
+        ));
+    }
+    Ok(())
+}
+
+/// A limit, `none` or `default`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Limit<T>(Option<T>);
+pub(super) enum Limit<T> {
+    Of(T),
+    Unlimited,
+    Default,
+}
+
+impl<T> Limit<T> {
+    pub fn value(self) -> Option<T> {
+        if let Limit::Of(value) = self { Some(value) } else { None }
+    }
+}
 
 impl<T: FromStr> FromStr for Limit<T> {
     type Err = T::Err;
 
     fn from_str(given: &str) -> Result<Limit<T>, T::Err> {
-        if given == "none" { Ok(Limit(None)) } else { given.parse().map(|limit| Limit(Some(limit))) }
+        match given {
+            "none" => Ok(Limit::Unlimited),
+            DEFAULT_VALUE => Ok(Limit::Default),
+            _ => given.parse().map(Limit::Of),
+        }
     }
 }
 
@@ -200,6 +228,7 @@ pub async fn create(args: CreateArgs, format: Output) -> Exit {
         created => created.map_err(|error| Failure::change(&addr, error))?,
     };
 
+    warn_of_lower_limits(&client, &args.settings.config).await;
     let mut text = format!("created the topic {name:?} with {}\n", outline(&topic));
     text.extend(args.settings.config.iter().map(config_line));
     output::change(format, &show::as_json(&topic), &text)
@@ -220,7 +249,10 @@ pub async fn set(args: SetArgs, format: Output) -> Exit {
     let ExistingTopic { addr, client, .. } = args.topic.open().await?;
     let what = async || {
         let (topic, described) = describe(&client, &addr).await?;
-        let deleted = [deleted_at_once(&topic, &change, described.counted_ms), deleted_by_compaction(&topic, &change)];
+        let effective =
+            with_inherited_limits(&client, &topic, &change).await.map_err(|error| Failure::call(&addr, error))?;
+        let deleted =
+            [deleted_at_once(&topic, &effective, described.counted_ms), deleted_by_compaction(&topic, &change)];
         Ok(deleted.into_iter().flatten().reduce(|first, second| format!("{first} and {second}")))
     };
     if !args.yes {
@@ -236,14 +268,52 @@ pub async fn set(args: SetArgs, format: Output) -> Exit {
         );
     }
 
-    let has_retention = change.bytes_max.or(change.age_ms_max).is_some() || change.cleanup_policy.is_some();
+    warn_of_lower_limits(&client, &args.settings.config).await;
+
+    let SettingFlags { max_age, max_bytes, cleanup_policy, config, .. } = &args.settings;
+    let has_retention = args.none || max_age.is_some() || max_bytes.is_some() || cleanup_policy.is_some();
     let lines = [
         change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),
         has_retention.then(|| format!("retention: {}\n", show::retention_text(&topic))),
         change.mirror_of.map(|_| format!("writable: {}\n", show::writable_text(&topic))),
     ];
-    let text: String = lines.into_iter().flatten().chain(change.configs.iter().map(config_line)).collect();
+    let text: String = lines.into_iter().flatten().chain(config.iter().map(config_line)).collect();
     output::change(format, &show::as_json(&topic), &text)
+}
+
+/// Adds the cluster's defaults to `change` where the topic begins to inherit them: it returns to a default, or stops
+/// being mirrored.
+async fn with_inherited_limits(client: &Client, topic: &Topic, change: &TopicChange) -> Result<TopicChange, Error> {
+    let was_mirrored = !topic.mirror_of.is_empty();
+    let begins_to_inherit = |key: ConfigKey, has_own: bool| {
+        let is_reset = change.configs.iter().any(|config| config.name == key.definition().name);
+        if was_mirrored { change.mirror_of.is_some() && (is_reset || !has_own) } else { is_reset }
+    };
+    let inherits_age = begins_to_inherit(ConfigKey::RetentionMs, topic.has_own_age_ms_max);
+    let inherits_size = begins_to_inherit(ConfigKey::RetentionBytes, topic.has_own_bytes_max);
+    if !inherits_age && !inherits_size {
+        return Ok(change.clone());
+    }
+
+    let defaults = match client.topic_defaults().await {
+        // A node of version 0.1 has no defaults.
+        Err(Error::Status { code: tonic::Code::Unimplemented, .. }) => Retention::default(),
+        described => described?.retention.unwrap_or_default(),
+    };
+    Ok(TopicChange {
+        age_ms_max: change.age_ms_max.or(inherits_age.then_some(defaults.age_ms_max)),
+        bytes_max: change.bytes_max.or(inherits_size.then_some(defaults.bytes_max)),
+        ..change.clone()
+    })
+}
+
+/// Warns if the nodes cannot honour a new `max.message.bytes`. The change is made, so a failed call is not an error.
+async fn warn_of_lower_limits(client: &Client, changed: &[ConfigChange]) {
+    if changed.iter().any(|config| config.name == ConfigKey::MaxMessageBytes.definition().name)
+        && let Ok(described) = client.describe().await
+    {
+        show::warn_of_lower_limits(&described.configs);
+    }
 }
 
 pub async fn fence(args: FenceArgs, format: Output) -> Exit {
@@ -274,7 +344,7 @@ fn deleted_by_compaction(topic: &Topic, change: &TopicChange) -> Option<String> 
 
 /// Describes the records that new retention limits may delete immediately. `counted_ms` is the sum of the log's time
 /// counts, which bounds the age of its records.
-fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
+pub(super) fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
     /// How far `counted_ms` can lag behind, given that the leader commits a time count once a minute.
     const UNCOUNTED_MS_MAX: u64 = 65_000;
     let stored = topic.retention.unwrap_or_default();

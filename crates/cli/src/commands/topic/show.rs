@@ -146,7 +146,14 @@ fn compaction_text(topic: &Topic) -> String {
 }
 
 fn config_json(config: &TopicConfig) -> Value {
-    json!({ "name": config.name, "value": config.value, "has_effect": config.has_effect, "note": config.note })
+    json!({ "name": config.name, "value": config.value, "has_effect": config.has_effect, "note": config.note, "is_inherited": config.is_inherited })
+}
+
+/// Warns of each setting whose value the nodes cannot honour.
+pub fn warn_of_lower_limits(configs: &[TopicConfig]) {
+    for TopicConfig { name, value, note, .. } in configs.iter().filter(|it| it.has_effect && !it.note.is_empty()) {
+        eprintln!("seedlog: warning: {name} is {value}, but {note}");
+    }
 }
 
 /// Formats the topic's configs, followed by a blank line. Empty if there are none.
@@ -155,7 +162,11 @@ fn configs_table(configs: &[TopicConfig]) -> String {
         return String::new();
     }
     let row = |config: &TopicConfig| {
-        let note = if config.has_effect { config.note.clone() } else { format!("no effect: {}", config.note) };
+        let note = match config {
+            TopicConfig { has_effect: false, note, .. } => format!("no effect: {note}"),
+            TopicConfig { is_inherited: true, note, .. } if note.is_empty() => "the cluster's default".to_owned(),
+            TopicConfig { note, .. } => note.clone(),
+        };
         [config.name.clone(), config.value.clone(), note]
     };
     table(["SETTING", "VALUE", "NOTE"], configs.iter().map(row)) + "\n"
@@ -194,7 +205,7 @@ pub fn fencing_text(fencing: Fencing) -> String {
 }
 
 /// Null means no limit.
-fn retention_json(Retention { bytes_max, age_ms_max }: Retention) -> Value {
+pub fn retention_json(Retention { bytes_max, age_ms_max }: Retention) -> Value {
     let limit = |value| if value == 0 { Value::Null } else { json!(value) };
     json!({ "bytes_max": limit(bytes_max), "age_ms_max": limit(age_ms_max) })
 }

@@ -286,6 +286,23 @@ fn a_restore_until_a_time_warns_of_retention_or_removes_it() {
 }
 
 #[test]
+fn a_restore_without_retention_also_removes_the_default_retention() {
+    let node = Node::start_with(&[]);
+    let scratch = Scratch::new();
+    let target = scratch.path("backup");
+    must(&["topic", "defaults", "--max-age", "7d", "--max-message-bytes", "2MiB", "--addr", &node.rpc], b"");
+    backup(&target, &node.rpc);
+
+    must(&["backup", "restore", &target, &scratch.path("restored"), "--without-retention"], b"");
+    let restored = start(&scratch.path("restored"));
+    let defaults = run(&["topic", "defaults", "--addr", &restored.rpc], b"");
+    assert_eq!(
+        text(&defaults.stdout),
+        "retention: all records are kept\nmessage size: at most 2MiB after compression\n"
+    );
+}
+
+#[test]
 fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
     let node = Node::start_with(&[]);
     let other = Node::start_with(&[]);

@@ -53,6 +53,8 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/Trim", b"\x10\x01", &[("POST /v1/topics/default/trim", r#"{"first_offset":1}"#)]),
     (ADMIN, "log.v1.AdminService/CreateTopic", b"", &[("PUT /v1/topics/default", "{}")]),
     (ADMIN, "log.v1.AdminService/SetTopic", b"", &[("PATCH /v1/topics/default", "{}")]),
+    (ANY, "log.v1.AdminService/GetTopicDefaults", b"", &[]),
+    (ADMIN, "log.v1.AdminService/SetTopicDefaults", b"", &[]),
     (ADMIN, "log.v1.AdminService/DeleteTopic", b"", &[("DELETE /v1/topics/default", "")]),
     (ADMIN, "log.v1.AdminService/ContinueAt", b"", &[]),
     (ANY, "log.v1.AdminService/ListTransactions", b"", &[("GET /v1/transactions", "")]),

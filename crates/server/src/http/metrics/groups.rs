@@ -4,7 +4,7 @@
 use super::page::MetricsPage;
 use crate::native::groups::{lag, owners, partition_progress};
 use crate::service::Service;
-use seedlog_state::groups::Group;
+use seedlog_state::groups::{Group, Members};
 use seedlog_state::topics::Topics;
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
     let mut visible: Vec<_> = groups.iter().filter(|(name, _)| shows_all || service.may_see_group(name)).collect();
     page.gauge("groups", "Consumer groups of the cluster", visible.len() as u64);
 
-    visible.sort_by_key(|(_, group)| group.generation().members.is_empty());
+    visible.sort_by_key(|(_, group)| group.members.is_empty());
     visible.truncate(SERIES_MAX);
-    let per_group = |value: fn(&seedlog_state::groups::Generation) -> u64| {
-        visible.iter().map(move |(name, group)| ([name.to_string()], value(group.generation())))
+    let per_group = |value: fn(&Members) -> u64| {
+        visible.iter().map(move |(name, group)| ([name.to_string()], value(&group.members)))
     };
-    page.gauges("group_members", "Members of a group", ["group"], per_group(|it| it.members.len() as u64));
-    let help = "The generation of a group. Each rebalance adds 1";
-    page.gauges("group_generation", help, ["group"], per_group(|it| it.number.into()));
+    page.gauges("group_members", "Members of a group", ["group"], per_group(|it| it.len() as u64));
+    let help = "The generation of a group. Each rebalance adds 1, and with the consumer protocol each of its steps";
+    page.gauges("group_generation", help, ["group"], per_group(|it| it.epoch().into()));
 
     let series = visible.iter().flat_map(|(name, group)| {
         let mut by_topic = lag_by_topic(group, &topics);
@@ -63,7 +63,7 @@ fn lag_by_topic<'a>(group: &Group, topics: &'a Topics) -> BTreeMap<&'a str, Topi
             *sum = sum.saturating_add(records);
         }
     }
-    for id in owners(group.generation(), topics).into_keys() {
+    for id in owners(&group.members, topics).into_keys() {
         if let Some(state) = topics.partition(id)
             && let Some(topic) = topics.get(state.topic)
             && partition_progress(Some(group), state).has_unknown_lag()

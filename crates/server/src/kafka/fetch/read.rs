@@ -11,6 +11,7 @@ use seedlog_broker::{PartitionSlice, ReadView, SliceOutcome};
 use seedlog_log::{BatchPage, StoredBatch};
 use seedlog_records::{Batch, HEADER_BYTES};
 use seedlog_runtime::clock;
+use seedlog_state::settings::TimestampTypes;
 use seedlog_state::topics::{Isolation, PartitionId};
 use std::time::Duration;
 
@@ -203,7 +204,7 @@ impl FetchRead<'_> {
         let mut memory = 0;
         for (id, outcome) in ids.into_iter().zip(&outcomes) {
             if let SliceOutcome::Read(page) = outcome {
-                let memory_of = batch_memory(self.view.shows_append_time(id));
+                let memory_of = batch_memory(&self.view.timestamp_types(id));
                 memory += page.list.iter().map(|stored| memory_of(stored.batch.bytes().len())).sum::<usize>();
             }
         }
@@ -219,7 +220,7 @@ impl FetchRead<'_> {
         let reader = self.handler.reader_of(Permission::READ, name, target).with_isolation(self.isolation);
 
         let limits = self.limits_of(cursor);
-        let memory_of = batch_memory(self.view.shows_append_time(cursor.partition.id));
+        let memory_of = batch_memory(&self.view.timestamp_types(cursor.partition.id));
         let read = self.handler.batches(&reader, cursor.next, limits, memory_of).await?;
         cursor.partition = read.partition;
         Ok(BatchPage { list: read.batches, next_offset: read.next_offset })
@@ -228,10 +229,10 @@ impl FetchRead<'_> {
     /// Adds the batches that fit into the response. Returns whether the cursor has advanced.
     fn add_page(&mut self, cursor: &mut FetchCursor, page: BatchPage) -> bool {
         let first_offset = cursor.next;
-        let shows_append_time = self.view.shows_append_time(cursor.partition.id);
+        let types = self.view.timestamp_types(cursor.partition.id);
         let mut batches = page.list.into_iter().peekable();
         while let Some(stored) = batches.next_if(|stored| self.admit_batch(cursor, stored.batch.bytes().len())) {
-            self.add_batch(cursor, stored, shows_append_time);
+            self.add_batch(cursor, stored, &types);
         }
 
         if batches.peek().is_none() {
@@ -240,7 +241,7 @@ impl FetchRead<'_> {
             // Later reads would only load the refused batch again.
             cursor.bytes_left = 0;
             let refused_lengths = batches.map(|stored| stored.batch.bytes().len());
-            self.handler.release_memory(refused_lengths.map(batch_memory(shows_append_time)).sum());
+            self.handler.release_memory(refused_lengths.map(batch_memory(&types)).sum());
         }
         cursor.next > first_offset
     }
@@ -258,7 +259,7 @@ impl FetchRead<'_> {
         length <= cursor.bytes_left || (cursor.batches.0.is_empty() && cursor.bytes_left > 0)
     }
 
-    fn add_batch(&mut self, cursor: &mut FetchCursor, stored: StoredBatch, shows_append_time: bool) {
+    fn add_batch(&mut self, cursor: &mut FetchCursor, stored: StoredBatch, types: &TimestampTypes) {
         let length = stored.batch.bytes().len();
         let record_count = record_count_from(&stored, cursor.next);
         self.handler.service.traffic().consumed.add(record_count, (length - HEADER_BYTES) as u64);
@@ -267,7 +268,7 @@ impl FetchRead<'_> {
         cursor.bytes_left = cursor.bytes_left.saturating_sub(length);
 
         let mut batch = stored.batch;
-        if shows_append_time {
+        if types.shows_append_time(stored.append_time_ms) {
             batch = batch.with_append_time(stored.append_time_ms.cast_signed());
         }
         cursor.batches.0.push((stored.first_offset.cast_signed(), batch));
@@ -276,7 +277,7 @@ impl FetchRead<'_> {
 
 /// Returns the memory for a batch of a given length. The encoded response can be a second copy of the batch, and
 /// setting its append time makes a third one.
-fn batch_memory(shows_append_time: bool) -> impl Fn(usize) -> usize {
-    let copies = if shows_append_time { 3 } else { 2 };
+fn batch_memory(types: &TimestampTypes) -> impl Fn(usize) -> usize + use<> {
+    let copies = if types.may_show_append_time() { 3 } else { 2 };
     move |length| copies * (length + BATCH_OVERHEAD_BYTES)
 }

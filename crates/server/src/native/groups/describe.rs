@@ -4,7 +4,7 @@
 use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic};
 use seedlog_kafka::consumer::{self, Assignment};
 use seedlog_kafka::messages::EARLIEST;
-use seedlog_state::groups::{self, Generation, GroupOffset};
+use seedlog_state::groups::{self, Generation, GroupOffset, MemberTable, Members};
 use seedlog_state::topics::{PartitionId, PartitionState, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +17,7 @@ pub fn group(
     include_unused: bool,
     may_see: impl Fn(&str) -> bool,
 ) -> Group {
-    let generation = group.generation();
-    let owners = owners(generation, topics);
+    let owners = owners(&group.members, topics);
     let mut partitions: BTreeSet<PartitionId> = group.offsets.keys().chain(owners.keys()).copied().collect();
     if include_unused {
         let read: BTreeSet<_> = partitions.iter().filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
@@ -28,6 +27,21 @@ pub fn group(
         member_id: owners.get(&state.id).copied().unwrap_or_default().to_owned(),
         ..partition_progress(Some(group), state)
     };
+    let membership = match &group.members {
+        Members::Classic(generation) => describe_generation(generation),
+        Members::Consumer(table) => describe_table(table),
+    };
+    Group {
+        name: name.to_owned(),
+        protocol: group.members.rebalance_protocol().to_owned(),
+        generation: group.members.epoch(),
+        topics: by_topic(topics, partitions, may_see, partition),
+        offsets: group.offsets.values().filter(|it| it.offset >= 0 || it.offset == EARLIEST).count() as u32,
+        ..membership
+    }
+}
+
+fn describe_generation(generation: &Generation) -> Group {
     let members = generation.present_members().map(|member| GroupMember {
         id: member.id.clone(),
         instance_id: member.instance_id.clone().unwrap_or_default(),
@@ -35,18 +49,43 @@ pub fn group(
         host: member.client_host.clone(),
     });
     Group {
-        name: name.to_owned(),
-        generation: generation.number,
         is_rebalancing: generation.has_lost_members() || (!generation.is_assigned && !generation.members.is_empty()),
         strategy: generation.protocol.clone(),
         members: members.collect(),
-        topics: by_topic(topics, partitions, may_see, partition),
-        offsets: group.offsets.values().filter(|it| it.offset >= 0 || it.offset == EARLIEST).count() as u32,
+        ..Group::default()
     }
 }
 
-/// The member id for each assigned partition.
-pub fn owners<'a>(generation: &'a Generation, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
+fn describe_table(table: &MemberTable) -> Group {
+    let members = table.iter().map(|(id, row)| GroupMember {
+        id: id.to_owned(),
+        instance_id: row.instance_id.clone().unwrap_or_default(),
+        client_id: row.client_id.clone(),
+        host: row.client_host.clone(),
+    });
+    Group {
+        is_rebalancing: !table.is_reconciled(),
+        strategy: if table.is_empty() { "" } else { table.assignor().name() }.to_owned(),
+        members: members.collect(),
+        ..Group::default()
+    }
+}
+
+/// The member id for each assigned partition. A static member keeps its partitions while it restarts.
+pub fn owners<'a>(members: &'a Members, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
+    let table = match members {
+        Members::Classic(generation) => return classic_owners(generation, topics),
+        Members::Consumer(table) => table,
+    };
+    let mut owners = BTreeMap::new();
+    for (id, row) in table.iter() {
+        let partitions = row.held().chain(row.target.iter().filter(|_| row.is_away));
+        owners.extend(partitions.filter_map(|partition| Some((topics.partition_id(*partition)?, id))));
+    }
+    owners
+}
+
+fn classic_owners<'a>(generation: &'a Generation, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
     let mut owners = BTreeMap::new();
     for member in generation.present_members().filter(|_| generation.protocol_type == consumer::PROTOCOL_TYPE) {
         for assigned in consumer::decode::<Assignment>(&member.assignment).unwrap_or_default().topics {

@@ -16,13 +16,14 @@ const FINDINGS_MAX: usize = 10;
 /// Checks all groups, and returns the findings ordered by kind. `now_ms` is the Unix time.
 pub async fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Finding> {
     let trimmed_partitions = topics.partitions().filter(|it| it.first_offset > 0).map(|it| (it.topic, it.id)).collect();
-    let mut by_kind: [Vec<Finding>; 4] = Default::default();
+    let mut by_kind: [Vec<Finding>; 5] = Default::default();
     for (name, group) in groups.iter() {
         let found = [
             frequent_rebalances(name, group, now_ms),
             trimmed_before_read(name, group, topics),
             trimmed_without_offset(name, group, topics, &trimmed_partitions),
             offset_past_end(name, group, topics),
+            unassigned_partitions(name, group),
         ];
         for (kept, found) in by_kind.iter_mut().zip(found).filter(|(kept, _)| kept.len() < FINDINGS_MAX) {
             kept.extend(found);
@@ -35,7 +36,7 @@ pub async fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Find
 
 fn frequent_rebalances(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {
     let recent = group.rebalances_ms.iter().filter(|ms| now_ms.saturating_sub(**ms) < WINDOW_MINUTES * 60_000);
-    (recent.count() >= REBALANCES_KEPT && !group.generation().members.is_empty()).then(|| {
+    (recent.count() >= REBALANCES_KEPT && !group.members.is_empty()).then(|| {
         let what = format!(
             "the group {name:?} has had at least {REBALANCES_KEPT} rebalances in the last {WINDOW_MINUTES} minutes"
         );
@@ -74,7 +75,7 @@ fn trimmed_without_offset(
     // A missing offset can be harmless: a running member may commit nothing for a quiet partition, and a standalone
     // consumer may read only some partitions. So unless the group has stopped, only partitions that were added later
     // are checked.
-    let has_stopped = group.generation().number > 0 && group.generation().members.is_empty();
+    let has_stopped = group.members.epoch() > 0 && group.members.is_empty();
     let from = if has_stopped { 0 } else { group.topics_end };
     let read: BTreeSet<_> = group.offsets.keys().filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
     let trimmed =
@@ -100,4 +101,14 @@ fn offset_past_end(name: &str, group: &Group, topics: &Topics) -> Option<Finding
         format!("the group {name:?} has committed offset {offset} for a partition of {topic:?} that ends at {end}");
     let advice = "the group may skip the records up to this offset: stop its members, and run `seedlog group seek`";
     Some(finding("GROUP_PAST_THE_END", Certainty::Certain, what, advice))
+}
+
+/// Reports a group with the consumer protocol whose topics have outgrown its size limit.
+fn unassigned_partitions(name: &str, group: &Group) -> Option<Finding> {
+    let count = Some(group.members.table()?.unassigned_partitions).filter(|count| *count > 0)?;
+    let what =
+        format!("no member of the group {name:?} reads {count} new partitions, because it has reached a size limit");
+    let advice =
+        "delete unused groups of the same application, subscribe to fewer topics, or give the nodes more `memory`";
+    Some(finding("GROUP_UNASSIGNED_PARTITIONS", Certainty::Certain, what, advice))
 }

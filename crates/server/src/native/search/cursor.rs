@@ -247,10 +247,9 @@ impl SearchCursor {
             // The first batch is examined completely, so that the next read does not need it again.
             let first_read = read.batches.first().map_or(from, |first| first.first_offset.min(from));
             let offsets = first_read.max(start).max(read.partition.first_offset)..read.next_offset.min(end);
-            let shows_append_time = self.reader.partition.shows_append_time();
+            let types = self.reader.partition.timestamp_types();
             let wanted = read.batches.iter().filter(|stored| stored.first_offset < offsets.end);
-            let batches =
-                wanted.map(|stored| self.reader.to_message(stored, offsets.start, shows_append_time)).collect();
+            let batches = wanted.map(|stored| self.reader.to_message(stored, offsets.start, &types)).collect();
             return Ok(Some(ReadWindow { offsets, batches }));
         }
         Ok(None)

@@ -43,8 +43,7 @@ impl Operator {
         }
         check_committed(&self.context.world, &group, place, self.called_ns, Some(offset.offset));
 
-        let all =
-            self.call_in_topic(OffsetFetchRequest { group: group.clone(), topics: None, ..Default::default() }).await?;
+        let all = self.call_in_topic(OffsetFetchRequest::of_group(&group, None)).await?.into_single();
         self.succeeded(all.error)?;
         let found: Vec<_> =
             all.topics.into_iter().flat_map(|topic| topic.partitions).map(|it| (it.offset, it.metadata)).collect();
@@ -77,7 +76,12 @@ impl Operator {
         self.expect("the groups", &described.iter().map(|group| group.name.clone()).collect::<Vec<_>>(), &names);
         for group in described {
             if group.state == "Dead" {
-                self.expect_group(&group.name, None, |group| group.generation);
+                // As in Kafka, this API knows only classic groups.
+                let is_classic = |group: &Option<Group>| group.as_ref().is_some_and(|it| it.epochs.is_none());
+                let request = format_args!("client {} described the classic group {}", self.context.client, group.name);
+                self.context.world.verify("kafka", request, |model| {
+                    model.group(&group.name).check_linearizable(self.called_ns, false, is_classic)
+                });
                 continue;
             }
             self.succeeded(group.error)?;

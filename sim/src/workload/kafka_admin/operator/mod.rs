@@ -13,7 +13,7 @@ struct Operator {
     /// Its `place` is the first partition of the scratch topic.
     context: ClientContext,
     session: KafkaSession,
-    /// Whether the topic has `LogAppendTime`.
+    /// Whether the last change of the topic has asked for `LogAppendTime`.
     shows_append_time: bool,
     /// When the last request was sent, and its API.
     called_ns: u64,

@@ -1,7 +1,7 @@
 //! The operator's writes and reads: `acks=0`, batches out of order, old epochs, trims, and timestamps.
 
 use super::*;
-use crate::client::kafka::list_offsets::{check_listed, created_ms};
+use crate::client::kafka::list_offsets::{check_listed, time_of};
 use rand::seq::SliceRandom as _;
 use seedlog_client::ProducerSequence;
 use seedlog_client::kafka::messages::{
@@ -143,7 +143,8 @@ impl Operator {
         // The node leaves out the append time if it would have to wait for it, or to read a repeated batch.
         let may_lack_time = !before.is_empty() || !self.context.world.is_healthy_since(self.called_ns);
         if produced.log_append_time_ms != -1 || !may_lack_time {
-            let time_ms = if self.shows_append_time { copies.first()?.append_time_ms } else { -1 };
+            let written = copies.first()?;
+            let time_ms = if time_of(written) == written.append_time_ms { written.append_time_ms } else { -1 };
             self.expect("the append time", produced.log_append_time_ms, time_ms);
         }
         Some(())
@@ -176,17 +177,13 @@ impl Operator {
         self.list_offsets(EARLIEST).await
     }
 
-    fn time_of(&self) -> fn(&Record) -> i64 {
-        if self.shows_append_time { |record| record.append_time_ms } else { created_ms }
-    }
-
     async fn list_offsets(&mut self, timestamp: i64) -> Option<()> {
         let topics = by_topic(self.context.place, vec![OffsetQuery { timestamp, ..OffsetQuery::default() }]);
         let listed = self.call_in_topic(ListOffsetsRequest { topics, ..Default::default() }).await?.topics[0]
             .partitions
             .remove(0);
         self.succeeded(listed.error)?;
-        check_listed(&self.context, self.context.place, self.called_ns, timestamp, &listed, self.time_of());
+        check_listed(&self.context, self.context.place, self.called_ns, timestamp, &listed);
         Some(())
     }
 
@@ -196,7 +193,7 @@ impl Operator {
         self.produce(&write, ErrorCode::NONE).await?;
         let committed = self.committed();
         let record = committed.get(self.context.rng.random_range(0..committed.len().max(1)))?;
-        let timestamp = self.time_of()(record) + self.context.rng.random_range(0..=1);
+        let timestamp = time_of(record) + self.context.rng.random_range(0..=1);
         self.list_offsets(timestamp).await?;
         if !self.session.uses_old_versions {
             self.list_offsets(MAX_TIMESTAMP).await?;
@@ -210,10 +207,10 @@ impl Operator {
         }
 
         let (first_offset, batch) = fetched.batches.0.first()?;
-        let times = committed.iter().skip(*first_offset as usize).take(BATCH_RECORDS as usize).map(self.time_of());
+        let times = committed.iter().skip(*first_offset as usize).take(BATCH_RECORDS as usize).map(time_of);
         self.api = Api::Fetch;
         self.expect("the timestamp", Some(Batch::timestamp_ms_max_of(batch.bytes())), times.max());
-        if self.shows_append_time {
+        if time_of(record) == record.append_time_ms {
             self.context.world.count("kafka_append_time_read");
         }
         Some(())

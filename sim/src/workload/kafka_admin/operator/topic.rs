@@ -17,6 +17,10 @@ fn as_list(configs: &Configs) -> Vec<Config> {
 
 impl Operator {
     fn draw_configs(&mut self) -> Configs {
+        // Below level 6, a new type would also apply to the earlier records.
+        if self.context.plan.has_level_6() && self.context.rng.random_bool(0.7) {
+            self.shows_append_time = !self.shows_append_time;
+        }
         let timestamp_type = if self.shows_append_time { "LogAppendTime" } else { "CreateTime" };
         let name = pick(&["segment.bytes", "segment.index.bytes", "delete.retention.ms"], &mut self.context.rng);
         let value = self.context.rng.random_range(1 << 20..1 << 30);

@@ -97,7 +97,7 @@ fn compare_producers(state: &State, model: &Model) {
 fn compare_groups(state: &State, model: &Model) {
     for (name, expected) in &model.groups {
         let found = state.groups.get(name).expect("a group is missing");
-        assert_eq!(**found.generation(), expected.generation);
+        assert_eq!(found.members.generation().map(|it| &**it), Some(&expected.generation));
         assert_eq!(found.offsets, expected.offsets);
         assert_eq!(found.reserved_bytes, expected.reserved_bytes, "reserved bytes");
         assert_eq!(found.topics_end, expected.topics_end, "first topic after the assignment");

@@ -180,6 +180,7 @@ impl Model {
                     return Ok(());
                 }
             }
+            GroupChange::UpdateMembers(_) => unreachable!("the simulation has the model of the consumer protocol"),
             GroupChange::Delete => {
                 group.check_committer(&Committer::NonMember)?;
                 require(group.pending.is_empty(), BadGroup::PendingOffsets)?;

@@ -124,6 +124,7 @@ export function groupView({ name, signal }) {
         Lag: groupLag(group),
         Trend: stalled > 0 ? badge("bad", `No progress in ${count(stalled, "partition")}`) : groupTrend(group),
         Members: number(group.member_count),
+        Protocol: group.protocol,
         Strategy: clipped(group.strategy || "–"),
         Generation: number(group.generation),
       }),

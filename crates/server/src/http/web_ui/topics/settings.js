@@ -14,7 +14,12 @@ const COLUMNS = [
   { title: "Value", cell: (it) => h("b", it.value) },
   {
     title: "Note",
-    cell: (it) => h("span.inline", it.has_effect === false && badge("warn", "No effect"), muted(it.note)),
+    cell: (it) =>
+      h(
+        "span.inline",
+        it.has_effect === false && badge("warn", "No effect"),
+        muted(it.note || (it.is_inherited ? "the cluster's default" : "")),
+      ),
   },
 ];
 

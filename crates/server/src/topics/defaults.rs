@@ -1,0 +1,87 @@
+//! Reads and changes the cluster's defaults for topic settings, for all APIs.
+
+use super::configs::key_named;
+use crate::guard::address_of;
+use crate::service::Service;
+use seedlog_api::ApiError;
+use seedlog_api::v1::{
+    GetTopicDefaultsRequest, GetTopicDefaultsResponse, Retention, SetTopicDefaultsRequest, SetTopicDefaultsResponse,
+};
+use seedlog_auth::Permission;
+use seedlog_state::Command;
+use seedlog_state::settings::{CLUSTER_DEFAULT_KEYS, ConfigChange, ConfigKey, Settings};
+use std::collections::BTreeMap;
+
+/// The new value of each default that changes. `None` removes it.
+pub(crate) type DefaultChanges = BTreeMap<ConfigKey, Option<String>>;
+
+impl Service {
+    /// The settings of a topic that has set nothing itself, in the applied state of this node.
+    pub(crate) fn new_topic_settings(&self) -> Settings {
+        self.monitor().state().topics.new_topic_settings()
+    }
+
+    /// Checks a change as a client has sent it, and returns the normalized value.
+    pub(crate) fn check_default(&self, key: ConfigKey, change: ConfigChange) -> Result<Option<String>, ApiError> {
+        if !CLUSTER_DEFAULT_KEYS.contains(&key) {
+            let names = CLUSTER_DEFAULT_KEYS.map(|key| key.definition().name).join(", ");
+            let what =
+                format!("{} cannot have a default for the cluster; expected one of {names}", key.definition().name);
+            return Err(ApiError::InvalidConfig { what });
+        }
+        match self.check_config(key, change)? {
+            ConfigChange::Set(value) => Ok(Some(value)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Commits checked changes, and writes them to the audit log.
+    pub(crate) async fn change_defaults(&self, changes: DefaultChanges) -> Result<(), ApiError> {
+        let node = self.open_cluster_for(Permission::ALTER_CONFIGS)?.node();
+        // The feature level may just have been raised.
+        self.confirm().await?;
+        let command = Command::SetTopicDefaults(changes.clone());
+        node.submit_command(command).await.map_err(|error| self.propose_error(error, ""))?;
+
+        let subject = self.caller().identity.as_ref().map(|identity| identity.subject.as_str());
+        let address = address_of(self.caller());
+        for (key, value) in changes {
+            let setting = key.definition().name;
+            tracing::info!(target: "audit", subject, %address, setting, value, "topic default changed");
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn get_topic_defaults(
+        &self,
+        GetTopicDefaultsRequest {}: GetTopicDefaultsRequest,
+    ) -> Result<GetTopicDefaultsResponse, ApiError> {
+        // Every topic shows the defaults that it inherits, so they need no further permission.
+        self.open_status()?;
+        self.confirm().await?;
+        let settings = self.new_topic_settings();
+        let limits = settings.retention();
+        Ok(GetTopicDefaultsResponse {
+            configs: self.describe_configs(&settings),
+            retention: Some(Retention { bytes_max: limits.bytes_max, age_ms_max: limits.age_ms_max }),
+            counted_ms: self.monitor().counted_ms(),
+        })
+    }
+
+    pub(crate) async fn set_topic_defaults(
+        &self,
+        request: SetTopicDefaultsRequest,
+    ) -> Result<SetTopicDefaultsResponse, ApiError> {
+        self.open_cluster_for(Permission::ALTER_CONFIGS)?;
+        let mut changes = DefaultChanges::new();
+        for config in request.configs {
+            let key = key_named(&config.name)?;
+            let value = self.check_default(key, config.value.map_or(ConfigChange::Reset, ConfigChange::Set))?;
+            if changes.insert(key, value).is_some() {
+                return Err(ApiError::InvalidConfig { what: format!("{} is given twice", config.name) });
+            }
+        }
+        self.change_defaults(changes).await?;
+        Ok(SetTopicDefaultsResponse {})
+    }
+}

@@ -1,0 +1,124 @@
+//! [`Members`]: the members of a group under either rebalance protocol, and what both have in common.
+
+use super::generation::Generation;
+use super::member_table::{CommittingMember, MemberTable};
+use super::{Committer, check_committer};
+use crate::refusal::{BadGroup, Refusal};
+use crate::topics::{PartitionId, Topics};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The protocol type of groups whose members read topics.
+const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Members {
+    /// The members join and sync, and one of them computes the assignments.
+    Classic(Arc<Generation>),
+    /// The coordinator computes the assignments (KIP-848). Needs level 6.
+    Consumer(Arc<MemberTable>),
+}
+
+impl Default for Members {
+    fn default() -> Members {
+        Members::Classic(Arc::default())
+    }
+}
+
+impl Members {
+    /// The generation number or the group epoch. 0 if the group never had a member.
+    pub fn epoch(&self) -> u32 {
+        match self {
+            Members::Classic(generation) => generation.number,
+            Members::Consumer(table) => table.epoch,
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        match self {
+            Members::Classic(generation) => generation.members.len(),
+            Members::Consumer(table) => table.len(),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    pub fn contains(&self, member_id: &str) -> bool {
+        match self {
+            Members::Classic(generation) => generation.member(member_id).is_some(),
+            Members::Consumer(table) => table.get(member_id).is_some(),
+        }
+    }
+
+    /// An upper bound for the size in a checkpoint.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Members::Classic(generation) => generation.bytes(),
+            Members::Consumer(table) => table.bytes(),
+        }
+    }
+
+    /// The value of Kafka's `group.protocol`, which Kafka's tools call the type of a group.
+    pub fn rebalance_protocol(&self) -> &'static str {
+        match self {
+            Members::Classic(_) => "classic",
+            Members::Consumer(_) => "consumer",
+        }
+    }
+
+    /// What the members share: `consumer` for topics, or another type such as `connect`.
+    pub fn protocol_type(&self) -> &str {
+        match self {
+            Members::Classic(generation) => &generation.protocol_type,
+            Members::Consumer(_) => CONSUMER_PROTOCOL_TYPE,
+        }
+    }
+
+    pub fn generation(&self) -> Option<&Arc<Generation>> {
+        if let Members::Classic(generation) = self { Some(generation) } else { None }
+    }
+
+    pub fn table(&self) -> Option<&Arc<MemberTable>> {
+        if let Members::Consumer(table) = self { Some(table) } else { None }
+    }
+
+    /// Checks that `committer` may commit offsets for `partitions`, by itself or in a transaction.
+    pub(super) fn check_commit<'a>(
+        &self,
+        committer: &Committer,
+        is_transactional: bool,
+        partitions: impl Iterator<Item = &'a PartitionId>,
+        topics: &Topics,
+    ) -> Result<(), Refusal> {
+        let (Committer::Member { generation, id, instance_id }
+        | Committer::AdvancingMember { generation, id, instance_id }) = committer
+        else {
+            return Ok(self.check_outsider(committer)?);
+        };
+
+        match self {
+            Members::Classic(current) => match check_committer(current, *generation, id, instance_id.as_deref()) {
+                // As in Kafka, this is safe because the next owner of a partition waits for pending offsets.
+                Err(BadGroup::Rebalancing) if is_transactional => Ok(()),
+                checked => Ok(checked?),
+            },
+            Members::Consumer(table) => {
+                let instance_id = instance_id.as_deref();
+                let member = CommittingMember { id, instance_id, epoch: *generation, is_transactional };
+                table.check_commit(member, partitions.filter_map(|id| topics.topic_partition(*id)), topics)
+            }
+        }
+    }
+
+    /// Checks a committer that is not a member.
+    pub(super) fn check_outsider(&self, committer: &Committer) -> Result<(), BadGroup> {
+        match *committer {
+            Committer::Admin { generation } if generation == self.epoch() => Ok(()),
+            Committer::Admin { generation } => Err(BadGroup::Generation { given: generation, current: self.epoch() }),
+            _ if self.is_empty() => Ok(()),
+            _ => Err(BadGroup::HasMembers { members: self.len() }),
+        }
+    }
+}
