@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import rebalances
 import table
 from fixtures import STABLE_LEADER, SeedlogCluster, until
 
@@ -137,3 +138,4 @@ table.head()
 for measure in reading, many_members:
     with SeedlogCluster(3, [STABLE_LEADER]) as nodes:
         measure(nodes)
+rebalances.compare_with_kafka()

@@ -19,8 +19,7 @@ def test_sasl_without_passwords_is_refused_with_the_reason_in_the_client_log(clu
     assert "UnsupportedSaslMechanism" in caplog.text
 
 
-@pytest.mark.parametrize("mebibytes", [2, 9])
-def test_a_record_that_is_too_large_after_decompression_is_refused(cluster, topic, client, mebibytes):
+def test_a_record_that_is_too_large_after_decompression_is_refused(cluster, topic, client):
     limit = {"message.max.bytes" if client is confluent else "max_request_size": 16 << 20}
     with refused("MSG_SIZE_TOO_LARGE|MessageSizeTooLarge"):
-        client.write(cluster.brokers, topic, [Record(value=bytes(mebibytes << 20))], client.compressed("zstd") | limit)
+        client.write(cluster.brokers, topic, [Record(value=bytes(7 << 20))], client.compressed("zstd") | limit)

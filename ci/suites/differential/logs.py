@@ -89,3 +89,7 @@ def overrides(run: Run) -> dict[str, str]:
     response = run.system.call("DescribeConfigs", resources=[topic_resource(run.topic, configuration_keys=None)])
     configs = response["results"][0]["configs"]
     return {config["name"]: config["value"] for config in configs if config["config_source"] == DYNAMIC_TOPIC_CONFIG}
+
+
+def quorum_request(topic: str = "__cluster_metadata", partition: int = 0) -> dict:
+    return {"topics": [{"topic_name": topic, "partitions": [{"partition_index": partition}]}]}

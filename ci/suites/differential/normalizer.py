@@ -105,10 +105,15 @@ class Normalizer:
                 return sorted(value)
             case "log_dir" if value.startswith("/"):
                 return "<directory>"
+            case "total_bytes" | "usable_bytes" if 0 < struct["usable_bytes"] <= struct["total_bytes"]:
+                return "<size>"
             case "topic_id" if value:
                 return self.placeholder("topic", value)
             case "member_id" | "leader" if value:
                 return self.placeholder("member", value)
+            # The systems count epochs in different steps.
+            case "member_epoch" | "group_epoch" | "assignment_epoch" if value > 0:
+                return "<epoch>"
             case "producer_id" if value >= 0:
                 return self.placeholder("producer", value)
             case _ if name in TIME_FIELDS and self.start_ms <= value <= time.time() * 1000:

@@ -5,12 +5,15 @@ import select
 import socket
 import ssl
 import time
+from collections.abc import Callable
+from dataclasses import dataclass
 
 from kafka.errors import ConcurrentTransactionsError, CoordinatorLoadInProgressError
-from kafka.protocol import admin, consumer, metadata, producer, sasl
 from kafka.protocol.api_key import ApiKey
 
 from fixtures import Node
+
+from .schemas import message_class
 
 TIMEOUT_MS = 60_000
 CORRELATION_ID = 7
@@ -26,8 +29,22 @@ ASK_AGAIN_SECONDS = 0.01
 
 ERROR_FIELDS = ("error_code", "partition_error_code")
 
-MESSAGE_CLASSES = {
-    name: getattr(module, name) for module in (admin, consumer, metadata, producer, sasl) for name in module.__all__
+
+@dataclass(frozen=True)
+class ListForm:
+    """From `first_version` on, the requests and responses of an API have a list where they had one item."""
+
+    first_version: int
+    single_field: str
+    to_list: Callable[[dict], dict]
+    response_field: str
+
+
+LIST_FORMS = {
+    "FindCoordinator": ListForm(4, "key", lambda it: {"coordinator_keys": [it["key"]]}, "coordinators"),
+    "OffsetFetch": ListForm(
+        8, "group_id", lambda it: {"groups": [{"group_id": it["group_id"], "topics": it["topics"]}]}, "groups"
+    ),
 }
 
 
@@ -68,11 +85,19 @@ def ask(connection: socket.socket, api: str, version: int, **fields) -> dict | s
 
 
 class Exchange:
-    """A request that has been sent. Fields that its version lacks are not sent."""
+    """A request that has been sent. Fields that its version lacks are not sent.
+
+    A request for one item may use the fields of the old versions in all versions, and then gets their response.
+    """
 
     def __init__(self, connection: socket.socket, api: str, version: int, fields: dict):
-        request_class = MESSAGE_CLASSES[f"{api}Request"]
-        self.response_class = MESSAGE_CLASSES[f"{api}Response"]
+        request_class = message_class(f"{api}Request")
+        self.response_class = message_class(f"{api}Response")
+
+        form = LIST_FORMS.get(api)
+        self.list_form = form if form and version >= form.first_version and form.single_field in fields else None
+        if self.list_form:
+            fields = fields | self.list_form.to_list(fields)
 
         # A broker answers an ApiVersions request of an unknown version in version 0.
         self.response_version = version if version <= request_class.max_version else 0
@@ -115,7 +140,11 @@ class Exchange:
         response = decode(frame, version=self.response_version, header=True)
         assert response.header.correlation_id == CORRELATION_ID
         assert len(response.encode(header=True)) == len(frame), f"the {response.name} has surplus bytes"
-        return response.to_dict(json=False)
+        result = response.to_dict(json=False)
+        if self.list_form:
+            [item] = result.pop(self.list_form.response_field)
+            result |= item
+        return result
 
 
 def error_codes(value) -> set[int]:

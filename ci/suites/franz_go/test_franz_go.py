@@ -1,7 +1,7 @@
-"""The transaction tests of franz-go's own suite, in the version of ../applications/go/go.mod.
+"""The group and transaction tests of franz-go's own suite, in the version of ../applications/go/go.mod.
 
-Three groups in a chain copy records in transactions, while members join, abort and leave. tests.toml lists the parts
-that must pass, and gives a reason for each other part.
+Three groups in a chain copy records, while members join, abort and leave. The parts with `848` use the consumer
+protocol. tests.toml lists all parts.
 """
 
 import re
@@ -14,11 +14,9 @@ import pytest
 from applications.drivers import go
 from fixtures import TARGET
 
-LIST = tomllib.loads(Path(__file__).with_name("tests.toml").read_text())
-NOT_RUN = [part for group in LIST["not_run"] for part in group["tests"]]
+PARTS = tomllib.loads(Path(__file__).with_name("tests.toml").read_text())
 
-TEST = "TestTxnEtl"
-RESULT = re.compile(rf"--- (?P<result>PASS|FAIL|SKIP): {TEST}/(?P<part>\S+)")
+RESULT = re.compile(r"--- (?P<result>PASS|FAIL|SKIP): \w+/(?P<part>\S+)")
 # The test commits its input in transactions of 10,000 records.
 RECORDS = 100_000
 SECONDS_MAX = 600
@@ -31,13 +29,14 @@ def program() -> Path:
     return program
 
 
-def test_the_listed_parts_pass_and_only_the_exceptions_are_skipped(cluster, program):
-    command = [program, "-test.v", f"-test.run=^{TEST}$", f"-test.timeout={SECONDS_MAX}s"]
+@pytest.mark.parametrize("test", PARTS)
+def test_all_parts_pass(cluster, program, test):
+    command = [program, "-test.v", f"-test.run=^{test}$", f"-test.timeout={SECONDS_MAX}s"]
     environment = {"KGO_SEEDS": cluster.brokers, "KGO_TEST_RECORDS": str(RECORDS)}
-    output = cluster.directory / "franz-go.output"
+    output = cluster.directory / f"{test}.output"
     with output.open("w") as file:
         status = subprocess.call(command, env=environment, stdout=file, stderr=file)
 
     results = {match["part"]: match["result"] for match in RESULT.finditer(output.read_text(errors="replace"))}
-    assert results == dict.fromkeys(LIST["pass"], "PASS") | dict.fromkeys(NOT_RUN, "SKIP"), f"see {output}"
+    assert results == dict.fromkeys(PARTS[test], "PASS"), f"see {output}"
     assert status == 0, f"see {output}"

@@ -6,7 +6,8 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import sun.misc.Signal;
 
-/** A group member as in ../fixtures/groups/consumers.py. An extra argument names the assignment strategy. */
+/** A group member as in ../fixtures/groups/consumers.py. An extra argument names the assignment strategy,
+ * or is `consumer` for that group protocol. */
 public class Member {
     public static void main(String[] arguments) throws Exception {
         Set<String> asked = ConcurrentHashMap.newKeySet();
@@ -14,7 +15,10 @@ public class Member {
         Map<String, Object> settings = new HashMap<>(Map.of(
             "bootstrap.servers", arguments[0], "group.id", arguments[1], "session.timeout.ms", arguments[3],
             "heartbeat.interval.ms", 500, "auto.offset.reset", "earliest", "enable.auto.commit", false));
-        if (arguments.length > 4) {
+        if (arguments.length > 4 && arguments[4].equals("consumer")) {
+            settings.put("group.protocol", "consumer");
+            settings.keySet().removeAll(List.of("session.timeout.ms", "heartbeat.interval.ms"));
+        } else if (arguments.length > 4) {
             settings.put("partition.assignment.strategy", "org.apache.kafka.clients.consumer." + arguments[4]);
         }
         try (var reader = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {

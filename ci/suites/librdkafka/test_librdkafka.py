@@ -17,7 +17,7 @@ from fixtures.java import class_path, compile_java, java_command
 
 HERE = Path(__file__).parent
 LIST = tomllib.loads((HERE / "tests.toml").read_text())
-PASSING = [entry for group in LIST["pass"] for entry in group["tests"]]
+PASSING = [entry for group in LIST["pass"] if "protocol" not in group for entry in group["tests"]]
 NOT_RUN = [entry for group in LIST["not_run"] for entry in group["tests"]]
 
 # The tests wait more than they compute.
@@ -53,8 +53,8 @@ def suite() -> Path:
 def runs(request, suite):
     """Starts the selected tests of one group of the list on their own cluster. Maps selectors to futures."""
     group = request.param
-    selected = [item.callspec.params["entry"] for item in request.session.items if "entry" in item.fixturenames]
-    selectors = dict.fromkeys(selector_of(entry) for entry in selected if entry in group["tests"])
+    selected = [item.callspec.params for item in request.session.items if "entry" in item.fixturenames]
+    selectors = dict.fromkeys(selector_of(params["entry"]) for params in selected if params["runs"] is group)
 
     with SeedlogCluster(3, SCENARIOS[group["scenario"]]) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
         # One test reads ../src/statistics_schema.json.
@@ -88,6 +88,7 @@ def run_test(suite: Path, cluster: SeedlogCluster, group: dict, selector: str) -
         "LD_LIBRARY_PATH": f"{suite}/../src:{suite}/../src-cpp",
         "TESTS": name_of(selector),
         "TEST_KAFKA_VERSION": group.get("kafka_version", KAFKA_VERSION),
+        "TEST_CONSUMER_GROUP_PROTOCOL": group.get("protocol", "classic"),
         "KAFKA_PATH": str(cluster.directory),
         "BROKERS": cluster.brokers,
         "TEST_REPORT": "report.json",
@@ -101,9 +102,11 @@ def run_test(suite: Path, cluster: SeedlogCluster, group: dict, selector: str) -
     with (directory / "output").open("w") as file:
         status = subprocess.call(command, cwd=directory, env=environment, stdout=file, stderr=file, timeout=SECONDS_MAX)
 
-    # o_java_interop, a part of 0113, needs a Java program that is not built here.
+    # o_java_interop, a part of 0113, needs a Java program that is not built here. One needs the classic protocol.
     output = (directory / "output").read_text(errors="replace")
     failures_and_skips = re.findall(r'### Test "\d.*\n.*|\[ (?!o_java_interop).*: SKIP: .*', output)
+    if "protocol" in group:
+        failures_and_skips = [line for line in failures_and_skips if not re.search("SKIP: .*classic", line)]
     assert not failures_and_skips, f"{failures_and_skips[0]}\nsee {directory}/output"
     assert status == 0, f"see {directory}/output"
     return directory
@@ -121,7 +124,11 @@ def test_the_list_names_each_test_that_needs_a_broker_once(suite):
 
 @pytest.mark.parametrize(
     ("runs", "entry"),
-    [pytest.param(group, entry, id=entry) for group in LIST["pass"] for entry in group["tests"]],
+    [
+        pytest.param(group, entry, id=f"{group.get('protocol', 'classic')}-{entry}")
+        for group in LIST["pass"]
+        for entry in group["tests"]
+    ],
     indirect=["runs"],
     scope="module",
 )

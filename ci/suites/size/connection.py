@@ -8,7 +8,8 @@ from typing import Self
 
 from kafka import errors
 
-from differential.protocol import MESSAGE_CLASSES, build
+from differential.protocol import build
+from differential.schemas import message_class
 from fixtures import Node
 
 TIMEOUT_MS = 120_000
@@ -16,10 +17,10 @@ TIMEOUT_MS = 120_000
 
 class Request:
     def __init__(self, api: str, version: int, **fields):
-        self.response_class = MESSAGE_CLASSES[f"{api}Response"]
+        self.response_class = message_class(f"{api}Response")
         self.version = version
 
-        message = build(MESSAGE_CLASSES[f"{api}Request"], fields)
+        message = build(message_class(f"{api}Request"), fields)
         message.API_VERSION = version
         message.with_header(correlation_id=0, client_id="size")
         self.frame = bytes(message.encode(header=True, framed=True))

@@ -7,7 +7,8 @@ records have an id as their key and `FROM TO AMOUNT` as their value. For each of
     receipts    with the key ID, and its own NAME as the value
 
 It commits twice a second, so that a transaction is open most of the time. Its timeouts are short, so that the tests
-are: 3 s for a request, 5 s for a transaction, and 6 s for the session in the group.
+are: 3 s for a request, 5 s for a transaction, and 6 s for the session in the group. A fourth argument,
+`consumer`, makes it use that group protocol.
 """
 
 import random
@@ -44,12 +45,16 @@ def build_streams_teller() -> list:
     return java_command(compile_java(class_path("kafka"), HERE / "java/Teller.java"), "Teller")
 
 
+def build_java_teller() -> list:
+    return java_command(compile_java(class_path("kafka"), HERE / "java/PlainTeller.java"), "PlainTeller")
+
+
 STREAMS = Teller("kafka-streams", build_streams_teller, keeps_balances=True)
-TELLERS = [
-    STREAMS,
-    Teller("confluent-kafka", lambda: [sys.executable, HERE / "teller.py"]),
-    Teller("franz-go", lambda: build_go("teller")),
-]
+CONFLUENT = Teller("confluent-kafka", lambda: [sys.executable, HERE / "teller.py"])
+FRANZ_GO = Teller("franz-go", lambda: build_go("teller"))
+TELLERS = [STREAMS, CONFLUENT, FRANZ_GO]
+# Kafka Streams has a group protocol of its own.
+TELLERS_WITH_BOTH_PROTOCOLS = [Teller("java", build_java_teller), CONFLUENT, FRANZ_GO]
 
 
 @dataclass(frozen=True)

@@ -22,11 +22,13 @@ CONSUMER = {
     "group.id": "bank",
     "auto.offset.reset": "earliest",
     "enable.auto.commit": False,
-    "session.timeout.ms": 6000,
-    "heartbeat.interval.ms": 1000,
     # Also the timeout of a JoinGroup request to a leader that hangs. The default is as long as the test waits.
     "max.poll.interval.ms": 30000,
 }
+if "consumer" in sys.argv[4:]:
+    CONSUMER["group.protocol"] = "consumer"
+else:
+    CONSUMER |= {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
 
 
 def with_retries(call: Callable, *arguments) -> None:
@@ -45,6 +47,7 @@ class Teller:
         self.membership = None
         # The next offset of each partition that the open transaction has read from. Empty if none is open.
         self.positions: dict[int, int] = {}
+        self.first_offsets: dict[int, int] = {}
 
     def close(self) -> None:
         self.positions.clear()
@@ -55,7 +58,7 @@ class Teller:
     def run(self) -> None:
         """Raises KafkaException if an abort cannot repair an error, for example if the producer is fenced."""
         with_retries(self.producer.init_transactions)
-        self.consumer.subscribe(["transfers"], on_assign=self._note_membership, on_revoke=lambda *_: self._abort())
+        self.consumer.subscribe(["transfers"], on_assign=self._note_membership, on_revoke=self._give_up)
 
         while True:
             try:
@@ -71,6 +74,13 @@ class Teller:
     def _note_membership(self, *_) -> None:
         self.membership = self.consumer.consumer_group_metadata()
 
+    def _give_up(self, *_) -> None:
+        """With the consumer protocol, the worker keeps some partitions, and must read their aborted transfers again."""
+        first_offsets = dict(self.first_offsets) if self.positions else {}
+        self._abort()
+        for partition, offset in first_offsets.items():
+            self.consumer.seek(TopicPartition("transfers", partition, offset))
+
     def _book_for(self, seconds: float) -> None:
         deadline = time.monotonic() + seconds
         while (left := deadline - time.monotonic()) > 0:
@@ -84,6 +94,8 @@ class Teller:
     def _book(self, transfer: Message) -> None:
         if not self.positions:
             self.producer.begin_transaction()
+            self.first_offsets.clear()
+        self.first_offsets.setdefault(transfer.partition(), transfer.offset())
         self.positions[transfer.partition()] = transfer.offset() + 1
 
         transfer_id = transfer.key().decode()

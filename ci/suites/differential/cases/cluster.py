@@ -2,8 +2,8 @@
 
 from fixtures import until
 
-from ..logs import UNKNOWN_TOPIC_ID, create_filled_topic, delete_topic, metadata_request, topic_id
-from ..protocol import succeeded, version_ranges
+from ..logs import UNKNOWN_TOPIC_ID, create_filled_topic, delete_topic, metadata_request, quorum_request, topic_id
+from ..protocol import error_codes, succeeded, version_ranges
 from ..registry import case
 
 CONTROLLER_ENDPOINT = 2
@@ -107,3 +107,28 @@ def none_in_progress(run):
     run.compare("all topics", topics=None)
     run.compare("known and unknown partitions", topics=[{"name": run.topic, "partition_indexes": [0, 1]}])
     run.compare("unknown topic", topics=[{"name": run.missing, "partition_indexes": [0]}])
+
+
+@case("DescribeQuorum", short=True)
+def quorum(run):
+    response = run.send(**quorum_request()).response()
+    [quorum] = response["topics"][0]["partitions"]
+    assert quorum["leader_id"] in run.system.nodes and quorum["high_watermark"] > 0
+
+    # The two logs have different entries, terms and leaders.
+    run.observe(
+        "the log",
+        {
+            "errors": sorted(error_codes(response)),
+            "voters": {voter["replica_id"] for voter in quorum["current_voters"]} == set(run.system.nodes),
+            "leader is ahead": log_end(quorum, quorum["leader_id"]) >= quorum["high_watermark"],
+            "observers": quorum["observers"],
+            "nodes": len(response.get("nodes", [])),
+        },
+    )
+    run.compare("other partition", **quorum_request(partition=1))
+    run.compare("other topic", **quorum_request(run.missing))
+
+
+def log_end(quorum: dict, node_id: int) -> int:
+    return next(voter["log_end_offset"] for voter in quorum["current_voters"] if voter["replica_id"] == node_id)

@@ -3,7 +3,7 @@
 import itertools
 
 from ..acls import ANY_ACL, on_cluster, on_topic
-from ..logs import config_entries
+from ..logs import config_entries, quorum_request
 from ..registry import rights_case
 from ..rights import compare_rights
 from ..sasl import ITERATIONS, credential
@@ -61,6 +61,22 @@ def rights_to_describe_a_broker(run):
 def rights_to_change_a_broker(run):
     request = broker_request(run, configs=config_entries({"log.retention.ms": "1000"})) | {"validate_only": True}
     compare_rights(run, [on_cluster("ALTER_CONFIGS")], request)
+
+
+@rights_case("IncrementalAlterConfigs", short=True)
+def rights_to_change_the_defaults(run):
+    resource = {"resource_type": BROKER_RESOURCE, "resource_name": ""}
+    request = {"resources": [resource | {"configs": config_entries({"log.retention.ms": "1000"})}]}
+    compare_rights(run, [on_cluster("ALTER_CONFIGS")], request | {"validate_only": True})
+
+
+@rights_case("DescribeQuorum")
+def rights_to_describe_the_quorum(run):
+    compare_rights(run, [on_cluster("DESCRIBE")], quorum_request())
+
+    # The two logs have different entries.
+    for label, response in run.observations.items():
+        run.observations[label] = response if isinstance(response, str) else response["error_code"]
 
 
 @rights_case("DescribeClientQuotas")

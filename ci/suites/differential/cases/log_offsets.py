@@ -6,10 +6,13 @@ from ..logs import (
     LATEST,
     MAX_TIMESTAMP,
     append,
+    compare_log,
+    config_entries,
     create_filled_topic,
     delete_records,
     delete_records_request,
     list_offsets_request,
+    topic_resource,
 )
 from ..registry import case
 
@@ -54,6 +57,24 @@ def log_append_time(run):
     append(run, batch(Record(), Record(timestamp=BASE_TIME + 1)))
     look_up(run, "after the create time", BASE_TIME + 2)
     look_up(run, "maximum", MAX_TIMESTAMP)
+
+
+@case("ListOffsets")
+def changed_timestamp_type(run):
+    def append_with(timestamp_type, timestamp):
+        configs = config_entries({"message.timestamp.type": timestamp_type})
+        run.system.call("AlterConfigs", resources=[topic_resource(run.topic, configs=configs)])
+        run.system.settle()
+        append(run, batch(Record(timestamp=timestamp)))
+
+    run.create_topic()
+    append_with("CreateTime", BASE_TIME)
+    append_with("LogAppendTime", BASE_TIME + 1)
+    append_with("CreateTime", BASE_TIME + 2)
+    look_up(run, "first create time", BASE_TIME)
+    look_up(run, "after the first create time", BASE_TIME + 2)
+    look_up(run, "maximum", MAX_TIMESTAMP)
+    compare_log(run)
 
 
 @case("ListOffsets")

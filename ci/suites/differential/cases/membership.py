@@ -47,6 +47,12 @@ def groups(run):
     run.compare("empty group id", key="")
 
 
+@case("FindCoordinator", first_version=4, short=True)
+def several_groups(run):
+    run.compare("two keys", coordinator_keys=[run.group, run.missing])
+    run.compare("no keys", coordinator_keys=[])
+
+
 @case("FindCoordinator", first_version=1)
 def other_key_types(run):
     run.compare("share group", key=run.group, key_type=2)

@@ -111,6 +111,9 @@ def large_batches(run):
         "at the limit": batch_of_size(DEFAULT_MAX_MESSAGE_BYTES),
         "above the limit": batch_of_size(DEFAULT_MAX_MESSAGE_BYTES + 1),
         "record of 2 MB": batch_of_size(2_000_000),
+        "record of 2 MB before zstd": batch(Record(bytes(2_000_000)), codec="zstd"),
+        "5 MB before zstd": batch(*[Record(bytes(500_000))] * 10, codec="zstd"),
+        "70,000 records": batch(*[Record()] * 70_000, codec="zstd"),
         "9 MB of zstd": batch(Record(noise + bytes(100_000)), codec="zstd"),
         "9 MB before zstd": batch(*[Record(bytes(900_000))] * 10, codec="zstd"),
     }

@@ -172,3 +172,26 @@ def lists(run):
     alter(run, "subtract the last element", [change("cleanup.policy", SUBTRACT, "compact")])
     alter(run, "append to a number", [change("retention.ms", APPEND, "1")])
     alter(run, "subtract from a number", [change("retention.ms", SUBTRACT, "1")])
+
+
+@case("IncrementalAlterConfigs", short=True)
+def cluster_defaults(run):
+    def alter_defaults(label, *configs):
+        run.compare(label, resources=[broker_resource("", configs=list(configs))])
+
+    def describe(label, resource, *keys):
+        resources = [resource | {"configuration_keys": list(keys)}]
+        run.compare_effect(label, "DescribeConfigs", resources=resources, include_synonyms=True)
+
+    # The values are so large that they do not affect the topics of other cases.
+    defaults = {"log.retention.ms": "9000000000000", "log.retention.bytes": "9000000000000"}
+    run.create_topic(settings={"retention.bytes": "1000"})
+    alter_defaults("set", *(change(name, SET, value) for name, value in defaults.items()))
+    describe("defaults", broker_resource(""), *defaults)
+    describe("broker", broker_resource(run.system.leader_id), *defaults)
+    describe("topic", topic_resource(run.topic), "retention.ms", "retention.bytes")
+
+    alter_defaults("invalid value", change("message.max.bytes", SET, "x"))
+    alter_defaults("read-only setting", change("log.retention.hours", SET, "1"))
+    alter_defaults("delete", *(change(name, DELETE) for name in defaults))
+    describe("no defaults", broker_resource(""), *defaults)

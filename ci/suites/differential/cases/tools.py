@@ -53,6 +53,23 @@ def broker_settings(run):
     run.compare_output("overrides", f"--describe --broker {run.system.leader_id}")
 
 
+@tool_case("kafka-configs")
+def cluster_defaults(run):
+    defaults = "--entity-type brokers --entity-default"
+    run.compare_output("add", f"--alter {defaults} --add-config log.retention.ms=9000000000000")
+    run.compare_output("after adding", f"--describe {defaults}")
+    run.compare_output("delete", f"--alter {defaults} --delete-config log.retention.ms")
+
+
+@tool_case("kafka-metadata-quorum")
+def quorum(run):
+    for report in ("status", "replication"):
+        run.compare_output(report, f"describe --{report}")
+        # The two logs have different entries and node ids.
+        lines = run.observations[report]["stdout"]
+        run.observations[report]["stdout"] = sorted(lines) if report == "status" else len(lines)
+
+
 @tool_case("kafka-consumer-groups")
 def active_group(run):
     create_filled_topic(run)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ func main() {
 
 // runSession returns when an abort cannot repair an error, for example when the producer is fenced.
 func runSession() error {
-	session := Must(kgo.NewGroupTransactSession(
+	options := []kgo.Opt{
 		kgo.SeedBrokers(Brokers()...),
 		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)),
 		kgo.DialTimeout(3*time.Second),
@@ -45,7 +46,11 @@ func runSession() error {
 		kgo.SessionTimeout(6*time.Second),
 		kgo.RebalanceTimeout(6*time.Second),
 		kgo.HeartbeatInterval(time.Second),
-	))
+	}
+	if slices.Contains(os.Args[4:], "consumer") {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	session := Must(kgo.NewGroupTransactSession(options...))
 	defer session.Close()
 
 	for {
