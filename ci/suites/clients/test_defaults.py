@@ -1,6 +1,7 @@
 """The cluster's defaults for retention and message size, and changes of a topic's timestamp type."""
 
 import json
+import subprocess
 
 import pytest
 from confluent_kafka import KafkaException
@@ -42,6 +43,24 @@ def test_a_default_retention_deletes_only_after_a_confirmation_and_only_where_it
 
     for arguments in [(exempt, "--max-age=default"), ("mirrored", "--writable")]:
         assert b"older than 1s" in cluster.try_seedlog("topic", "set", *arguments).stderr
+
+
+def test_a_default_retention_needs_a_confirmation_if_the_operator_cannot_see_all_topics():
+    with SeedlogCluster(1, ["--passwords"], policy="") as cluster:
+        password = "a password for this test"
+        cluster.seedlog("user", "add", "operator", "--password-stdin", input=password.encode())
+        cluster.seedlog("acl", "allow", "operator", "--admin", "--cluster", "--topic=visible")
+        cluster.seedlog("produce", "--topic=hidden", input=b"kept\n")
+
+        environment = {
+            "SEEDLOG_ADDR": cluster.brokers,
+            "SEEDLOG_TLS_CA": str(cluster.certs / "ca.pem"),
+            "SEEDLOG_USER": "operator",
+            "SEEDLOG_PASSWORD": password,
+        }
+        command = [cluster.program, "topic", "defaults", "--max-age=1s"]
+        asked = subprocess.run(command, env=environment, input=b"", capture_output=True, timeout=300).stderr.decode()
+        assert "topics that you may not see" in asked and "use --yes" in asked and "hidden" not in asked
 
 
 def test_a_default_message_size_applies_to_topics_without_their_own(cluster, admin):

@@ -61,10 +61,13 @@ impl Service {
         self.confirm().await?;
         let settings = self.new_topic_settings();
         let limits = settings.retention();
+        let topics = self.monitor().state().topics;
+        let has_hidden_topics = topics.iter().any(|topic| !self.may_see_topic(&topic.name));
         Ok(GetTopicDefaultsResponse {
             configs: self.describe_configs(&settings),
             retention: Some(Retention { bytes_max: limits.bytes_max, age_ms_max: limits.age_ms_max }),
             counted_ms: self.monitor().counted_ms(),
+            has_hidden_topics,
         })
     }
 

@@ -75,8 +75,19 @@ impl DefaultsArgs {
         }
     }
 
-    /// Describes the records that the new defaults may delete immediately, beginning with the largest topic.
-    fn deleted_at_once(&self, mut topics: Vec<Topic>, counted_ms: u64) -> Option<String> {
+    /// Describes the records that the new defaults may delete immediately. `topics` are those that the caller may see.
+    fn deleted_at_once(&self, topics: Vec<Topic>, current: &GetTopicDefaultsResponse) -> Option<String> {
+        let visible = self.deleted_in(topics, current.counted_ms);
+        let sets_retention = matches!(self.max_age, Some(Limit::Of(_))) || matches!(self.max_bytes, Some(Limit::Of(_)));
+        if !(sets_retention && current.has_hidden_topics) {
+            return visible;
+        }
+        let hidden = "an unknown number of records in topics that you may not see";
+        Some(visible.map_or_else(|| hidden.to_owned(), |visible| format!("{hidden}, and {visible}")))
+    }
+
+    /// Describes the loss in each of `topics`, beginning with the largest.
+    fn deleted_in(&self, mut topics: Vec<Topic>, counted_ms: u64) -> Option<String> {
         topics.sort_by_key(|topic| std::cmp::Reverse(show::total_bytes(topic)));
         let mut lines = Vec::new();
         let mut bytes = 0;
@@ -109,7 +120,7 @@ pub async fn run(args: DefaultsArgs, format: Output) -> Exit {
     if !args.yes {
         confirm_current(async || {
             let listed = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?;
-            Ok(args.deleted_at_once(listed.topics, current().await?.counted_ms))
+            Ok(args.deleted_at_once(listed.topics, &current().await?))
         })
         .await?;
     }
