@@ -4,7 +4,7 @@ use crate::{Action, ConsumerHeartbeat, Coordinator, Event, JoiningClient, Propos
 use seedlog_kafka::consumer::{self, Assignment, Subscription};
 use seedlog_kafka::messages::*;
 use seedlog_kafka::{ErrorCode, Tagged};
-use seedlog_state::groups::{Committer, GroupChange, GroupOffset, MemberTable};
+use seedlog_state::groups::{Assignor, Committer, GroupChange, GroupOffset, MemberTable};
 use seedlog_state::limits::StateLimits;
 use seedlog_state::refusal::{BadGroup, Refusal};
 use seedlog_state::settings::TopicChange;
@@ -277,6 +277,26 @@ fn a_converted_member_keeps_its_generation_and_releases_partitions_by_rejoining(
     assert_eq!(cluster.join_classic("range", &[], &[]), (3, vec![0]));
     assert_eq!(cluster.classic_heartbeat(3), ErrorCode::NONE);
     assert_eq!(cluster.heartbeat("n", 2, None), reply(4, &[1]));
+}
+
+#[test]
+fn a_classic_minority_does_not_choose_the_assignor() {
+    let mut cluster = Cluster::new(LIMITS);
+    cluster.join_classic("range", &[], &[0, 1]);
+    cluster.join("m", None).unwrap();
+    assert_eq!(cluster.table().assignor(), Assignor::Range);
+    cluster.join("n", None).unwrap();
+    assert_eq!(cluster.table().assignor(), Assignor::Uniform);
+
+    let choice = ConsumerGroupHeartbeatRequest {
+        member_id: "n".into(),
+        member_epoch: 3,
+        rebalance_timeout_ms: -1,
+        assignor: Some("range".into()),
+        ..Default::default()
+    };
+    cluster.send(choice).unwrap();
+    assert_eq!(cluster.table().assignor(), Assignor::Range);
 }
 
 #[test]

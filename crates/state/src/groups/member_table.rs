@@ -190,9 +190,15 @@ impl MemberTable {
     }
 
     /// The assignor that most members ask for. `range` wins a tie, because its members may rely on it for joins.
+    ///
+    /// As in Kafka, the members that set `group.remote.assignor` decide. If there are none, every member votes: a
+    /// classic one for its strategy, and any other for the default, `uniform`.
     pub fn assignor(&self) -> Assignor {
-        let votes = |assignor| self.rows().filter(|row| row.assignor == Some(assignor)).count();
-        if votes(Assignor::Range) >= votes(Assignor::Uniform).max(1) { Assignor::Range } else { Assignor::Uniform }
+        let has_chosen = |row: &MemberRow| row.classic.is_none() && row.assignor.is_some();
+        let all_vote = !self.rows().any(has_chosen);
+        let voters = || self.rows().filter(|row| all_vote || has_chosen(row));
+        let for_range = voters().filter(|row| row.assignor == Some(Assignor::Range)).count();
+        if for_range > 0 && 2 * for_range >= voters().count() { Assignor::Range } else { Assignor::Uniform }
     }
 
     /// Whether no partition is moving between running members.
