@@ -3,9 +3,7 @@
 //! Kafka uses the syntax of RE2, and a pattern must match the whole name. The crate `regex` accepts the same syntax,
 //! except for `\Q...\E`, which is translated here.
 
-use super::error::KafkaError;
 use regex::bytes::{Regex, RegexBuilder};
-use seedlog_kafka::ErrorCode;
 use seedlog_runtime::{Mutex, blocking};
 use seedlog_state::topics::{PartitionId, TopicId, Topics};
 use std::collections::VecDeque;
@@ -44,8 +42,8 @@ impl TopicPatterns {
     /// `topics`.
     ///
     /// # Errors
-    /// INVALID_REGULAR_EXPRESSION if the pattern is invalid or too large.
-    pub async fn matches(&self, pattern: &str, topics: &Arc<Topics>) -> Result<Arc<[TopicId]>, KafkaError> {
+    /// The reason, if the pattern is invalid or too large.
+    pub async fn matches(&self, pattern: &str, topics: &Arc<Topics>) -> Result<Arc<[TopicId]>, String> {
         if let Some(cached) = self.cached(pattern, topics) {
             return Ok(cached);
         }
@@ -82,8 +80,8 @@ impl TopicPatterns {
     }
 }
 
-fn find_matches(pattern: String, topics: &Topics) -> Result<CachedMatches, KafkaError> {
-    let regex = compile(&pattern).map_err(|what| KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, what))?;
+fn find_matches(pattern: String, topics: &Topics) -> Result<CachedMatches, String> {
+    let regex = compile(&pattern)?;
     let matching = topics.iter().filter(|topic| regex.is_match(topic.name.as_bytes()));
     let mut ids: Vec<TopicId> = matching.filter_map(|topic| topics.find(&topic.name)).collect();
     ids.sort_unstable();
