@@ -16,6 +16,9 @@ NULL_ARRAY = pack(">i", -1)
 LATEST = -1
 EARLIEST = -2
 
+# The key of an API that seedlog lacks.
+SHARE_GROUP_HEARTBEAT = 76
+
 
 @pytest.fixture
 def leader(cluster):
@@ -74,7 +77,7 @@ def test_describe_cluster_as_sent_by_sarama(cluster, leader):
         assert b"127.0.0.1" + pack(">i", node.port) in response
 
 
-@pytest.mark.parametrize(("api_key", "version"), [(68, 0), (Api.METADATA, 99)], ids=["api", "version"])
+@pytest.mark.parametrize(("api_key", "version"), [(SHARE_GROUP_HEARTBEAT, 0), (Api.METADATA, 99)], ids=["api", "version"])
 def test_an_unsupported_request_is_logged_with_the_client_name_at_a_limited_rate(api_key, version):
     with SeedlogCluster(1) as cluster:
         [node] = cluster.nodes

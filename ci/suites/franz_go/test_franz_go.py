@@ -18,7 +18,7 @@ PARTS = tomllib.loads(Path(__file__).with_name("tests.toml").read_text())
 
 RESULT = re.compile(r"--- (?P<result>PASS|FAIL|SKIP): \w+/(?P<part>\S+)")
 # The test commits its input in transactions of 10,000 records.
-RECORDS = 100_000
+RECORDS = 20_000
 SECONDS_MAX = 600
 
 

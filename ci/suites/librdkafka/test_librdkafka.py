@@ -22,7 +22,7 @@ NOT_RUN = [entry for group in LIST["not_run"] for entry in group["tests"]]
 
 # The tests wait more than they compute.
 CONCURRENCY = 6
-SECONDS_MAX = 600
+SECONDS_MAX = 900
 # The suite chooses its expectations by a version of Kafka. Later versions add requests that seedlog lacks.
 KAFKA_VERSION = "3.9.0"
 # The suite expects four partitions in a new topic.

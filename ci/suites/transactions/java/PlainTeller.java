@@ -8,7 +8,7 @@ import org.apache.kafka.common.serialization.*;
 
 /** A worker of the money pipeline with Java's consumer and producer. ../bank.py describes its task and its arguments. */
 public class PlainTeller {
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws InterruptedException {
         while (true) {
             try (var producer = producer(arguments[0], arguments[1]); var consumer = consumer(arguments)) {
                 producer.initTransactions();
@@ -21,7 +21,8 @@ public class PlainTeller {
     }
 
     /** Books the records of one poll. The consumer does not give up a partition before the next one. */
-    private static void transact(Producer<String, String> producer, Consumer<String, String> consumer, String name) {
+    private static void transact(Producer<String, String> producer, Consumer<String, String> consumer, String name)
+        throws InterruptedException {
         var transfers = consumer.poll(Duration.ofMillis(500));
         if (transfers.isEmpty()) return;
 
@@ -34,6 +35,8 @@ public class PlainTeller {
                 producer.send(new ProducerRecord<>("entries", fields[1], id + " " + fields[2]));
                 producer.send(new ProducerRecord<>("receipts", id, name));
             }
+            // Faults should find the transaction open.
+            Thread.sleep(500);
             producer.sendOffsetsToTransaction(transfers.nextOffsets(), consumer.groupMetadata());
             producer.commitTransaction();
         } catch (CommitFailedException error) {

@@ -50,7 +50,7 @@ impl Intruder {
         match name {
             _ if !self.is_user() || method.starts_with("raft.") => "Unauthenticated",
             "GetServers" | "ServerReflectionInfo" => "Ok",
-            "ListTopics" | "ListGroups" | "ListTransactions" if self == WithOtherRights => "Ok",
+            "ListTopics" | "ListGroups" | "ListTransactions" | "GetTopicDefaults" if self == WithOtherRights => "Ok",
             _ => "PermissionDenied",
         }
     }
@@ -70,8 +70,9 @@ impl Intruder {
             _ if self == WrongPassword => KafkaOutcome::Closed,
             Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => KafkaOutcome::ShowsNothing,
             _ if self == WithoutCredentials => KafkaOutcome::Closed,
-            Api::ListGroups | Api::ListTransactions | Api::DescribeLogDirs => KafkaOutcome::ShowsNothing,
-            Api::DescribeCluster | Api::FindCoordinator => KafkaOutcome::ShowsNothing,
+            Api::ListGroups | Api::ListTransactions | Api::DescribeCluster => KafkaOutcome::ShowsNothing,
+            // The response repeats the key of the request, whether or not such a group exists.
+            Api::FindCoordinator => KafkaOutcome::ShowsTheName,
             _ => KafkaOutcome::Denied,
         }
     }

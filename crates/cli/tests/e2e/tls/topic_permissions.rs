@@ -132,9 +132,9 @@ async fn no_route_shows_the_records_the_name_or_the_existence_of_another_topic()
 
     // The rows of the table use the topic `default` or the cluster.
     for (_, method, message, routes) in TABLE {
-        let is_allowed = ["GetServers", "RegisterProducer", "ListTopics", "ListGroups", "ListTransactions"]
-            .iter()
-            .any(|name| method.ends_with(name));
+        let allowed =
+            ["GetServers", "GetTopicDefaults", "RegisterProducer", "ListTopics", "ListGroups", "ListTransactions"];
+        let is_allowed = allowed.iter().any(|name| method.ends_with(name));
         assert_eq!(grpc(shop, method, *message).await, if is_allowed { "Ok" } else { "PermissionDenied" }, "{method}");
         for (route, body) in *routes {
             assert_eq!(http_text(shop, route, body).await.0, if is_allowed { 200 } else { 403 }, "{route}");
