@@ -35,7 +35,7 @@ const fn shrinking(name: &'static str, what: &'static str) -> Point {
 }
 
 /// All points.
-pub const POINTS: [Point; 34] = [
+pub const POINTS: [Point; 35] = [
     point("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     point("early_seal", 600, "the writer seals its last batch although the log is busy"),
     point("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
@@ -54,6 +54,7 @@ pub const POINTS: [Point; 34] = [
     point("deferred_checkpoints", 1_000, "a node writes even a small checkpoint after it has begun the next segment"),
     point("growing_index", 1_000, "a full index grows while its segment is small compared with a checkpoint"),
     point("small_pieces", 1_000, "a checkpoint travels in pieces of 128 bytes"),
+    point("abandoned_member_update", 300, "the coordinator stops waiting for an update of a group's members"),
     in_a_cluster("early_redirect", 600, "the leader sends a Kafka consumer to a follower although it is hardly behind"),
     in_a_cluster("few_entries", 600, "a follower is sent one entry at a time"),
     in_a_cluster("append_ended", 30, "a follower ends the stream of appends, and the leader begins another"),

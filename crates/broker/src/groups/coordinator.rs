@@ -11,7 +11,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, ProposalResult, Request, Response};
 use seedlog_raft::{KnownLeader, Node, ProposeError, ReadError};
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::{probe, select};
+use seedlog_runtime::{buggify, probe, select};
 use seedlog_state::groups::GroupChange;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{Command, Outcome};
@@ -143,8 +143,14 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<ReplyS
     if let GroupChange::BeginGeneration(next) = &change {
         tracing::debug!(group, generation = next.number, members = next.members.len(), "starting a new generation");
     }
+    let is_member_update = matches!(change, GroupChange::UpdateMembers(_));
     let draft = node.draft_command(Command::Group { name: group.clone(), change });
     let outcome = match node.propose_here(None, &draft).await {
+        // As after a timeout, the entry may be applied after the coordinator has computed the next update.
+        Ok(_) if is_member_update && buggify!("abandoned_member_update") => {
+            let result = ProposalResult::Failed("the outcome of the update is unknown".to_owned());
+            return Event::ProposalFinished { group, result };
+        }
         Ok(pending) => pending.applied().await.map(|applied| applied.outcome),
         Err(error) => Err(error),
     };

@@ -27,6 +27,8 @@ struct HeartbeatState {
     first_heartbeats: Vec<ConsumerGroupHeartbeatRequest>,
     /// A partition that the process has released, with its last position and the epoch in which it was the owner.
     released: Option<(TopicPartition, u64, i32)>,
+    /// The epoch of the last lost response, if it had an assignment.
+    lost_epoch: Option<i32>,
     unanswered_joins: u32,
 }
 
@@ -101,7 +103,10 @@ impl Process<'_> {
         state.unanswered_joins += u32::from(is_join && error.is_none());
 
         match error {
-            Some(ErrorCode::NONE) if self.has_mishap(0.1) => self.world().count("heartbeat_response_lost"),
+            Some(ErrorCode::NONE) if self.has_mishap(0.1) => {
+                self.world().count("heartbeat_response_lost");
+                state.lost_epoch = response.filter(|lost| lost.assignment.is_some()).map(|lost| lost.member_epoch);
+            }
             Some(ErrorCode::NONE) => self.accept(response.unwrap_or_default(), called_ns, state),
             Some(ErrorCode::UNSUPPORTED_VERSION) if !self.slot.context.plan.has_level_6() => {
                 return Err(Ending::Unsupported);
@@ -129,8 +134,14 @@ impl Process<'_> {
         if let Some(NextAssignment { due_ns: None, received_ns, .. }) = state.next_assignment
             && called_ns > received_ns + (REBALANCE_TIMEOUT + REMOVED_WITHIN).as_nanos() as u64
             && self.world().is_healthy_since(received_ns)
+            // An abandoned update restarts the timers of the group.
+            && !self.slot.context.plan.buggify.iter().any(|it| it.point == ABANDONED_UPDATE_POINT)
         {
             self.fail("has kept its partitions beyond its rebalance timeout, and is still a member");
+        }
+        let is_new_epoch = response.member_epoch != self.epoch;
+        if is_new_epoch && state.lost_epoch == Some(response.member_epoch) && response.assignment.is_none() {
+            self.fail(format_args!("has missed the assignment of epoch {}, and never gets it", response.member_epoch));
         }
         if self.epoch == JOIN_EPOCH && self.slot.instance_id.is_some() {
             self.world().count("static_successor_joined");

@@ -33,6 +33,7 @@ const FEED: &str = "feed";
 /// This topic is recreated. Classic members do not read it, because their protocol has no topic ids.
 const VOLATILE_FEED: &str = "feed-volatile";
 const FEED_PARTITIONS_MAX: u32 = 8;
+const ABANDONED_UPDATE_POINT: &str = "abandoned_member_update";
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -77,7 +78,7 @@ impl Workload for ConsumerProtocol {
         if plan.config.group_retention_ms < 60_000 {
             return None;
         }
-        Some(ConsumerProtocol {
+        let settings = ConsumerProtocol {
             members: rng.random_range(2..=4),
             static_members: pick(&[0, 0, 1, 2], rng),
             is_deployed: rng.random_bool(0.6),
@@ -87,7 +88,11 @@ impl Workload for ConsumerProtocol {
             // A mirror stops when a topic of its source is recreated.
             changes_topics: plan.mirror.is_none() && rng.random_bool(0.6),
             has_mishaps: rng.random_bool(0.8),
-        })
+        };
+        if rng.random_bool(0.25) {
+            plan.set_buggify_point(ABANDONED_UPDATE_POINT, 300);
+        }
+        Some(settings)
     }
 
     fn start(self, clients: &mut Clients) {
