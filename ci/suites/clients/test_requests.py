@@ -77,7 +77,9 @@ def test_describe_cluster_as_sent_by_sarama(cluster, leader):
         assert b"127.0.0.1" + pack(">i", node.port) in response
 
 
-@pytest.mark.parametrize(("api_key", "version"), [(SHARE_GROUP_HEARTBEAT, 0), (Api.METADATA, 99)], ids=["api", "version"])
+@pytest.mark.parametrize(
+    ("api_key", "version"), [(SHARE_GROUP_HEARTBEAT, 0), (Api.METADATA, 99)], ids=["api", "version"]
+)
 def test_an_unsupported_request_is_logged_with_the_client_name_at_a_limited_rate(api_key, version):
     with SeedlogCluster(1) as cluster:
         [node] = cluster.nodes
