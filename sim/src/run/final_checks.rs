@@ -150,11 +150,13 @@ pub(super) async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: 
     }
 }
 
+/// The lengths of the segments without the zeros that were written ahead. A node removes these without a sync, so a power
+/// loss brings them back in recent segments. Unlike a real file system, the simulated one never writes back by itself.
 fn store_lengths(machine: &Machine) -> Vec<u64> {
     let paths = machine.disk.paths();
     let stores = paths.iter().filter(|path| path.extension().is_some_and(|extension| extension == "store"));
     let contents = stores.filter_map(|path| machine.disk.cached_bytes(path));
-    contents.map(|bytes| bytes.len() as u64).collect()
+    contents.map(|bytes| bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)).collect()
 }
 
 /// Checks that a single record is acknowledged promptly and wakes every tail, while no other client produces.
