@@ -3,7 +3,6 @@
 //!
 //! Sources: the descriptions of Kafka's `RangeAssignor`, `RoundRobinAssignor` and `UniformAssignor`.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The input and the result of an assignor for one topic. Members are identified by their index.
@@ -64,8 +63,8 @@ pub fn uniform(topics: &mut [TopicOwners]) {
     pools.sort_by_key(|pool| pool.subscribers.len());
     for pool in &mut pools {
         pool.assign_unowned(&mut loads);
-        // In this order, the partitions that a member gives up come from all of its topics.
-        pool.partitions.sort_by_key(|partition| Reverse(partition.number));
+        // In this order, a member gives up partitions of all its topics, and keeps the lowest numbers, as with Kafka.
+        pool.partitions.sort_by_key(|partition| partition.number);
     }
 
     // Each move lowers the sum of the squares of the loads, so the loop ends.
@@ -180,6 +179,6 @@ mod tests {
         let mut topics = vec![TopicOwners { subscribers: vec![0], owners: vec![Some(0); 4] }; 2];
         topics.iter_mut().for_each(|topic| topic.subscribers.push(1));
         uniform(&mut topics);
-        assert!(topics.iter().all(|topic| topic.owners == [1, 1, 0, 0].map(Some)), "{topics:?}");
+        assert!(topics.iter().all(|topic| topic.owners == [0, 0, 1, 1].map(Some)), "{topics:?}");
     }
 }
