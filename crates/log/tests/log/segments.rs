@@ -3,10 +3,10 @@
 // The tests change files behind the log's back, and read while another thread writes.
 #![allow(clippy::disallowed_methods)]
 
-use crate::common::{append, checkpoint_in, entry, records, tiny, values};
+use crate::common::{append, checkpoint_in, entry, records, reopen, stores, tiny, values};
 use crate::test_disk::TestDisk;
 use seedlog_log::{Config, OpenedLog, ReadError, Scrub, ScrubOutcome, SegmentCondition, SegmentRepairer, open};
-use seedlog_runtime::disk::{Disk, OpenMode};
+use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
 use seedlog_state::Command;
 use seedlog_state::entry::EntryKind;
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -304,4 +304,16 @@ fn a_write_batch_with_short_and_long_payloads_of_each_padding_is_read_back() {
     opened.writer.seal().unwrap();
     drop(opened);
     assert_eq!(values(&reopen(&disk, root.path(), &tiny())), written);
+}
+
+#[test]
+fn a_closed_segment_does_not_keep_the_zeros_that_were_written_ahead() {
+    let disk = SimDisk::new(1);
+    let config = Config { segment_bytes_max: 8 << 10, prewrite_bytes: 8 << 10, ..tiny() };
+    let mut opened = reopen(&disk, &config).unwrap();
+    // The index is full long before the store.
+    append(&mut opened, &["a"; 7]);
+
+    let lengths: Vec<usize> = stores(&disk).iter().map(|store| disk.cached_bytes(store).unwrap().len()).collect();
+    assert!(matches!(lengths[..], [..=2_000, 8_192]), "{lengths:?}");
 }
