@@ -2,8 +2,9 @@
 //!
 //! After AddOffsetsToTxn, librdkafka sends its offsets to the coordinator that it has cached. If the metadata no longer
 //! lists this node, versions from 2.10 on wait without a timeout until any other connection opens or closes
-//! (librdkafka issues 5456 and 5511). A leader change moves all coordinators, so the node closes a connection whose
-//! announced offsets do not arrive. The client reconnects, and its transaction continues.
+//! (librdkafka issues 5456 and 5511). This happens after a leader change, which moves all coordinators, and after the
+//! client has lost its connection to a single node. So the node closes a connection whose announced offsets do not
+//! arrive. The client reconnects, and its transaction continues.
 
 use crate::service::Service;
 use seedlog_kafka::messages::AddOffsetsToTxnRequest;
@@ -26,7 +27,7 @@ impl AwaitedOffsets {
 
     /// Returns if the announced offsets are still missing after [`WAIT_MAX`], in which case the connection must be
     /// closed. Otherwise it never returns.
-    pub async fn wait_until_overdue(awaited: Option<AwaitedOffsets>, service: &Service) {
+    pub async fn wait_until_overdue(awaited: Option<&AwaitedOffsets>, service: &Service) {
         if let Some(awaited) = awaited {
             clock::sleep(WAIT_MAX).await;
             if awaited.are_missing(service) {

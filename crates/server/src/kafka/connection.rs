@@ -134,7 +134,7 @@ impl Connection {
             let frame = select! {
                 () = &mut ended => return Ok(()),
                 frame = Frame::begin(reader) => frame?,
-                () = AwaitedOffsets::wait_until_overdue(self.awaited_offsets.take(), &service) => return Ok(()),
+                () = AwaitedOffsets::wait_until_overdue(self.awaited_offsets.as_ref(), &service) => return Ok(()),
             };
             // A request that was queued behind another one may have arrived with it, so it keeps the earlier time.
             if !was_queued {
@@ -181,6 +181,10 @@ impl Connection {
         frame.finish_header(api.version(version)).await?;
         if matches!(api, Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::OffsetCommit | Api::EndTxn) {
             leader_change.record_leader_request(service);
+        }
+        // A producer that waits to send its offsets still adds the partitions of its records.
+        if api != Api::AddPartitionsToTxn {
+            *awaited_offsets = None;
         }
 
         // Waits for all earlier responses, decodes the request, runs its handler, and encodes the response. The
