@@ -373,7 +373,7 @@ impl ResolverState {
         let asked_at = clock::now();
         match clock::timeout(LOOKUP_TIMEOUT, client.members()).await {
             Ok(Ok(response)) => match ClusterView::of_servers(&response.servers) {
-                Some(view) => MembersReport::ClusterView(view),
+                Some(view) => MembersReport::ClusterView(view.reached_at(address)),
                 None => MembersReport::NoLeader(explain_no_leader(address, &response)),
             },
             Ok(Err(error)) if error.is_login_refused() => MembersReport::LoginRefused(LoginRefusal { asked_at, error }),

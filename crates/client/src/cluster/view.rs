@@ -45,6 +45,15 @@ impl ClusterView {
         })
     }
 
+    /// If the node that has responded at `address` is the only member, uses this address instead of the advertised one,
+    /// which the client may be unable to reach, for example behind a mapped port.
+    pub fn reached_at(mut self, address: &str) -> ClusterView {
+        if self.reported_by_leader && self.others.is_empty() {
+            self.leader = Some(address.to_owned());
+        }
+        self
+    }
+
     fn freshness(&self) -> (u64, u64, bool) {
         (self.term, self.applied_index, self.reported_by_leader)
     }
