@@ -101,10 +101,10 @@ mod tests {
         let mut members = vec![member("a"), member("a")];
         assert_eq!(sticky(&mut members), ["a0a2a4", "a1a3a5"]);
         members.push(member("a"));
-        assert_eq!(sticky(&mut members), ["a2a4", "a3a5", ""]);
-        assert_eq!(sticky(&mut members), ["a2a4", "a3a5", "a0a1"]);
+        assert_eq!(sticky(&mut members), ["a0a2", "a1a3", ""]);
+        assert_eq!(sticky(&mut members), ["a0a2", "a1a3", "a4a5"]);
         members.remove(0);
-        assert_eq!(sticky(&mut members), ["a2a3a5", "a0a1a4"]);
+        assert_eq!(sticky(&mut members), ["a0a1a3", "a2a4a5"]);
     }
 
     #[test]
