@@ -2,11 +2,12 @@
 # binary with cargo, without network access, and then this image. The build context holds:
 #
 #   root/seedlog       the statically linked binary; tests also use a debug build, with its libraries in root/
+#   root/tmp/          an empty directory that every user may write, for the data of `seedlog dev`
 #   data/              an empty directory, so that a new volume belongs to the user below
 FROM scratch
 # `ci/image` adds the version, the commit and the commit's time.
 LABEL org.opencontainers.image.title="seedlog" \
-      org.opencontainers.image.description="A replicated commit log" \
+      org.opencontainers.image.description="A Kafka-compatible broker" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY root/ /
 COPY --chown=65532:65532 data/ /data/

@@ -37,6 +37,8 @@ pub struct Config {
     /// all addresses in `join` have responded. The others join it, and so does a node that is not in the list. Empty:
     /// not used.
     pub bootstrap_expect: Vec<String>,
+    /// Refuse a data directory that belongs to a cluster with other nodes.
+    pub must_be_only_member: bool,
     /// The gossip listen address. None: the node does not gossip and runs standalone.
     pub gossip_addr: Option<SocketAddr>,
     /// The IP address under which other nodes reach gossip, if it differs from `gossip_addr`. The port is the same.
@@ -117,6 +119,7 @@ impl Config {
             node_name: "seedlog".to_owned(),
             bootstrap: true,
             bootstrap_expect: Vec::new(),
+            must_be_only_member: false,
             gossip_addr: None,
             gossip_advertised: None,
             gossip_keys: watch::channel(GossipKeys::default()).1,

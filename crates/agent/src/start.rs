@@ -263,6 +263,7 @@ fn node_config(config: &Config, data_dir: &DataDir, rpc_addr: &str, bootstrap: b
     NodeConfig {
         log,
         bootstrap,
+        must_be_only_member: config.must_be_only_member,
         level: config.level,
         founders: config.bootstrap_expect.clone(),
         heartbeat: config.heartbeat,

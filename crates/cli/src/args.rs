@@ -38,7 +38,7 @@ Exit codes:
   130  interrupted by Ctrl-C; `dev`, `agent`, `mirror` and `consume --group --follow` shut down
      gracefully and exit with 0";
 
-/// A durable, replicated commit log: append records, read them in order by offset
+/// A small, durable, Kafka-compatible broker: a replicated commit log
 #[derive(Debug, Parser)]
 #[command(name = "seedlog", version = env!("SEEDLOG_VERSION"), after_help = AFTER_HELP)]
 #[command(max_term_width = 100, help_template = TEMPLATE)]
@@ -61,7 +61,7 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a local node or cluster to try out seedlog
+    /// Run a local broker or cluster, for tests and to try out seedlog
     Dev(crate::commands::dev::DevArgs),
     /// Run a node as a service
     Agent(crate::commands::agent::args::AgentArgs),

@@ -44,7 +44,7 @@ pub async fn run<T>(
     agent: &Agent,
     mut signals: Signals,
     if_not_ready: NotReadyPolicy,
-    on_ready: impl FnOnce(&Agent) -> Result<T, Failure>,
+    on_ready: impl AsyncFnOnce(&Agent) -> Result<T, Failure>,
 ) -> Exit {
     let ended = seedlog_runtime::select! {
         () = signals.next() => None,
@@ -115,7 +115,7 @@ pub enum NotReadyPolicy {
 async fn serve<T>(
     agent: &Agent,
     if_not_ready: NotReadyPolicy,
-    on_ready: impl FnOnce(&Agent) -> Result<T, Failure>,
+    on_ready: impl AsyncFnOnce(&Agent) -> Result<T, Failure>,
 ) -> Result<StopReason, Failure> {
     let (NotReadyPolicy::FailAfter(after) | NotReadyPolicy::WarnEvery(after)) = if_not_ready;
     let ready = loop {
@@ -133,7 +133,7 @@ async fn serve<T>(
         return Ok(agent.stopped().await);
     }
 
-    let _while_serving = on_ready(agent)?;
+    let _while_serving = on_ready(agent).await?;
     seedlog_runtime::select! {
         reason = agent.stopped() => Ok(reason),
         never = report_readiness(agent.node()) => match never {},

@@ -46,7 +46,6 @@ use commands::{
 };
 use failure::Exit;
 use logs::{Logs, print_message};
-use seedlog_runtime::memory::{self, Budget};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -83,10 +82,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
     let format = cli.output;
     match cli.command {
         Command::Agent(args) => agent::run(args, matches, logs, format),
-        Command::Dev(args) => {
-            let budget = Budget::new(memory::available()).unwrap_or(Budget::MIN);
-            runtime::run_node(budget, dev::run(args, format, cli.log.as_deref(), logs))
-        }
+        Command::Dev(args) => dev::run(args, matches, format, cli.log.as_deref(), logs),
         Command::Produce(args) => runtime::run(produce::run(args, format)),
         Command::Consume(args) => runtime::run(consume::run(args, format)),
         Command::Status(args) | Command::Cluster(ClusterCommand::Health(args)) => {

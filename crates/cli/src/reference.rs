@@ -61,10 +61,11 @@ fn add_command(page: &mut Markdown, command: &Command, connection: &[OptionRow])
     let name = command.get_bin_name().unwrap();
     page.block(&format!("{} {name}", "#".repeat(name.split(' ').count())));
     page.block(&sentence(&command.get_long_about().or(command.get_about()).unwrap().to_string()));
+    if !command.is_subcommand_required_set() {
+        page.preformatted(&command.clone().render_usage().to_string());
+    }
     if command.has_subcommands() {
         add_overview(page, command);
-    } else {
-        page.preformatted(&command.clone().render_usage().to_string());
     }
 
     let mut options = own_options(command);

@@ -40,6 +40,20 @@ pub fn request_frame<R: Request>(request: &R, version: i16, correlation_id: i32,
     .concat()
 }
 
+/// Decodes the header of a request, which follows its length. Also returns a decoder at the start of the message.
+///
+/// # Errors
+/// If the header is truncated or invalid.
+pub fn decode_request_header(bytes: &[u8]) -> Result<(RequestHeader, Decoder<'_>), BadMessage> {
+    let mut decoder = Decoder::of_request(bytes, RequestHeader::VERSION);
+    let header = RequestHeader::decode(&mut decoder)?;
+    if let Some(api) = Api::with_key(header.api_key) {
+        decoder.version = api.version(header.version);
+        decoder.skip_tags()?;
+    }
+    Ok((header, decoder))
+}
+
 /// Encodes a response, including its length and header, as buffers for a vectored write. Large record batches are not
 /// copied.
 pub fn response_frame(api: Api, response: &impl Wire, version: i16, correlation_id: i32) -> Vec<Bytes> {

@@ -22,6 +22,6 @@ mod wire;
 pub use api::{Api, Request};
 pub use batches::Batches;
 pub use error_code::ErrorCode;
-pub use frame::{RequestHeader, decode_response, request_frame, response_frame};
+pub use frame::{RequestHeader, decode_request_header, decode_response, request_frame, response_frame};
 pub use output::Output;
 pub use wire::{BadMessage, Decoder, ELEMENTS_MAX, Length, NO_UUID, Tagged, Uuid, Varint, Version, Wire};

@@ -39,6 +39,8 @@ pub struct NodeConfig {
     pub heartbeat: Duration,
     /// Whether a node with an empty log becomes the only voter of a new cluster.
     pub bootstrap: bool,
+    /// Refuse to start if the log names other members, so that the node never contacts another cluster.
+    pub must_be_only_member: bool,
     /// The names of the nodes that create the cluster together. A cluster without records accepts writes only when it
     /// has more than half as many voters.
     pub founders: Vec<String>,
@@ -84,6 +86,7 @@ impl NodeConfig {
             limits: seedlog_log::state_limits(Budget::current()),
             heartbeat: Duration::from_millis(150),
             bootstrap: true,
+            must_be_only_member: false,
             founders: Vec::new(),
             produce_bytes_max: 4 << 20,
             in_flight_bytes_max: Budget::current().in_flight_bytes(),

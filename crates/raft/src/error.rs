@@ -20,6 +20,12 @@ pub enum StartError {
          records, restore a backup of the running one"
     )]
     Copied { rpc_addr: String },
+    #[error(
+        "the data directory belongs to a cluster with other nodes ({}), which `seedlog dev` never joins. To look at its \
+         records, restore a backup, or copy them with `seedlog cluster recover`",
+        others.join(", ")
+    )]
+    NotOnlyMember { others: Vec<String> },
     #[error("Raft did not start: {0}")]
     Raft(String),
 }

@@ -160,8 +160,8 @@ fn escape_java_property(value: &str) -> String {
 }
 
 /// Quotes `text` if a shell would interpret it.
-fn quote_for_shell(text: &str) -> String {
-    if text.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c)) {
+pub fn quote_for_shell(text: &str) -> String {
+    if text.chars().all(|c| c.is_alphanumeric() || "-_.@:,=/".contains(c)) {
         return text.to_owned();
     }
     format!("'{}'", text.replace('\'', "'\\''"))

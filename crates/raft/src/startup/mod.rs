@@ -98,6 +98,7 @@ impl Node {
         let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
 
         let members = membership(&raft).await?;
+        check_only_member(&members, &config)?;
         copies::check_not_a_copy(disk, &raft_dir, &members, &config).await?;
         begin_elections(&raft, &members, &opener.peers, &config, &mut stored, &opener.tail_lost).await?;
 
@@ -123,6 +124,12 @@ impl Node {
 
         Ok(node)
     }
+}
+
+fn check_only_member(members: &Membership, config: &NodeConfig) -> Result<(), StartError> {
+    let others = members.nodes().filter(|(id, _)| **id != config.node_id);
+    let others: Vec<String> = others.map(|(_, peer)| peer.rpc_addr.clone()).collect();
+    if config.must_be_only_member && !others.is_empty() { Err(StartError::NotOnlyMember { others }) } else { Ok(()) }
 }
 
 fn log_opener(disk: Arc<dyn Disk>, dir: &Path, config: &NodeConfig, context: StartContext) -> LogOpener {

@@ -34,13 +34,15 @@ pub use caller::{Authenticator, Caller, Guard, Identity};
 pub use channel::{BadAddress, Dialer, channel, check_address};
 pub use login::{Login, PasswordWithoutTls};
 #[cfg(not(madsim))]
+pub use multiplexer::KAFKA_FIRST_BYTE_MAX;
+#[cfg(not(madsim))]
 pub use serve::HttpHandler;
 pub use serve::{Listener, Services};
+#[cfg(not(madsim))]
+pub(crate) use socket::Socket;
 pub use stream::{ByteReader, ByteWriter};
 pub use undecodable::is_undecodable;
 pub use wire::{MESSAGE_BYTES_MAX, node_message_bytes_max, node_wire, wire, wire_stream};
-#[cfg(not(madsim))]
-pub(crate) use {multiplexer::KAFKA_FIRST_BYTE_MAX, socket::Socket};
 
 /// Serves a connection of a Kafka client to its end. An error of the kind `InvalidData` is logged.
 pub type KafkaHandler = Arc<dyn Fn(Caller, ByteReader, ByteWriter) -> BoxFuture<'static, io::Result<()>> + Send + Sync>;

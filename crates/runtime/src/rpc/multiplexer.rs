@@ -15,7 +15,8 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-pub(crate) const KAFKA_FIRST_BYTE_MAX: u8 = 6;
+/// A connection whose first byte is higher does not speak the Kafka protocol.
+pub const KAFKA_FIRST_BYTE_MAX: u8 = 6;
 
 pub struct Multiplexer {
     source: ConnectionSource,

@@ -31,7 +31,10 @@ impl Service {
         &self,
         plan: impl Fn(&Access, &mut Vec<AccessChange>) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
-        self.required_acl()?;
+        // Only `seedlog dev` has passwords without access control. It can store users, but no ACLs.
+        if !self.accepts_passwords() {
+            self.required_acl()?;
+        }
         self.open_cluster()?;
         let _permit = self.access_change_lock().acquire().await;
         let deadline = clock::now() + CONFLICT_RETRY_TIMEOUT;

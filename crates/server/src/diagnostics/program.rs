@@ -21,6 +21,9 @@ pub trait HostProgram: std::fmt::Debug + Send + Sync {
 
     /// Describes a damaged file that would prevent a restart. Does not block, so the result may be some seconds old.
     fn damaged_file(&self) -> Option<String>;
+
+    /// Whether `seedlog dev` has yet to create the topics and users of its command line. `/readyz` waits for them.
+    fn is_creating_fixtures(&self) -> bool;
 }
 
 /// The reason code of a finding about a damaged file that is needed at startup. Scrubs report these findings too.

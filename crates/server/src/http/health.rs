@@ -20,6 +20,9 @@ pub fn live(service: &Service) -> Result<Response, HttpError> {
 pub fn ready(service: &Service) -> Result<Response, HttpError> {
     let reasons = service.unready_reasons();
     if reasons.is_empty() {
+        if service.program().is_some_and(|program| program.is_creating_fixtures()) {
+            return Err(ready_while_starting("it is creating its topics and users".to_owned()));
+        }
         return Ok(response::json(&json!({"status": "ready"})));
     }
     let what = service.monitor().why_not_ready().filter(NotReadyReason::is_lasting).map(|why| why.to_string());

@@ -224,7 +224,10 @@ async fn route(stage: &NodeStage, hosts: &AllowedHosts, request: Request) -> Res
         return Ok(response::not_grpc(stage.rpc_addr()));
     }
 
-    hosts.check(&parts)?;
+    // Orchestrators call the health checks under names that the node does not know, such as that of a service.
+    if !matches!(parts.uri.path(), "/livez" | "/readyz") {
+        hosts.check(&parts)?;
+    }
     if hosts.has_tls() {
         login::authenticate(stage, &mut parts).await?;
     }

@@ -88,7 +88,7 @@ impl AclClient {
     }
 }
 
-fn encode(acls: &[Binding]) -> Vec<Acl> {
+pub fn encode(acls: &[Binding]) -> Vec<Acl> {
     let message = |acl: &Binding| Acl {
         principal: acl.principal.to_string(),
         resource_type: acl.resource_type as i32,

@@ -1,6 +1,6 @@
 //! `seedlog acl`: the ACLs that are stored in the cluster.
 
-mod calls;
+pub mod calls;
 pub mod change;
 mod notation;
 mod selection;

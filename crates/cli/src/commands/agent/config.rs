@@ -17,6 +17,13 @@ use std::time::Duration;
 
 const LOOKUP_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+#[derive(Debug, Clone, Copy)]
+pub struct ListenAddrs {
+    /// For gRPC and the Kafka protocol.
+    pub rpc: SocketAddr,
+    pub http: Option<SocketAddr>,
+}
+
 impl Settings {
     /// Returns the node's memory budget.
     ///
@@ -42,16 +49,10 @@ impl Settings {
     pub async fn config(&self) -> Result<Config, SettingError> {
         let data_dir = self.data_dir.as_ref().ok_or(SettingError::NoDataDir)?;
         let data_dir = std::path::absolute(&data_dir.value).map_err(SettingError::Dir)?;
-        let rpc = HostPort { host: self.bind_addr.value.host.clone(), port: self.rpc_port.value };
-        let rpc_addr = resolve_setting("bind-addr", &rpc, &self.bind_addr.from).await?;
-        let http_addr = match &self.http_addr.value.0 {
-            Some(http) => Some(resolve_setting("http-addr", http, &self.http_addr.from).await?),
-            None => None,
-        };
-        self.check_not_exposed(rpc_addr, http_addr)?;
+        let listen_addrs = self.listen_addrs().await?;
 
-        let mut config = Config::new(data_dir, rpc_addr);
-        config.http_addr = http_addr;
+        let mut config = Config::new(data_dir, listen_addrs.rpc);
+        config.http_addr = listen_addrs.http;
         config.node_name = self.node_name.value.clone();
         config.bootstrap = self.bootstrap.value;
         config.bootstrap_expect = self.bootstrap_expect.as_ref().map_or_else(Vec::new, |names| names.value.0.clone());
@@ -87,6 +88,21 @@ impl Settings {
         config.check().map_err(|bad| self.out_of_range(bad.name(), bad.to_string()))?;
         self.check_segments_fit()?;
         Ok(config)
+    }
+
+    /// Resolves the addresses on which the node serves its clients.
+    ///
+    /// # Errors
+    /// If a name does not resolve, or if an address would expose a node without TLS.
+    pub async fn listen_addrs(&self) -> Result<ListenAddrs, SettingError> {
+        let rpc = HostPort { host: self.bind_addr.value.host.clone(), port: self.rpc_port.value };
+        let rpc = resolve_setting("bind-addr", &rpc, &self.bind_addr.from).await?;
+        let http = match &self.http_addr.value.0 {
+            Some(http) => Some(resolve_setting("http-addr", http, &self.http_addr.from).await?),
+            None => None,
+        };
+        self.check_not_exposed(rpc, http)?;
+        Ok(ListenAddrs { rpc, http })
     }
 
     /// Without TLS or `--insecure`, a node may listen only on loopback.

@@ -61,7 +61,7 @@ macro_rules! settings {
         $($(#[doc = $doc:literal])+ $name:ident: $type:ty $(= $default:expr)? $(, $same:ident)?;)+
     })+) => {
         pub struct Settings {
-            $($(pub(super) $name: $type,)+)+
+            $($(pub $name: $type,)+)+
             pub printable: Vec<PrintableSetting>,
         }
 

@@ -8,6 +8,11 @@ use super::value::SettingValue;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use serde_json::Value as Json;
+use std::collections::BTreeMap;
+
+/// The values that `seedlog dev` chooses for a node, by the name of the setting and in command-line syntax. They take
+/// precedence over all other sources. `None` unsets a setting that has no default.
+pub type Overrides = BTreeMap<&'static str, Option<String>>;
 
 /// A value and where it comes from.
 #[derive(Debug, Clone)]
@@ -45,6 +50,8 @@ pub struct PrintableSetting {
     pub name: &'static str,
     /// As JSON and as TOML. `None` if the setting has no value.
     pub value: Option<(Json, String)>,
+    /// The value in command-line syntax.
+    pub text: Option<String>,
     pub from: SettingSource,
 }
 
@@ -53,6 +60,7 @@ pub struct SettingLayers<'a> {
     /// The values from the command line and the environment.
     matches: &'a ArgMatches,
     file: Option<ConfigFile>,
+    overrides: &'a Overrides,
     /// The settings that have been read so far.
     pub printable: Vec<PrintableSetting>,
 }
@@ -63,6 +71,7 @@ impl<'a> SettingLayers<'a> {
     pub fn new(
         matches: &'a ArgMatches,
         file: Option<ConfigFile>,
+        overrides: &'a Overrides,
         names: &[&'static str],
     ) -> Result<SettingLayers<'a>, SettingError> {
         if let Some(file) = &file
@@ -71,7 +80,7 @@ impl<'a> SettingLayers<'a> {
             let near = similar_names(key, names);
             return Err(SettingError::UnknownKey { key: key.clone(), path: file.path.clone(), near });
         }
-        Ok(SettingLayers { matches, file, printable: Vec::new() })
+        Ok(SettingLayers { matches, file, overrides, printable: Vec::new() })
     }
 
     /// Returns the value of `name` from the source with the highest precedence, and records it in `printable`.
@@ -99,8 +108,15 @@ impl<'a> SettingLayers<'a> {
             setting = Some(Setting { value, from });
         }
 
+        if let Some(text) = self.overrides.get(name) {
+            let from = SettingSource::Dev;
+            let parse = |text: &String| T::from_text(text).ok_or_else(|| invalid_value::<T>(name, text, from.clone()));
+            setting = text.as_ref().map(parse).transpose()?.map(|value| Setting { value, from });
+        }
+
         self.printable.push(PrintableSetting {
             name,
+            text: setting.as_ref().map(|setting| setting.value.text()),
             value: setting.as_ref().map(|setting| (setting.value.to_json(), setting.value.to_toml())),
             from: setting.as_ref().map_or(SettingSource::Default, |setting| setting.from.clone()),
         });

@@ -6,11 +6,11 @@
 pub mod args;
 mod config;
 mod declare;
-mod environment;
+pub mod environment;
 mod error;
 mod file;
 mod layers;
-mod print;
+pub mod print;
 pub mod security;
 mod settings;
 mod source;
@@ -25,16 +25,32 @@ use crate::output::{self, Output};
 use crate::runtime;
 use crate::signals::Signals;
 use clap::ArgMatches;
+pub use config::ListenAddrs;
 use error::SettingError;
+pub use layers::Overrides;
 use seedlog_agent::{Agent, Config, StartError};
-use seedlog_runtime::clock;
+use seedlog_runtime::{blocking, clock, spawn};
 use serde_json::json;
 pub use settings::{ALL_SETTINGS, Settings, machine_name};
+pub use source::SettingSource;
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 /// The interval between warnings while the node waits for a leader or for a host name to resolve.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How a node of `seedlog dev --nodes` differs from an agent.
+#[derive(Debug, Default, clap::Args)]
+pub struct DevOptions {
+    /// Let Kafka clients log in, although the node has neither TLS nor access control
+    #[arg(long)]
+    logins_without_tls: bool,
+
+    /// Report the node as starting until stdin ends, which says that the topics and users exist
+    #[arg(long)]
+    await_fixtures: bool,
+}
 
 impl From<SettingError> for Failure {
     fn from(error: SettingError) -> Failure {
@@ -49,25 +65,35 @@ pub fn run(args: args::AgentArgs, given: &ArgMatches, logs: Logs, format: Output
     if args.print_config {
         return print::print(&settings.printable, format);
     }
-    runtime::run_node(settings.budget()?, serve(settings, logs, format))
+    runtime::run_node(settings.budget()?, serve(settings, DevOptions::default(), logs, format))
 }
 
-async fn serve(settings: Settings, logs: Logs, format: Output) -> Exit {
+/// Runs a node until it stops.
+pub async fn serve(settings: Settings, dev: DevOptions, logs: Logs, format: Output) -> Exit {
     let mut signals = Signals::install()?;
     let leaves = settings.leave_on_terminate.value;
     let mut config = seedlog_runtime::select! {
         config = resolved_config(&settings) => config?,
         () = signals.next() => return foreground_node::exit_during_startup(leaves),
     };
+    config.passwords.is_enabled |= dev.logins_without_tls;
 
     let telemetry = settings.telemetry().start(&mut config).await?;
     let node = LocalChecks::new(&config, Some(&settings.security()))?;
     let diagnostics = ProcessDiagnostics::start(node, print::settings(&settings.printable), logs);
     config.program = Some(diagnostics.clone());
+    if dev.await_fixtures {
+        diagnostics.set_creating_fixtures(true);
+        let diagnostics = diagnostics.clone();
+        drop(spawn(blocking(move || {
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            diagnostics.set_creating_fixtures(false);
+        })));
+    }
 
     let data_dir = config.data_dir.clone();
     let node_name = config.node_name.clone();
-    let print_ready = |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
+    let print_ready = async |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
     let started = foreground_node::start(config, &mut signals).await.map_err(|error| match &error {
         StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.listener_sources(what))),
         StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),

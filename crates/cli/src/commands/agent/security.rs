@@ -12,7 +12,7 @@ use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_runtime::tls::{Accepts, ClientFiles, ClientTls, ServerFiles, ServerTls, TlsFiles, certificate_state};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The settings that must all be present once any TLS setting is.
@@ -46,7 +46,7 @@ pub struct CertificateFiles {
 }
 
 /// Pairs of a setting and the file that `seedlog certs init` creates for it.
-const CERTS_INIT_FILES: [(&str, &str); 9] = [
+pub const CERTS_INIT_FILES: [(&str, &str); 9] = [
     ("server-tls-cert-file", "server.pem"),
     ("server-tls-key-file", "server-key.pem"),
     ("server-tls-ca-file", "ca.pem"),
@@ -57,14 +57,6 @@ const CERTS_INIT_FILES: [(&str, &str); 9] = [
     ("peer-tls-key-file", "server-key.pem"),
     ("peer-tls-ca-file", "ca.pem"),
 ];
-
-/// The flags of `seedlog agent` for the files in a directory that `seedlog certs init` has made.
-pub fn security_flags_for(dir: &Path) -> Vec<String> {
-    CERTS_INIT_FILES
-        .iter()
-        .flat_map(|(name, file)| [format!("--{name}"), dir.join(file).display().to_string()])
-        .collect()
-}
 
 impl Settings {
     pub fn security(&self) -> SecuritySettings {
@@ -81,18 +73,6 @@ impl Settings {
 }
 
 impl SecuritySettings {
-    /// The settings for the files in a directory that `seedlog certs init` has made, with passwords.
-    pub fn in_dir(dir: &Path) -> SecuritySettings {
-        let file = |(_, name): (&str, &str)| Some(Setting { value: dir.join(name), from: SettingSource::Default });
-        let [cert, key, ca, model, policy, gossip, peer @ ..] = CERTS_INIT_FILES.map(file);
-        SecuritySettings {
-            files: [cert, key, ca, model, policy, gossip],
-            peer,
-            passwords: Setting { value: true, from: SettingSource::Default },
-            kafka_sasl_plaintext: Setting { value: false, from: SettingSource::Default },
-        }
-    }
-
     /// Whether any security setting other than the gossip key is set.
     pub fn has_tls(&self) -> bool {
         self.tls_setting_sources().next().is_some()

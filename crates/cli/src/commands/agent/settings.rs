@@ -4,7 +4,7 @@
 use super::declare::{SettingDeclaration, settings};
 use super::error::SettingError;
 use super::file::ConfigFile;
-use super::layers::{PrintableSetting, Setting, SettingField, SettingLayers, source_of};
+use super::layers::{Overrides, PrintableSetting, Setting, SettingField, SettingLayers, source_of};
 use super::source::SettingSource;
 use super::value::{HostNames, MaybeHostPort, NodeNames, SettingValue as _};
 use crate::host_port::HostPort;
@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 /// By default, a call that takes this long is traced even if it was not sampled.
-pub const DEFAULT_TRACE_SLOW_MS: u64 = 500;
+const DEFAULT_TRACE_SLOW_MS: u64 = 500;
 
 settings! {
     "The node and its cluster" {
@@ -137,10 +137,15 @@ impl Settings {
     /// # Errors
     /// The first value of the wrong type, with its source.
     pub fn read(matches: &ArgMatches) -> Result<Settings, SettingError> {
+        Settings::read_with(matches, &Overrides::new())
+    }
+
+    /// As [`Settings::read`], for a node of `seedlog dev`.
+    pub fn read_with(matches: &ArgMatches, overrides: &Overrides) -> Result<Settings, SettingError> {
         let path = matches.get_one::<String>("config-file");
         let file = path.map(|path| ConfigFile::read(path.as_ref(), source_of(matches, "config-file"))).transpose()?;
         let names: Vec<&str> = names().collect();
-        let layers = SettingLayers::new(matches, file, &names)?;
+        let layers = SettingLayers::new(matches, file, overrides, &names)?;
         let mut settings = Settings::from_layers(layers)?;
         let budget = Budget::new(settings.memory.value.0).unwrap_or(Budget::MIN);
         let segment = &mut settings.segment_bytes_max;
@@ -154,6 +159,12 @@ impl Settings {
             }
         }
         Ok(settings)
+    }
+
+    /// The flags with which another process gets these settings.
+    pub fn as_flags(&self) -> Vec<String> {
+        let given = self.printable.iter().filter(|setting| setting.from != SettingSource::Default);
+        given.filter_map(|setting| Some(format!("--{}={}", setting.name, setting.text.as_ref()?))).collect()
     }
 }
 

@@ -9,6 +9,8 @@ pub enum SettingSource {
     Flag(&'static str),
     Environment(String),
     File(PathBuf),
+    /// `seedlog dev` has chosen the value.
+    Dev,
     Default,
 }
 
@@ -18,6 +20,7 @@ impl SettingSource {
             SettingSource::Flag(name) => json!({ "kind": "flag", "name": format!("--{name}") }),
             SettingSource::Environment(variable) => json!({ "kind": "environment", "name": variable }),
             SettingSource::File(path) => json!({ "kind": "file", "name": path.display().to_string() }),
+            SettingSource::Dev => json!({ "kind": "dev" }),
             SettingSource::Default => json!({ "kind": "default" }),
         }
     }
@@ -29,6 +32,7 @@ impl fmt::Display for SettingSource {
             SettingSource::Flag(name) => write!(f, "flag --{name}"),
             SettingSource::Environment(variable) => write!(f, "environment variable {variable}"),
             SettingSource::File(path) => write!(f, "file {}", path.display()),
+            SettingSource::Dev => f.write_str("chosen by seedlog dev"),
             SettingSource::Default => f.write_str("default"),
         }
     }

@@ -1,10 +1,7 @@
 //! Exports a node's traces to an OpenTelemetry collector, and writes its traces and metrics to files in `--debug-dir`.
-//! Both `seedlog agent` and `seedlog dev` use this module.
 
 use super::error::SettingError;
 use super::layers::Setting;
-use super::settings::DEFAULT_TRACE_SLOW_MS;
-use super::source::SettingSource;
 use seedlog_agent::{Agent, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
@@ -13,19 +10,6 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The flags of `seedlog dev`.
-#[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Traces")]
-pub struct TelemetryFlags {
-    /// Send request traces to an OpenTelemetry collector, such as http://127.0.0.1:4317
-    #[arg(long, value_name = "URL")]
-    otlp_endpoint: Option<Endpoint>,
-
-    /// Write metrics and all request traces to files in this directory; see `seedlog debug trace`
-    #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
-    debug_dir: Option<PathBuf>,
-}
 
 /// How often the metrics are written to their file.
 const METRICS_WRITE_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,22 +24,6 @@ pub struct TelemetrySettings {
 pub struct Telemetry {
     exporter: Option<Exporter>,
     metrics: Option<DebugFile>,
-}
-
-impl TelemetryFlags {
-    /// Converts the flags back into arguments for a `seedlog agent` child process.
-    pub fn arguments(&self) -> Vec<String> {
-        let endpoint = self.otlp_endpoint.iter().flat_map(|it| ["--otlp-endpoint".to_owned(), it.to_string()]);
-        let dir = self.debug_dir.iter().flat_map(|it| ["--debug-dir".to_owned(), it.display().to_string()]);
-        endpoint.chain(dir).collect()
-    }
-
-    /// The settings of a node that has these flags and otherwise the defaults.
-    pub fn settings(self) -> TelemetrySettings {
-        let sampling = Sampling { ratio: Ratio::DEFAULT, slow: Duration::from_millis(DEFAULT_TRACE_SLOW_MS) };
-        let debug_dir = self.debug_dir.map(|value| Setting { value, from: SettingSource::Flag("debug-dir") });
-        TelemetrySettings { collector: self.otlp_endpoint, sampling, debug_dir }
-    }
 }
 
 impl super::Settings {

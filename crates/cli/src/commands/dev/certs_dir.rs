@@ -3,6 +3,7 @@
 use crate::commands::certs;
 use crate::credentials::Credentials;
 use crate::failure::Failure;
+use seedlog_client::Dialer;
 use seedlog_client::tls::TlsFiles;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ impl CertsDir {
     }
 
     /// The flags with which a client may do everything.
-    pub fn credentials(&self) -> Credentials {
+    fn credentials(&self) -> Credentials {
         let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| self.dir.join(name));
         Credentials::of_certificate(ca, TlsFiles { cert, key })
     }
@@ -36,6 +37,11 @@ impl CertsDir {
         let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| self.dir.join(name).display().to_string());
         format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
     }
+}
+
+/// How `seedlog dev` itself connects to its nodes.
+pub fn dialer(certs_dir: Option<&CertsDir>) -> Result<Dialer, Failure> {
+    certs_dir.map(CertsDir::credentials).unwrap_or_default().dialer()
 }
 
 #[derive(Clone, Copy)]

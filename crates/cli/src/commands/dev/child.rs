@@ -1,4 +1,4 @@
-//! A node of a development cluster: a `seedlog agent` process, whose log lines are printed with the node's name.
+//! A node of a development cluster: a child process, whose log lines are printed with the node's name.
 
 use super::node_spec::NodeSpec;
 use crate::failure::Failure;
@@ -36,7 +36,7 @@ impl NodeProcess {
     ) -> Result<NodeProcess, Failure> {
         let failed = |error: io::Error| Failure::new(format!("cannot start {}: {error}", spec.name));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-        // Do not inherit settings that are meant for another node on this machine.
+        // The arguments have all settings. The environment may have some that `seedlog dev` has replaced or ignored.
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy().into_owned();
             if name.starts_with("SEEDLOG_") && name != "SEEDLOG_LOG" {
@@ -48,9 +48,10 @@ impl NodeProcess {
             command.env(WORKER_THREADS_VARIABLE, processors.to_string());
         }
 
-        command.args(spec.arguments()).args(["--output", "json", "--log-format", "text"]);
+        command.args(&spec.arguments).args(["--output", "json", "--log-format", "text"]);
         command.args(["--log", log.unwrap_or("warn")]);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.args(spec.awaits_fixtures.then_some("--await-fixtures"));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // In its own process group the child gets no Ctrl-C from the terminal. The parent stops it.
         command.process_group(0);
         end_with_parent(&mut command);
@@ -72,6 +73,11 @@ impl NodeProcess {
         let name = spec.name.clone();
         drop(spawn(blocking(move || forward_log_lines(&name, BufReader::new(stderr)))));
         Ok(NodeProcess { process, exit_status: None })
+    }
+
+    /// Tells the node that the topics and users exist, so that `/readyz` may succeed.
+    pub fn confirm_fixtures(&mut self) {
+        drop(self.process.stdin.take());
     }
 
     pub fn pid(&self) -> u32 {

@@ -1,24 +1,26 @@
 //! `seedlog dev --nodes 3`: a cluster on loopback. Each node is a process, so that the user can kill one.
 
-use super::certs_dir::{CertsDir, NodeAddrs, curl_lines};
+use super::certs_dir;
+use super::chaos::FaultKind;
+use super::chaos::leader::{KILLED_FOR, LeaderFault, PAUSED_FOR};
 use super::child::{NodeProcess, ProcessEvent, exit_status_text};
-use super::demo;
 use super::dir::DevDataDir;
-use super::node_spec::NodeSpec;
-use crate::connect::{self, ADDR};
+use super::node_spec::{self, NodeSpec};
+use super::ports::PortPicker;
+use super::session::{RunningNode, Session};
+use super::settings::DevSettings;
+use crate::connect;
 use crate::failure::{Exit, Failure};
-use crate::output::{self, Output};
 use crate::signals::Signals;
-use seedlog_client::{Role, Server};
+use seedlog_client::{Dialer, Role, Server};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk as _, RealDisk};
-use serde_json::{Value, json};
 use std::convert::Infallible;
-use std::fmt::Write as _;
 use std::io;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
-use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 /// An election takes one or two seconds, and adding a voter takes about as long.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -32,32 +34,34 @@ const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The running nodes.
 struct DevCluster<'a> {
     specs: &'a [NodeSpec],
-    certs_dir: Option<&'a CertsDir>,
-    has_demo: bool,
+    dialer: Dialer,
+    log: Option<&'a str>,
     children: Vec<NodeProcess>,
     events: UnboundedReceiver<ProcessEvent>,
+    event_sender: UnboundedSender<ProcessEvent>,
 }
 
 pub async fn run(
-    specs: &[NodeSpec],
-    dir: DevDataDir,
-    certs_dir: Option<&CertsDir>,
-    has_demo: bool,
+    settings: &DevSettings<'_>,
+    session: &Session<'_>,
+    dir: &mut DevDataDir,
     log: Option<&str>,
     mut signals: Signals,
-    format: Output,
 ) -> Exit {
-    let (sender, events) = mpsc::unbounded_channel();
-    let mut cluster = DevCluster { specs, certs_dir, has_demo, children: Vec::new(), events };
-    let all_processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let processors = (all_processors / specs.len()).max(1);
-    for (number, spec) in specs.iter().enumerate() {
-        cluster.children.push(NodeProcess::start(number, spec, processors, log, sender.clone())?);
+    let mut picker = PortPicker::default();
+    let specs = &node_spec::specs(settings, &mut picker).await?;
+    let _reservations = picker.finish();
+
+    let dialer = certs_dir::dialer(settings.certs_dir.as_ref())?;
+    let (event_sender, events) = mpsc::unbounded_channel();
+    let mut cluster = DevCluster { specs, dialer, log, children: Vec::new(), events, event_sender };
+    for number in 0..specs.len() {
+        cluster.children.push(cluster.start_node(number)?);
     }
 
     let ended = seedlog_runtime::select! {
         () = signals.next() => Ok(()),
-        failed = cluster.supervise(&dir, format) => failed.map(|never| match never {}),
+        failed = cluster.supervise(session) => failed.map(|never| match never {}),
     };
     match &ended {
         Ok(()) => eprintln!("stopping all nodes: finishing in-flight requests (a second signal stops immediately)"),
@@ -77,7 +81,7 @@ pub async fn run(
             used.join(", "),
             dir.path.display()
         );
-        drop(dir.temporary.map(tempfile::TempDir::keep));
+        drop(dir.temporary.take().map(tempfile::TempDir::keep));
     }
 
     ended?;
@@ -86,36 +90,92 @@ pub async fn run(
 }
 
 impl DevCluster<'_> {
+    fn start_node(&self, number: usize) -> Result<NodeProcess, Failure> {
+        let all_processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let processors = (all_processors / self.specs.len()).max(1);
+        NodeProcess::start(number, &self.specs[number], processors, self.log, self.event_sender.clone())
+    }
+
     /// Runs until a node fails.
-    async fn supervise(&mut self, dir: &DevDataDir, format: Output) -> Result<Infallible, Failure> {
+    async fn supervise(&mut self, session: &Session<'_>) -> Result<Infallible, Failure> {
         let late = |_| Failure::new(format!("the cluster has no leader or too few voters after {READY_TIMEOUT:?}"));
-        let leader = clock::timeout(READY_TIMEOUT, self.wait_until_ready()).await.map_err(late)??;
-        match format {
-            Output::Text => eprint!("{}", self.suggestions(leader, dir)),
-            Output::Json => _ = output::json(&self.as_json(leader, dir))?,
-        }
+        let mut leader = clock::timeout(READY_TIMEOUT, self.wait_until_ready()).await.map_err(late)??;
+        let nodes = self.running_nodes(leader);
+        session.create_fixtures(&nodes).await?;
+        self.children.iter_mut().for_each(NodeProcess::confirm_fixtures);
+        let _tasks = session.open(&nodes)?;
 
-        let addrs: Vec<_> = self.specs.iter().map(NodeSpec::rpc_addr).collect();
-        let _demo = self.has_demo.then(|| demo::start(&addrs, self.certs_dir)).transpose()?;
-
-        let mut leads = leader;
         loop {
-            let event = seedlog_runtime::select! {
-                event = self.events.recv() => event,
+            let next_fault = async { Some(session.chaos.as_ref()?.leader_faults.next().await) };
+            seedlog_runtime::select! {
+                event = self.next_event() => if let ProcessEvent::Closed(number) = event {
+                    self.handle_exit(number)?;
+                },
+                Some(fault) = next_fault => self.inject(fault).await?,
                 () = clock::sleep(LEADER_POLL_INTERVAL) => {
-                    if let Some(now) = self.leader().await.filter(|now| *now != leads) {
-                        leads = now;
+                    if let Some(now) = self.leader().await.filter(|now| *now != leader) {
+                        leader = now;
                         eprintln!("{} is now the leader", self.specs[now].name);
                     }
-                    continue;
                 }
-            };
-            match event {
-                Some(ProcessEvent::Closed(number)) => self.handle_exit(number)?,
-                Some(ProcessEvent::Ready) => {}
-                None => unreachable!("the end of the last child is a failure, which returns above"),
             }
         }
+    }
+
+    async fn next_event(&mut self) -> ProcessEvent {
+        self.events.recv().await.expect("this value has a sender")
+    }
+
+    fn running_nodes(&self, leader: usize) -> Vec<RunningNode> {
+        let nodes = self.specs.iter().enumerate().map(|(number, spec)| RunningNode {
+            name: spec.name.clone(),
+            rpc_addr: spec.rpc_addr,
+            http_addr: spec.http_addr,
+            data_dir: spec.data_dir.clone(),
+            pid: self.children[number].pid(),
+            is_leader: number == leader,
+        });
+        nodes.collect()
+    }
+
+    /// Kills or pauses the leader, and returns when it runs again. Does nothing unless all nodes run.
+    async fn inject(&mut self, mut fault: LeaderFault) -> Result<(), Failure> {
+        let leader = self.leader().await.filter(|_| !self.children.iter().any(NodeProcess::has_ended));
+        let Some(leader) = leader else { return Ok(()) };
+        let name = &self.specs[leader].name;
+
+        if fault.kind == FaultKind::PauseLeader {
+            self.children[leader].signal(libc::SIGSTOP);
+            fault.report(format!("paused {name} for {PAUSED_FOR:?}"));
+            clock::sleep(PAUSED_FOR).await;
+            self.children[leader].signal(libc::SIGCONT);
+            return Ok(());
+        }
+
+        self.children[leader].signal(libc::SIGKILL);
+        fault.report(format!("killed {name}, which restarts in {KILLED_FOR:?}"));
+        let late = |_| Failure::new(format!("{name} is not ready {READY_TIMEOUT:?} after it was killed"));
+        clock::timeout(READY_TIMEOUT, self.restart(leader)).await.map_err(late)?
+    }
+
+    /// Starts a killed node again, and waits until it is ready.
+    async fn restart(&mut self, killed: usize) -> Result<(), Failure> {
+        loop {
+            match self.next_event().await {
+                ProcessEvent::Closed(number) if number == killed => break,
+                ProcessEvent::Closed(number) => self.handle_exit(number)?,
+                ProcessEvent::Ready => {}
+            }
+        }
+        self.reap(killed)?;
+        clock::sleep(KILLED_FOR).await;
+
+        self.children[killed] = self.start_node(killed)?;
+        self.children[killed].confirm_fixtures();
+        while let ProcessEvent::Closed(number) = self.next_event().await {
+            self.handle_exit(number)?;
+        }
+        Ok(())
     }
 
     /// The cluster continues if the user has killed or stopped the node, but not if the node has failed.
@@ -134,7 +194,7 @@ impl DevCluster<'_> {
         eprintln!(
             "{name} exited ({}), the other nodes keep running; to restart it:\n  seedlog {}",
             exit_status_text(status),
-            self.specs[number].arguments().join(" ")
+            self.specs[number].arguments.join(" ")
         );
         Ok(())
     }
@@ -143,10 +203,9 @@ impl DevCluster<'_> {
     async fn wait_until_ready(&mut self) -> Result<usize, Failure> {
         let mut not_ready = self.specs.len();
         while not_ready > 0 {
-            match self.events.recv().await {
-                Some(ProcessEvent::Ready) => not_ready -= 1,
-                Some(ProcessEvent::Closed(number)) => return Err(self.early_exit_failure(number)),
-                None => unreachable!("a child that ends sends an event first"),
+            match self.next_event().await {
+                ProcessEvent::Ready => not_ready -= 1,
+                ProcessEvent::Closed(number) => return Err(self.early_exit_failure(number)),
             }
         }
 
@@ -177,9 +236,7 @@ impl DevCluster<'_> {
     }
 
     async fn servers_known_to(&self, number: usize) -> Option<Vec<Server>> {
-        let dialer = self.certs_dir.map(CertsDir::credentials).unwrap_or_default().dialer().ok()?;
-        let addr = self.specs[number].rpc_addr().to_string();
-        let client = connect::client(&addr, &dialer).ok()?;
+        let client = connect::client(&self.specs[number].rpc_addr.to_string(), &self.dialer).ok()?;
         client.servers().await.ok()
     }
 
@@ -223,6 +280,8 @@ impl DevCluster<'_> {
     /// Stops all nodes at the same time, so that the leader transfers the leadership as rarely as possible.
     async fn terminate_and_wait(&mut self, signals: &mut Signals) -> Result<(), Failure> {
         self.signal_all(libc::SIGTERM);
+        // A node may be paused.
+        self.signal_all(libc::SIGCONT);
         let mut failed = Ok(());
         while self.children.iter().any(|child| !child.has_ended()) {
             let event = seedlog_runtime::select! {
@@ -234,69 +293,13 @@ impl DevCluster<'_> {
             };
             let Some(ProcessEvent::Closed(number)) = event else { continue };
             match self.reap(number) {
-                Ok(status) if status.success() => {}
+                // A fault may have killed the node just now.
+                Ok(status) if status.success() || status.signal() == Some(libc::SIGKILL) => {}
                 Ok(status) => failed = Err(unexpected_exit(&self.specs[number].name, status)),
                 Err(failure) => failed = Err(failure),
             }
         }
         failed
-    }
-
-    fn as_json(&self, leader: usize, dir: &DevDataDir) -> Value {
-        let nodes = self.specs.iter().zip(&self.children).map(|(spec, child)| {
-            json!({
-                "name": spec.name,
-                "rpc_addr": spec.rpc_addr().to_string(),
-                "http_addr": spec.http_addr.to_string(),
-                "data_dir": spec.data_dir.display().to_string(),
-                "pid": child.pid(),
-            })
-        });
-        json!({
-            "nodes": nodes.collect::<Vec<_>>(),
-            "leader": self.specs[leader].name,
-            "data_dir": dir.path.display().to_string(),
-            "pid": std::process::id(),
-        })
-    }
-
-    fn suggestions(&self, leader: usize, dir: &DevDataDir) -> String {
-        let mut text = format!("\na cluster of {} nodes on loopback:\n", self.specs.len());
-        for (number, (spec, child)) in self.specs.iter().zip(&self.children).enumerate() {
-            let leads = if number == leader { ", leader" } else { "" };
-            let rpc = spec.rpc_addr();
-            let http = spec.http_addr;
-            let pid = child.pid();
-            let _ = writeln!(text, "  {}  gRPC and Kafka {rpc}, HTTP {http}, process {pid}{leads}", spec.name);
-        }
-
-        let at = |spec: &NodeSpec| NodeAddrs { rpc: spec.rpc_addr(), http: spec.http_addr };
-        let first = &self.specs[0];
-        let last = &self.specs[self.specs.len() - 1];
-        let page = if self.certs_dir.is_none() {
-            format!("  http://{} in a browser (web UI)\n", first.http_addr)
-        } else {
-            String::new()
-        };
-        let addrs: Vec<String> = self.specs.iter().map(|spec| spec.rpc_addr().to_string()).collect();
-        let demo = if self.has_demo { demo::suggestions("") } else { String::new() };
-        let _ = write!(
-            text,
-            "data in {}{}\n\ntry:\n{page}{}  \
-             export {ADDR}={}\n  \
-             seq 1 100000 | seedlog produce\n  \
-             seedlog consume --follow\n  \
-             seedlog produce -t orders -k customer-7 -m paid\n  \
-             seedlog topic list\n  \
-             seedlog cluster nodes\n  \
-             kill -9 {}; sleep 3; seedlog cluster nodes\n\n{demo}Ctrl-C stops all nodes\n\n",
-            dir.path.display(),
-            if dir.temporary.is_some() { " (removed at exit; keep it with --keep or --data-dir DIR)" } else { "" },
-            curl_lines(at(first), at(last), self.certs_dir),
-            addrs.join(","),
-            self.children[leader].pid(),
-        );
-        text
     }
 }
 

@@ -17,6 +17,7 @@ use seedlog_runtime::disk::{RealDisk, file_bytes_max};
 use seedlog_runtime::watched_files;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Checks a node's configuration against this machine, and holds the settings needed for that.
 #[derive(Debug)]
@@ -91,12 +92,25 @@ pub struct ProcessDiagnostics {
     logs: Logs,
     history: Arc<FreeSpaceHistory>,
     file_watcher: Arc<StartupFileWatcher>,
+    is_creating_fixtures: AtomicBool,
 }
 
 impl ProcessDiagnostics {
     pub fn start(node: LocalChecks, settings: Vec<Setting>, logs: Logs) -> Arc<ProcessDiagnostics> {
         let history = FreeSpaceHistory::start(&node.data_dir);
-        Arc::new(ProcessDiagnostics { node: Arc::new(node), settings, logs, history, file_watcher: Arc::default() })
+        Arc::new(ProcessDiagnostics {
+            node: Arc::new(node),
+            settings,
+            logs,
+            history,
+            file_watcher: Arc::default(),
+            is_creating_fixtures: AtomicBool::new(false),
+        })
+    }
+
+    /// See [`HostProgram::is_creating_fixtures`].
+    pub fn set_creating_fixtures(&self, is_creating: bool) {
+        self.is_creating_fixtures.store(is_creating, Ordering::Relaxed);
     }
 
     /// Starts the periodic file check. Call this after the node has started, since a new node has no files until then.
@@ -134,5 +148,9 @@ impl HostProgram for ProcessDiagnostics {
 
     fn damaged_file(&self) -> Option<String> {
         self.file_watcher.damage()
+    }
+
+    fn is_creating_fixtures(&self) -> bool {
+        self.is_creating_fixtures.load(Ordering::Relaxed)
     }
 }

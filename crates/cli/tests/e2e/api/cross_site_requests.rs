@@ -46,11 +46,13 @@ fn beyond_loopback_a_node_has_addresses_and_the_names_that_it_was_given() {
     let open =
         ["--http-addr", "0.0.0.0:0", "--insecure", "--advertise-host", "localhost", "--http-hosts", "log.example"];
     let node = Node::agent(&[&name[..], &open].concat(), &[]);
-    let status = |host: &str| node.http(format!("GET /livez HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).status;
+    let status = |path, host| node.http(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).status;
     for host in ["log.example:8080", "10.0.0.7:8080", "localhost"] {
-        assert_eq!(status(host), 200, "{host}");
+        assert_eq!(status("/v1/topics", host), 200, "{host}");
     }
-    assert_eq!(status("other.example"), 403);
+    for (path, wanted) in [("/v1/topics", 403), ("/metrics", 403), ("/", 403), ("/livez", 200), ("/readyz", 200)] {
+        assert_eq!(status(path, "other.example"), wanted, "{path}");
+    }
 }
 
 #[test]

@@ -225,7 +225,10 @@ fn the_addresses_that_dev_prints_still_work_when_the_leader_is_killed() {
 #[test]
 fn dev_prints_only_its_banner_while_the_cluster_is_healthy() {
     let (mut dev, banner, lines) = dev(&["--rpc-port", "0", "--http-addr", "127.0.0.1:0"]);
-    assert!(banner.iter().any(|line| line.ends_with(" in a browser (web UI)")), "{banner:?}");
+    for (line, start) in banner.iter().zip(["seedlog is ready", "  bootstrap.servers=127.0.0.1:", "  web UI: http://"])
+    {
+        assert!(line.starts_with(start), "{banner:?}");
+    }
     interrupt(&dev);
     let all: Vec<String> = banner.into_iter().chain(lines).collect();
     assert!(!all.iter().any(|line| line.contains(" INFO ")), "{all:?}");

@@ -149,9 +149,9 @@ fn a_node_that_cannot_start_ends_them_all_and_is_named() {
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("node-2 exited unexpectedly (exit code "), "{said}");
     assert!(said.contains(&format!("node-2 | seedlog: cannot listen on 127.0.0.1:{}", rpc_port + 10)), "{said}");
-    let refused = run(&["dev", "--nodes", "3", "--rpc-port", "0"], b"");
+    let refused = run(&["dev", "--nodes", "3", "--rpc-port", "65520"], b"");
     assert_eq!(refused.status.code(), Some(2));
-    assert!(text(&refused.stderr).contains("3 nodes need a gRPC port and"), "{}", text(&refused.stderr));
+    assert!(text(&refused.stderr).contains("port 65540; the limit is 65535"), "{}", text(&refused.stderr));
     assert_eq!(run(&["dev", "--nodes", "2"], b"").status.code(), Some(2));
     let dir = tempfile::tempdir().unwrap();
     let data_dir = ["--data-dir", dir.path().to_str().unwrap()];

@@ -3,5 +3,6 @@
 mod auto_create;
 mod configuration;
 mod demo;
+mod dev;
 mod lifecycle;
 mod startup_errors;

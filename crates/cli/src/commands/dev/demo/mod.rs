@@ -4,7 +4,7 @@ mod groups;
 mod shop;
 mod topics;
 
-use super::certs_dir::CertsDir;
+use super::certs_dir::{self, CertsDir};
 use crate::failure::Failure;
 use futures_util::future::{join, join_all};
 use seedlog_client::{Cluster, ClusterOptions, Error, Outcome};
@@ -18,7 +18,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs the demo against ready nodes until the task is dropped.
 pub fn start(nodes: &[SocketAddr], certs_dir: Option<&CertsDir>) -> Result<Task<()>, Failure> {
-    let dialer = certs_dir.map(CertsDir::credentials).unwrap_or_default().dialer()?;
+    let dialer = certs_dir::dialer(certs_dir)?;
     let options = ClusterOptions { dialer, ..ClusterOptions::default() };
     let cluster = Cluster::connect_with(nodes.iter().map(SocketAddr::to_string), options)?;
     Ok(Task::spawn(async move {
@@ -26,11 +26,11 @@ pub fn start(nodes: &[SocketAddr], certs_dir: Option<&CertsDir>) -> Result<Task<
     }))
 }
 
-/// Tells the user what to look at. `addr_flag` is appended to each command.
-pub fn suggestions(addr_flag: &str) -> String {
+/// Tells the user what to look at.
+pub fn suggestions() -> String {
     let names = topics::TOPICS.each_ref().map(|topic| topic.name).join(", ");
-    let commands = COMMANDS.map(|command| format!("  seedlog {command}{addr_flag}\n")).concat();
-    format!("the demo writes to the topics {names}; the group shipping falls behind:\n{commands}\n")
+    let commands = COMMANDS.map(|command| format!("  seedlog {command}\n")).concat();
+    format!("\nthe demo writes to the topics {names}; the group shipping falls behind:\n{commands}")
 }
 
 /// Creates a topic, and runs its producer and its consumers.

@@ -1,0 +1,68 @@
+//! Builds the responses with which a node refuses a request during a leader change.
+
+use crate::commands::dev::kafka_frame::KafkaRequest;
+use seedlog_kafka::messages::*;
+use seedlog_kafka::{Api, ErrorCode};
+
+pub struct Refusal {
+    pub error: ErrorCode,
+    pub response: Vec<u8>,
+}
+
+/// Returns `None` if the request is malformed, or if its API gets no such fault.
+pub fn refuse(request: &KafkaRequest<'_>) -> Option<Refusal> {
+    let is_for_leader = matches!(request.api, Api::Produce | Api::Fetch);
+    let error = if is_for_leader { ErrorCode::NOT_LEADER_OR_FOLLOWER } else { ErrorCode::COORDINATOR_NOT_AVAILABLE };
+    let refused = |partition| CommitResult { partition, error };
+
+    let response = match request.api {
+        Api::Produce => {
+            let refused =
+                |it: ProducePartition| ProducedPartition { partition: it.partition, error, ..Default::default() };
+            let topics = for_each_partition(request.decode::<ProduceRequest>()?.topics, refused);
+            request.response(&ProduceResponse { topics, ..Default::default() })
+        }
+        Api::Fetch => request.response(&refuse_fetch(request.decode()?, error)),
+        Api::OffsetCommit => {
+            let topics =
+                for_each_partition(request.decode::<OffsetCommitRequest>()?.topics, |it| refused(it.partition));
+            request.response(&OffsetCommitResponse { topics, ..Default::default() })
+        }
+        Api::TxnOffsetCommit => {
+            let topics = request.decode::<TxnOffsetCommitRequest>()?.topics;
+            let topics = for_each_partition(topics, |it| refused(it.partition));
+            request.response(&TxnOffsetCommitResponse { topics, ..Default::default() })
+        }
+        Api::AddPartitionsToTxn => {
+            let topics = for_each_partition(request.decode::<AddPartitionsToTxnRequest>()?.topics, refused);
+            request.response(&AddPartitionsToTxnResponse { topics, ..Default::default() })
+        }
+        Api::AddOffsetsToTxn => request.response(&AddOffsetsToTxnResponse { error, ..Default::default() }),
+        Api::EndTxn => request.response(&EndTxnResponse { error, ..Default::default() }),
+        Api::InitProducerId => request.response(&InitProducerIdResponse { error, ..Default::default() }),
+        Api::Heartbeat => request.response(&HeartbeatResponse { error, ..Default::default() }),
+        Api::ConsumerGroupHeartbeat => {
+            request.response(&ConsumerGroupHeartbeatResponse { error, ..Default::default() })
+        }
+        _ => return None,
+    };
+    Some(Refusal { error, response })
+}
+
+fn refuse_fetch(request: FetchRequest, error: ErrorCode) -> FetchResponse {
+    let refused = |it: FetchPartition| FetchedPartition { partition: it.partition, error, ..Default::default() };
+    let topics = request.topics.into_iter().map(|FetchTopic { name, id, partitions }| FetchTopic {
+        name,
+        id,
+        partitions: partitions.into_iter().map(refused).collect(),
+    });
+    FetchResponse { topics: topics.collect(), ..Default::default() }
+}
+
+fn for_each_partition<P, R>(topics: Vec<ByTopic<P>>, result: impl Fn(P) -> R) -> Vec<ByTopic<R>> {
+    let of_topic = |ByTopic { name, partitions }: ByTopic<P>| ByTopic {
+        name,
+        partitions: partitions.into_iter().map(&result).collect(),
+    };
+    topics.into_iter().map(of_topic).collect()
+}
