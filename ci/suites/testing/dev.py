@@ -1,0 +1,44 @@
+"""Runs `seedlog dev` on free ports."""
+
+import contextlib
+import json
+import os
+import subprocess
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.request import Request, urlopen
+
+
+@dataclass
+class Dev:
+    brokers: str
+    control_addr: str | None
+    log_file: Path
+
+    def control(self, method: str, path: str, body: str = "") -> dict:
+        with urlopen(
+            Request(f"http://{self.control_addr}{path}", body.encode(), method=method), timeout=30
+        ) as response:
+            return json.load(response)
+
+    def injected(self) -> dict[str, int]:
+        """The number of faults so far, for each kind that has occurred."""
+        return {kind: count for kind, count in self.control("GET", "/faults")["injected"].items() if count}
+
+
+@contextlib.contextmanager
+def seedlog_dev(*options: str):
+    command = [os.environ["SEEDLOG"], "dev", "--rpc-port=0", "--http-addr=127.0.0.1:0", "--output=json", *options]
+    with (
+        tempfile.NamedTemporaryFile(prefix="dev-", suffix=".log", delete=False) as log,
+        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as process,
+    ):
+        try:
+            line = process.stdout.readline()
+            assert line, Path(log.name).read_text()
+            ready = json.loads(line)
+            yield Dev(ready["bootstrap_servers"], ready["control_addr"], Path(log.name))
+        finally:
+            process.terminate()
+    assert process.returncode == 0, Path(log.name).read_text()

@@ -1,0 +1,13 @@
+"""Writes orders with an idempotent producer, so that the broker recognises a retry."""
+
+from confluent_kafka import Producer
+
+from common import BROKER, ORDERS, check_each_order_once, read_all, unique
+
+topic = unique("orders")
+producer = Producer({**BROKER, "client.id": "shop", "enable.idempotence": True})
+for order in ORDERS:
+    producer.produce(topic, order, partition=0)
+    producer.flush()
+
+check_each_order_once(read_all(topic))
