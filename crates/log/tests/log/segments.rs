@@ -3,7 +3,7 @@
 // The tests change files behind the log's back, and read while another thread writes.
 #![allow(clippy::disallowed_methods)]
 
-use crate::common::{append, checkpoint_in, entry, records, reopen, stores, tiny, values};
+use crate::common::{append, checkpoint_in, entry, records, stores, tiny, values};
 use crate::test_disk::TestDisk;
 use seedlog_log::{Config, OpenedLog, ReadError, Scrub, ScrubOutcome, SegmentCondition, SegmentRepairer, open};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
@@ -310,7 +310,7 @@ fn a_write_batch_with_short_and_long_payloads_of_each_padding_is_read_back() {
 fn a_closed_segment_does_not_keep_the_zeros_that_were_written_ahead() {
     let disk = SimDisk::new(1);
     let config = Config { segment_bytes_max: 8 << 10, prewrite_bytes: 8 << 10, ..tiny() };
-    let mut opened = reopen(&disk, &config).unwrap();
+    let mut opened = crate::common::reopen(&disk, &config).unwrap();
     // The index is full long before the store.
     append(&mut opened, &["a"; 7]);
 
