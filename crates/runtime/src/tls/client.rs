@@ -74,7 +74,18 @@ impl ClientTls {
     /// Only connects to servers that `accepts` accepts.
     #[must_use]
     pub fn only_to(self, accepts: Accepts) -> ClientTls {
-        ClientTls { accepts: Some(accepts), ..self }
+        let tls = ClientTls { accepts: Some(accepts), ..self };
+        tls.record_peer_expiry(&tls.current.lock().contents);
+        tls
+    }
+
+    /// Reports when the certificate expires, if it is that of a node. The node's process may also have other clients.
+    fn record_peer_expiry(&self, contents: &FileContents) {
+        if let Some(own) = self.files.own.as_ref().filter(|_| self.accepts.is_some())
+            && let Ok(chain) = files::parse_certificates(&own.cert, &contents[CERT])
+        {
+            expiry::record_expiry("peer", &chain);
+        }
     }
 
     /// Also reads the files between connections, until the result is dropped. The connections of a node may last longer
@@ -130,6 +141,7 @@ impl ClientTls {
         if contents != current.contents {
             self.check_replacement(&current.contents, &contents)?;
             let config = self.files.config(&contents)?;
+            self.record_peer_expiry(&contents);
             *current = LoadedClientConfig { contents, config };
         }
         Ok(())
@@ -207,7 +219,6 @@ impl ClientFiles {
             None => builder.with_no_client_auth(),
             Some(own) => {
                 let pair = own.parse_pair(&contents[CERT], &contents[KEY])?;
-                expiry::record_expiry("peer", &pair.chain);
                 builder.with_client_auth_cert(pair.chain, pair.key).map_err(|error| own.unusable(&error))?
             }
         };
