@@ -48,7 +48,8 @@ impl NodeProcess {
             command.env(WORKER_THREADS_VARIABLE, processors.to_string());
         }
 
-        command.args(&spec.arguments).args(["--output", "json", "--log-format", "text"]);
+        command.args(["dev", "node"]).args(&spec.arguments);
+        command.args(["--output", "json", "--log-format", "text"]);
         command.args(["--log", log.unwrap_or("warn")]);
         command.args(spec.awaits_fixtures.then_some("--await-fixtures"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

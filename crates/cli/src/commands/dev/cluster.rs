@@ -192,9 +192,9 @@ impl DevCluster<'_> {
         }
 
         eprintln!(
-            "{name} exited ({}), the other nodes keep running; to restart it:\n  seedlog {}",
+            "{name} exited ({}), the other nodes keep running; to restart it:\n  {}",
             exit_status_text(status),
-            self.specs[number].arguments.join(" ")
+            self.specs[number].restart_command()
         );
         Ok(())
     }

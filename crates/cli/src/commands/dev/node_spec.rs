@@ -8,6 +8,8 @@ use crate::host_port::HostPort;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+const LOGIN_FLAG: &str = "--logins-without-tls";
+
 /// Where a node of the cluster keeps its data and listens.
 pub struct NodeSpec {
     pub name: String,
@@ -15,10 +17,18 @@ pub struct NodeSpec {
     pub rpc_addr: SocketAddr,
     gossip_addr: SocketAddr,
     pub http_addr: Option<SocketAddr>,
-    /// The arguments of `seedlog` that start this node, also after the node has stopped.
+    /// The arguments of `seedlog dev node` that start this node, also after the node has stopped.
     pub arguments: Vec<String>,
     /// Whether `/readyz` must wait for `--topic` and `--user`.
     pub awaits_fixtures: bool,
+}
+
+impl NodeSpec {
+    /// The command with which a user can start this node again. It is an ordinary agent, unless it needs more.
+    pub fn restart_command(&self) -> String {
+        let subcommand = if self.arguments.iter().any(|it| it == LOGIN_FLAG) { "dev node" } else { "agent" };
+        format!("seedlog {subcommand} {}", self.arguments.join(" "))
+    }
 }
 
 /// Assigns names, directories and ports to the nodes.
@@ -76,6 +86,6 @@ async fn arguments(spec: &NodeSpec, settings: &DevSettings<'_>, gossip_addrs: &s
         // watch the files.
         node.config().await?;
     }
-    let login_flag = settings.accepts_logins_without_tls.then_some("--logins-without-tls");
-    Ok(["dev", "node"].into_iter().chain(login_flag).map(str::to_owned).chain(node.as_flags()).collect())
+    let login_flag = settings.accepts_logins_without_tls.then(|| LOGIN_FLAG.to_owned());
+    Ok(login_flag.into_iter().chain(node.as_flags()).collect())
 }
