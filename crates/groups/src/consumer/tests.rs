@@ -165,7 +165,7 @@ impl Cluster {
 #[test]
 fn a_partition_moves_only_after_its_owner_has_reported_the_release() {
     let mut cluster = Cluster::with_two_members();
-    assert_eq!(cluster.heartbeat("a", 1, None), reply(3, &[1]));
+    assert_eq!(cluster.heartbeat("a", 1, None), reply(3, &[0]));
 
     // Neither a heartbeat without a report, nor one that still lists the partition, nor a delayed one releases it.
     for (epoch, owned) in [(3, None), (3, Some(&[0, 1][..])), (1, Some(&[][..]))] {
@@ -173,19 +173,19 @@ fn a_partition_moves_only_after_its_owner_has_reported_the_release() {
         assert_eq!(cluster.heartbeat("b", 2, None), Ok(Reply { epoch: 2, partitions: None }));
     }
 
-    assert_eq!(cluster.heartbeat("a", 3, Some(&[1])), reply(4, &[1]));
-    assert_eq!(cluster.heartbeat("b", 2, None), reply(5, &[0]));
+    assert_eq!(cluster.heartbeat("a", 3, Some(&[0])), reply(4, &[0]));
+    assert_eq!(cluster.heartbeat("b", 2, None), reply(5, &[1]));
 }
 
 #[test]
 fn a_lost_response_is_repeated_even_by_the_next_leader_and_an_older_epoch_is_fenced() {
     let mut cluster = Cluster::with_two_members();
-    assert_eq!(cluster.heartbeat("a", 1, None), reply(3, &[1]));
+    assert_eq!(cluster.heartbeat("a", 1, None), reply(3, &[0]));
     cluster.coordinator = Coordinator::new(&cluster.log.groups, LIMITS, SESSION);
-    assert_eq!(cluster.heartbeat("a", 1, None), reply(3, &[1]));
+    assert_eq!(cluster.heartbeat("a", 1, None), reply(3, &[0]));
     assert_eq!(cluster.table().epoch, 3);
 
-    assert_eq!(cluster.heartbeat("a", 3, Some(&[1])), reply(4, &[1]));
+    assert_eq!(cluster.heartbeat("a", 3, Some(&[0])), reply(4, &[0]));
     assert_eq!(cluster.heartbeat("a", 1, None), Err(ErrorCode::FENCED_MEMBER_EPOCH));
 }
 
@@ -193,11 +193,11 @@ fn a_lost_response_is_repeated_even_by_the_next_leader_and_an_older_epoch_is_fen
 fn an_earlier_epoch_commits_only_the_partitions_that_the_member_has_held_ever_since() {
     let mut cluster = Cluster::with_two_members();
     cluster.heartbeat("a", 1, None).unwrap();
-    assert_eq!(cluster.commit("a", 1, TOPIC), Ok(()));
-
-    cluster.heartbeat("a", 3, Some(&[1])).unwrap();
     assert_eq!(cluster.commit("a", 1, TOPIC + 1), Ok(()));
-    assert_eq!(cluster.commit("a", 3, TOPIC), Err(BadGroup::MemberEpoch { given: 3, current: 4 }.into()));
+
+    cluster.heartbeat("a", 3, Some(&[0])).unwrap();
+    assert_eq!(cluster.commit("a", 1, TOPIC), Ok(()));
+    assert_eq!(cluster.commit("a", 3, TOPIC + 1), Err(BadGroup::MemberEpoch { given: 3, current: 4 }.into()));
 }
 
 #[test]
