@@ -134,6 +134,7 @@ pub enum TopicCommand {
     /// Show a topic's settings and partition offsets
     Describe(crate::commands::topic::show::DescribeArgs),
     /// Change a topic's retention or partitions, or make it writable
+    #[command(aliases = ["alter-config", "alter"])]
     Set(crate::commands::topic::settings::SetArgs),
     /// Show or set the retention and message size of topics without their own
     Defaults(crate::commands::topic::defaults::DefaultsArgs),
@@ -180,6 +181,7 @@ pub enum TransactionCommand {
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
     /// Add a user, or replace its password
+    #[command(alias = "create")]
     Add(crate::commands::user::AddArgs),
     /// List the users
     #[command(after_help = crate::commands::user::LIST_HELP)]
@@ -209,6 +211,7 @@ pub enum QuotaCommand {
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
     /// Grant access to a user or a certificate
+    #[command(alias = "create")]
     Allow(crate::commands::acl::change::AllowArgs),
     /// Remove ACLs
     Remove(crate::commands::acl::change::RemoveArgs),
@@ -235,7 +238,7 @@ pub enum ClusterCommand {
     /// Create a new cluster from a surviving node after a permanent loss of quorum
     Recover(crate::commands::cluster::recover::RecoverArgs),
     /// The same as `seedlog status`
-    #[command(hide = true, after_help = crate::commands::status::HELP)]
+    #[command(hide = true, alias = "info", after_help = crate::commands::status::HELP)]
     Health(Connection),
 }
 

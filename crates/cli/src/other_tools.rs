@@ -5,6 +5,8 @@ use crate::commands::produce::ProduceArgs;
 use clap::Args;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
+const OUTPUT_HINT: &str = "for JSON, use `--output json`";
+
 // `seedlog topic produce`. As in rpk, its first argument is the topic and not a file.
 #[derive(Debug, Args)]
 pub struct TopicProduce {
@@ -34,6 +36,11 @@ pub fn with_hint(mut error: clap::Error) -> clap::Error {
         error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
     }
+    // In `seedlog consume`, -o is the offset, as in kcat and rpk.
+    let is_text = |kind, text: &str| matches!(error.get(kind), Some(ContextValue::String(it)) if it.starts_with(text));
+    if is_text(ContextKind::InvalidArg, "--from") && is_text(ContextKind::InvalidValue, "json") {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![OUTPUT_HINT.into()]));
+    }
     error
 }
 
@@ -52,6 +59,11 @@ fn hint(command: &str, flag: &str) -> Option<&'static str> {
         ("group", "--execute") => "the command shows the new offsets and asks; --yes skips the question",
         ("topic", "--topic" | "-t") => "the topic's name follows the command, as in `seedlog topic describe orders`",
         ("topic", "--replication-factor" | "--replicas" | "-r") => "leave it out: every node stores every topic",
+        ("topic", "--set" | "-s" | "--add-config") => {
+            "use a flag such as `--max-age 7d`, or `--config NAME=VALUE` for other settings"
+        }
+        ("acl", "--allow-principal") => "use `seedlog acl allow USER --produce --consume --topic orders`",
+        (_, "-o") => OUTPUT_HINT,
         ("consume" | "topic", "--from-beginning") => "leave it out: `--from earliest` is the default",
         (_, "-b" | "--bootstrap-server" | "--brokers" | "--addr") if command.starts_with('-') => {
             "the address follows the command, as in `seedlog topic list -b localhost:8400`"
