@@ -152,11 +152,21 @@ groups:
           max without (instance, pod) (min_over_time(seedlog_group_lag_records[15m])) > 1000
           and max without (instance, pod) (min_over_time(seedlog_group_lag_records[15m]))
           > max without (instance, pod) (min_over_time(seedlog_group_lag_records[15m] offset 15m))
+          and max without (instance, pod, status)
+          (max_over_time(seedlog_group_status{status=~"falling_behind|stopped|not_committing"}[15m]))
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: The group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}, and falls back
           runbook_url: docs/guides/runbook.md#seedloggrouplaggrows
+      - alert: SeedlogGroupStalled
+        # A consumer that keeps crashing leaves its group without members in between. The range bridges these gaps.
+        expr: max without (instance, pod, status) (max_over_time(seedlog_group_status{status="stalled"}[2m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The group {{ $labels.group }} has stopped committing in a partition of {{ $labels.topic }}
+          runbook_url: docs/guides/runbook.md#seedloggroupstalled
       - alert: SeedlogGroupLagUnknown
         # During a rebalance, no partition has a member. The range bridges these gaps when members keep crashing.
         expr: max without (instance, pod) (max_over_time(seedlog_group_uncommitted_partitions[5m])) > 0

@@ -196,11 +196,33 @@ tests:
     input_series:
       - { series: 'seedlog_group_lag_records{instance="a", group="g", topic="t"}', values: 0+100x70 }
       - { series: 'seedlog_group_lag_records{instance="b", group="g", topic="t"}', values: 0+100x70 }
+      - { series: 'seedlog_group_status{instance="a", group="g", topic="t", status="falling_behind"}', values: 1x70 }
     promql_expr_test:
       - expr: *firing
         eval_time: 70m
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogGroupLagGrows"}' }
+
+  - name: the lag of a group rises with the traffic, but it keeps up
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_group_lag_records{instance="a", group="g", topic="t"}', values: 0+100x70 }
+      - { series: 'seedlog_group_status{instance="a", group="g", topic="t", status="keeping_up"}', values: 1x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 70m
+        exp_samples: []
+
+  - name: a consumer is stuck, and sometimes restarts
+    interval: 1m
+    input_series:
+      - series: seedlog_group_status{instance="a", group="g", topic="t", status="stalled"}
+        values: 1x5 stale 1x10
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogGroupStalled"}' }
 
   - name: the members of a group never commit, and sometimes restart
     interval: 1m

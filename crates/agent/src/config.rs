@@ -98,6 +98,8 @@ pub struct Config {
     pub tracer: Tracer,
     /// What the program that runs the node adds to its diagnosis.
     pub program: Option<Arc<dyn HostProgram>>,
+    /// Where the node gets the schemas for callers that ask for decoded records.
+    pub schema_registry: Option<Arc<dyn seedlog_server::SchemaRegistry>>,
 }
 
 /// How many closed segments a node keeps open: a sixteenth of the file descriptors, and at most `default`.
@@ -149,6 +151,7 @@ impl Config {
             scrub_pause: node.scrub_pause,
             tracer: node.tracer,
             program: None,
+            schema_registry: None,
         }
     }
 }

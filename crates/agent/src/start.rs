@@ -357,6 +357,7 @@ fn api_service(config: &Config, running: &RunningNode, advertised: &str, stoppin
     let cluster_id = running.identity.cluster_id;
     Service::new(broker, cluster_id, advertised.to_owned(), config.limits.clone(), stopping, gossip, config.acl.clone())
         .with_program(config.program.clone())
+        .with_schema_registry(config.schema_registry.clone())
         .with_passwords(config.passwords)
         .with_auto_create(config.auto_create)
         .with_kafka_partitions(config.kafka_partitions)

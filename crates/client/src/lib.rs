@@ -66,12 +66,13 @@ pub use produced::Produced;
 pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
     AccessControl, Acl, BackupResponse, BlockingTransaction, Bookmark, Certainty, CheckAccessRequest,
-    CheckAccessResponse, ClientUsage, CommitOffsetsRequest, ConfigChange, DescribeTopicResponse, DiagnoseResponse,
-    Fencing, Finding, GetServersResponse, GetTopicDefaultsResponse, Gossip, Group, GroupMember, GroupPartition,
-    GroupTopic, Header, HeldBack, LimitWarning, ListClientsResponse, ListTopicsResponse, Liveness, MirrorConditions,
-    Operation, Partition, PartitionOffset, ProducerPosition, Quota, Record, ResourceType, Retention, Role,
-    ScrubResponse, SearchRange, SearchRequest, SearchResponse, Server, SetUserResponse, Setting, Share, Topic,
-    TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic, User,
+    CheckAccessResponse, ClientUsage, CommitOffsetsRequest, ConfigChange, ConsumerStatus, DecodedData, DecodedRecord,
+    DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, GetTopicDefaultsResponse, Gossip,
+    Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, LimitWarning, ListClientsResponse,
+    ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset, ProducerPosition, Quota,
+    Record, ResourceType, Retention, Role, ScrubResponse, SearchRange, SearchRequest, SearchResponse, Server,
+    SetUserResponse, Setting, Share, Topic, TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic,
+    User,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,

@@ -4,13 +4,14 @@
 use crate::config::NodeConfig;
 use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
+use crate::peer::traffic::TrafficSource;
 use crate::repair::counters::RepairCounters;
 use crate::stop::StopSignal;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::sync_latency::SyncLatency;
 use crate::telemetry::EndedCallQueue;
 use seedlog_runtime::{FairSemaphore, watch};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 pub(crate) struct ProcessState {
     pub config: NodeConfig,
@@ -29,4 +30,5 @@ pub(crate) struct ProcessState {
     pub sync_latency: SyncLatency,
     pub counters: RepairCounters,
     pub ended_calls: EndedCallQueue,
+    pub traffic_source: OnceLock<TrafficSource>,
 }

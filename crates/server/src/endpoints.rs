@@ -105,7 +105,7 @@ impl Endpoints {
         services.send(crate::grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
         crate::grpc::spawn_health_reporter(service.clone(), healthy);
         #[cfg(feature = "http")]
-        drop(seedlog_runtime::spawn(crate::http::sample_activity(service.clone())));
+        spawn_samplers(&service);
         stage.send(NodeStage::Serving(service));
     }
 
@@ -118,4 +118,15 @@ impl Endpoints {
     pub fn stage(&self) -> watch::Receiver<NodeStage> {
         self.stage.subscribe()
     }
+}
+
+/// Starts the tasks that keep the recent history of the traffic and of the groups.
+#[cfg(feature = "http")]
+fn spawn_samplers(service: &Service) {
+    drop(seedlog_runtime::spawn(crate::progress::sampler::sample(service.clone())));
+    let service = service.clone();
+    drop(seedlog_runtime::spawn(async move {
+        let traffic = service.traffic().clone();
+        crate::diagnostics::activity::sample(service.activity(), traffic, service.monitor(), service.stopping()).await;
+    }));
 }

@@ -14,6 +14,7 @@
 //! | `quotas/`, `clients/` | byte-rate quotas, and what each client uses of this node |
 //! | `batches/` | validating, decoding and scanning record batches |
 //! | `topics/` | topic settings and automatic topic creation |
+//! | `progress/` | the status of consumer groups, and the last hour of topics and groups |
 //! | `diagnostics/` | readiness, traffic counters and the findings of `seedlog doctor` |
 //!
 //! The files at the top level are shared by all protocols. Start with `open.rs` (authorization), `write.rs` and
@@ -29,6 +30,7 @@ mod batches;
 mod call;
 mod client_addrs;
 mod clients;
+mod decoding;
 mod diagnostics;
 mod endpoints;
 mod error;
@@ -40,6 +42,8 @@ mod kafka;
 mod limits;
 mod native;
 mod open;
+#[cfg(feature = "http")]
+mod progress;
 mod quotas;
 mod read;
 #[cfg(test)]
@@ -58,6 +62,7 @@ pub use grpc::add_api_services;
 pub use guard::PasswordSettings;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
 pub use native::servers::{format_cluster_id, format_node_id};
+pub use seedlog_schemas::SchemaRegistry;
 pub use service::{GossipView, GossipViewSource, Service};
 pub use stopping::StopSignal;
 pub use topics::auto_create::AutoCreate;

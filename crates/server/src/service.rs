@@ -27,6 +27,7 @@ use seedlog_raft::Monitor;
 use seedlog_runtime::clock::Instant;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
+use seedlog_schemas::SchemaRegistry;
 use seedlog_trace as trace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -70,6 +71,7 @@ struct SharedServiceState {
     stopping: StopSignal,
     gossip: GossipViewSource,
     program: Option<Arc<dyn HostProgram>>,
+    schema_registry: Option<Arc<dyn SchemaRegistry>>,
     client_addrs: Option<ClientAddrs>,
     auto_create: AutoCreate,
     kafka_partitions: u32,
@@ -97,6 +99,8 @@ struct SharedServiceState {
     access_change_lock: Semaphore,
     #[cfg(feature = "http")]
     activity: crate::diagnostics::activity::ActivityHistory,
+    #[cfg(feature = "http")]
+    progress: crate::progress::ProgressHistory,
 }
 
 impl Service {
@@ -119,6 +123,7 @@ impl Service {
             stopping,
             gossip,
             program: None,
+            schema_registry: None,
             client_addrs: None,
             auto_create: AutoCreate::default(),
             kafka_partitions: 1,
@@ -141,6 +146,8 @@ impl Service {
             access_change_lock: Semaphore::new(1),
             #[cfg(feature = "http")]
             activity: Default::default(),
+            #[cfg(feature = "http")]
+            progress: Default::default(),
         };
         Service {
             shared: Arc::new(shared),
@@ -154,6 +161,12 @@ impl Service {
     /// Sets the source of log lines, settings and machine checks. Call it before the first clone.
     pub fn with_program(mut self, program: Option<Arc<dyn HostProgram>>) -> Service {
         Arc::get_mut(&mut self.shared).expect("there is no clone yet").program = program;
+        self
+    }
+
+    /// Sets the source of schemas for callers that ask for decoded records. Call it before the first clone.
+    pub fn with_schema_registry(mut self, registry: Option<Arc<dyn SchemaRegistry>>) -> Service {
+        Arc::get_mut(&mut self.shared).expect("there is no clone yet").schema_registry = registry;
         self
     }
 
@@ -329,6 +342,15 @@ impl Service {
         &self.shared.activity
     }
 
+    #[cfg(feature = "http")]
+    pub(crate) fn progress(&self) -> &crate::progress::ProgressHistory {
+        &self.shared.progress
+    }
+
+    pub(crate) fn schema_registry(&self) -> Option<Arc<dyn SchemaRegistry>> {
+        self.shared.schema_registry.clone()
+    }
+
     pub(crate) fn quota_buckets(&self) -> &QuotaBuckets {
         &self.shared.quota_buckets
     }
@@ -365,7 +387,8 @@ impl Service {
         permit
     }
 
-    /// Waits for permission to run one step of a search. A step keeps a processor busy, so only a few run at a time.
+    /// Waits for permission to run one step of a search, or to decode records. Both keep a processor busy, so only a
+    /// few run at a time.
     pub(crate) async fn acquire_search_permit(&self) -> tokio::sync::OwnedSemaphorePermit {
         self.shared.search_permits.clone().acquire_owned().await.expect("the semaphore is never closed")
     }

@@ -32,6 +32,7 @@ async fn produce(agent: &Agent, partition: u32, records: &[Record], codec: Compr
 struct Searched {
     records: Vec<Record>,
     offsets: u64,
+    undecoded: u64,
     steps: usize,
 }
 
@@ -47,6 +48,7 @@ async fn search(agent: &Agent, mut request: SearchRequest) -> Searched {
     request.topic = TOPIC.into();
     loop {
         let response = log.search(request.clone()).await.unwrap().into_inner();
+        searched.undecoded += response.undecoded_records();
         searched.records.extend(response.records);
         searched.offsets += response.searched_offsets;
         searched.steps += 1;
@@ -227,4 +229,26 @@ async fn a_late_record_does_not_hide_the_newer_ones_of_its_partition() {
     let searched = search(&agent, SearchRequest { newest_first: true, ..Default::default() }).await;
     assert_eq!(searched.times(), [1, 90, 51, 50]);
     agent.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_field_of_plain_json_is_compared_and_each_other_record_is_counted_once() {
+    let agent = start_with_partitions(3).await;
+    let values = [r#"{"customer":{"id":42}}"#, r#"{"customer":{"id":420}}"#, "text", "\0\0\0\0\x07Avro"];
+    for partition in 0..3 {
+        let records: Vec<_> = (0..100).map(|at| record(at as i64, values[at % 4])).collect();
+        for batch in records.chunks(30) {
+            produce(&agent, partition, batch, Compression::None).await;
+        }
+    }
+
+    for (newest_first, max_records) in [(false, 1), (true, 1), (false, 7), (true, 7), (true, 1000)] {
+        let request = SearchRequest { newest_first, max_records, ..Default::default() };
+        let by_field = SearchRequest { field_condition: "customer.id = 42".into(), ..request.clone() };
+        let searched = search(&agent, by_field).await;
+        assert_eq!((searched.records.len(), searched.undecoded), (75, 150), "{request:?}");
+
+        let searched = search(&agent, SearchRequest { text: "42".into(), decode: true, ..request.clone() }).await;
+        assert_eq!((searched.records.len(), searched.undecoded), (150, 75), "{request:?}");
+    }
 }

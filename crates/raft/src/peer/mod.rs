@@ -38,6 +38,7 @@ mod serve_forward;
 mod service;
 mod stream_guard;
 pub mod stuck;
+pub(crate) mod traffic;
 pub(crate) mod wire;
 
 pub use coordinate::{CoordinatorCall, CoordinatorHandler};

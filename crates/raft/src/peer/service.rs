@@ -266,6 +266,10 @@ impl Raft for PeerService {
         respond(v1::PingResponse {})
     }
 
+    async fn traffic(&self, request: Request<v1::TrafficRequest>) -> Result<Response<v1::TrafficResponse>, Status> {
+        respond(self.node(received(request)?.route.as_ref())?.monitor().own_traffic())
+    }
+
     async fn forward(
         &self,
         request: Request<Streaming<v1::ForwardRequest>>,

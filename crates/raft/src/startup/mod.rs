@@ -175,6 +175,7 @@ fn new_process(
         sync_latency,
         counters: context.counters.clone(),
         ended_calls,
+        traffic_source: Default::default(),
         config,
     }
 }

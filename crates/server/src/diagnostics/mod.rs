@@ -12,6 +12,8 @@ pub(crate) mod owner_names;
 pub(crate) mod program;
 #[cfg(any(feature = "http", not(madsim)))]
 pub(crate) mod readiness;
+#[cfg(feature = "http")]
+pub(crate) mod sampling;
 pub(crate) mod traffic;
 
 use crate::diagnostics::findings::findings;

@@ -11,6 +11,8 @@ mod grpc;
 mod login;
 mod password_checks;
 mod password_login;
+#[cfg(feature = "http")]
+mod peek;
 
 pub use grpc::{authenticator, guard};
 pub use login::{PasswordSettings, ScramLogin};

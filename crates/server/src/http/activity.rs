@@ -1,46 +1,47 @@
-//! `GET /v1/activity`: the node's throughput and latency over the last ten minutes, for the charts of the web UI.
+//! The recent history for the charts of the web UI: `/v1/activity` has ten minutes of the cluster's traffic, and the
+//! routes of a topic and of a group have an hour of their rates and lag.
 
 use super::failure::HttpError;
+use super::query::Query;
 use super::response;
-use crate::diagnostics::activity::{ActivityStep, ActivityTotals};
+use crate::diagnostics::sampling::SAMPLE_INTERVAL;
+use crate::progress::{ChartStep, STEP_MS};
 use crate::service::Service;
 use axum::response::Response;
+use seedlog_api::ApiError;
+use seedlog_auth::Permission;
 use seedlog_runtime::clock;
 use serde::Serialize;
-use std::time::Duration;
-
-const STEP_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Serialize)]
-struct ActivityJson {
+struct ActivityOut<Step> {
     step_ms: u64,
-    steps: Vec<ActivityStep>,
+    steps: Vec<Step>,
 }
 
 /// # Errors
 /// If the caller has no permission on any topic.
-pub fn activity(service: &Service) -> Result<Response, HttpError> {
+pub fn of_cluster(service: &Service) -> Result<Response, HttpError> {
     service.open_status()?;
-    Ok(response::json(&ActivityJson { step_ms: STEP_INTERVAL.as_millis() as u64, steps: service.activity().steps() }))
+    let step_ms = SAMPLE_INTERVAL.as_millis() as u64;
+    Ok(response::json(&ActivityOut { step_ms, steps: service.activity().steps() }))
 }
 
-/// Samples the node's counters periodically and adds the differences to its history, until the node stops.
-pub async fn sample(service: Service) {
-    let mut before = totals(&service);
-    loop {
-        seedlog_runtime::select! {
-            () = service.stopping().wait() => return,
-            () = clock::sleep(STEP_INTERVAL) => {}
-        }
-        let now = totals(&service);
-        service.activity().add(now.since(&before, clock::wall_ms()));
-        before = now;
+pub async fn of_topic(service: &Service, name: &str, query: &Query) -> Result<Response, HttpError> {
+    let topic = service.open(Permission::DESCRIBE, name)?.topic(query.topic_id()?).await?;
+    Ok(chart(service.progress().topic_chart(topic.id(), clock::wall_ms(), |group| service.may_see_group(group))))
+}
+
+pub fn of_group(service: &Service, name: &str) -> Result<Response, HttpError> {
+    service.open_group(Permission::DESCRIBE_GROUP, name)?;
+    let (groups, topics) = service.monitor().groups();
+    if groups.get(name).is_none() {
+        return Err(ApiError::UnknownGroup { name: name.to_owned() }.into());
     }
+    let may_see = |id| topics.get(id).is_some_and(|topic| service.may_see_topic(&topic.name));
+    Ok(chart(service.progress().group_chart(name, clock::wall_ms(), may_see)))
 }
 
-fn totals(service: &Service) -> ActivityTotals {
-    let acks = service.traffic().acks.now().buckets;
-    let produced = service.traffic().produced.now();
-    let consumed = service.traffic().consumed.now();
-    ActivityTotals { appended_records: service.monitor().status().appended_records, produced, consumed, acks }
+fn chart(steps: Vec<ChartStep>) -> Response {
+    response::json(&ActivityOut { step_ms: STEP_MS, steps })
 }

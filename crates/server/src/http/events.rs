@@ -10,6 +10,7 @@
 use super::failure::HttpError;
 use super::query::{Query, number};
 use super::records::RecordOut;
+use super::schemas;
 use crate::call::{Call, CallStream};
 use crate::native::consume_stream::consume_stream;
 use crate::native::servers::format_cluster_id;
@@ -20,14 +21,14 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{StreamExt as _, stream};
 use seedlog_api::ApiError;
-use seedlog_api::v1::{Bookmark, ConsumeRequest, ConsumeResponse, Start};
+use seedlog_api::v1::{Bookmark, ConsumeRequest, ConsumeResponse, DecodedRecord, Start};
 use seedlog_runtime::clock;
 use serde::Serialize;
 use std::convert::Infallible;
 use std::fmt;
 use std::time::Duration;
 
-pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values"];
+pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values", "decode"];
 
 /// The time after which a silent stream sends a comment, so that proxies do not close the connection.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
@@ -45,6 +46,7 @@ pub async fn tail(
     call: &mut Option<Call>,
 ) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
+    let wants_decoding = query.wants_decoding()?;
     let mut request = ConsumeRequest { topic, ..query.start()? };
     let last_id = last_event_id(headers)?;
     if let Some(id) = &last_id {
@@ -78,6 +80,8 @@ pub async fn tail(
     let start_event = (waits && last_id.is_none()).then(|| Event::default().id(id.to_string()));
 
     let responses = CallStream::new(consume_stream(reader, request).await?, call.take());
+    let decoding_service = wants_decoding.then_some(service);
+    let responses = responses.then(move |response| with_decoded(decoding_service.clone(), response));
     let events = stream::iter(start_event).chain(responses.map(move |response| event(response, &mut id, as_text)));
     let events = events.map(Ok::<_, Infallible>);
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL));
@@ -85,15 +89,34 @@ pub async fn tail(
     Ok(([("x-accel-buffering", "no")], events).into_response())
 }
 
+struct TailResponse {
+    consumed: ConsumeResponse,
+    /// Empty unless the client has asked for decoding.
+    decoded: Vec<DecodedRecord>,
+}
+
+/// Decodes the record of a response, if there is a `service`.
+async fn with_decoded(
+    service: Option<Service>,
+    response: Result<ConsumeResponse, ApiError>,
+) -> Result<TailResponse, ApiError> {
+    let consumed = response?;
+    let decoded = match service {
+        Some(service) => schemas::decode_first(&service, consumed.record.as_slice()).await,
+        None => Vec::new(),
+    };
+    Ok(TailResponse { consumed, decoded })
+}
+
 /// The event for a response. Moves `id` past its record.
-fn event(response: Result<ConsumeResponse, ApiError>, id: &mut EventId, as_text: bool) -> Event {
+fn event(response: Result<TailResponse, ApiError>, id: &mut EventId, as_text: bool) -> Event {
     match response {
-        Ok(consumed) => {
+        Ok(TailResponse { consumed, decoded }) => {
             let record = consumed.record.unwrap_or_default();
             id.next_offset = consumed.next_offset;
             id.bookmark = consumed.bookmark;
             // Free the record before the event copies its JSON, so that there are never three copies in memory.
-            let data = json(&RecordOut::of(record, as_text));
+            let data = json(&RecordOut::all(vec![record], decoded, as_text)[0]);
             Event::default().id(id.to_string()).data(data)
         }
         Err(error) => Event::default().event("error").data(json(&HttpError::from(error).to_json())),

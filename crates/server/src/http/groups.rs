@@ -51,6 +51,8 @@ struct GroupSummaryOut<'a> {
     member_count: usize,
     topics: Vec<&'a str>,
     lag: Option<u64>,
+    lag_ms: Option<u64>,
+    status: &'static str,
     uncommitted_partitions: usize,
 }
 
@@ -71,6 +73,8 @@ struct PartitionOut<'a> {
     first_offset: u64,
     next_offset: u64,
     lag: Option<u64>,
+    lag_ms: Option<u64>,
+    stalled_ms: Option<u64>,
     member_id: &'a str,
 }
 
@@ -107,6 +111,8 @@ pub async fn describe(service: &Service, name: &str) -> Result<Response, HttpErr
         first_offset: it.first_offset,
         next_offset: it.next_offset,
         lag: it.lag,
+        lag_ms: it.lag_ms,
+        stalled_ms: it.stalled_ms,
         member_id: &it.member_id,
     });
     let members = group.members.iter().map(member).collect();
@@ -161,7 +167,7 @@ pub(super) fn parse_offsets(body: &[u8]) -> Result<Vec<TopicOffsets>, BadBody> {
 }
 
 /// A group name may contain any character, so it is percent-encoded in the path.
-fn decode_name(name: &str) -> Result<String, ApiError> {
+pub(super) fn decode_name(name: &str) -> Result<String, ApiError> {
     let decoded = percent_encoding::percent_decode_str(name).decode_utf8();
     decoded.map(Into::into).map_err(|_| ApiError::Malformed { what: "the group name is not UTF-8".to_owned() })
 }
@@ -185,6 +191,8 @@ fn summary(group: &Group) -> GroupSummaryOut<'_> {
         member_count: group.members.len(),
         topics: group.topics.iter().map(|topic| &*topic.name).collect(),
         lag: group.lag(),
+        lag_ms: group.lag_ms(),
+        status: group.status().name(),
         uncommitted_partitions: group.uncommitted_partitions(),
     }
 }

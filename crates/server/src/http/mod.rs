@@ -31,6 +31,7 @@ mod query;
 mod records;
 mod response;
 mod routes;
+mod schemas;
 mod search;
 mod servers;
 mod tls_port;
@@ -38,7 +39,6 @@ mod topics;
 mod transactions;
 mod web_ui;
 
-pub use activity::sample as sample_activity;
 pub use listener::HttpListener;
 pub use metrics::metrics_page;
 pub use tls_port::on_tls_port;

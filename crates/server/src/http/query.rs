@@ -65,7 +65,7 @@ impl Query {
     }
 
     /// The value, which must be one of the `choices`.
-    fn choice(&self, name: &'static str, choices: &[&str]) -> Result<Option<&str>, BadQuery> {
+    pub fn choice(&self, name: &'static str, choices: &[&str]) -> Result<Option<&str>, BadQuery> {
         match self.text(name) {
             Some(given) if !choices.contains(&given) => {
                 Err(BadQuery::Value { name, given: given.to_owned(), expected: choices.join(" or ") })
@@ -114,6 +114,11 @@ impl Query {
             start_time_ms: time.unwrap_or_default(),
             ..ConsumeRequest::default()
         })
+    }
+
+    /// Whether the client wants keys and values in Confluent's wire format decoded.
+    pub fn wants_decoding(&self) -> Result<bool, BadQuery> {
+        Ok(self.choice("decode", &["true", "false"])? == Some("true"))
     }
 
     /// Whether the client wants UTF-8 values as text instead of base64.

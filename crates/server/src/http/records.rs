@@ -4,6 +4,7 @@ use super::body::{Object, Optional, decode_base64, json};
 use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::{BadQuery, Query};
+use super::schemas::{self, DecodedOut};
 use super::{producers, response};
 use crate::limits::Limits;
 use crate::read::Reader;
@@ -13,13 +14,25 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Header, ProduceRequest, ProduceResponse, Record};
+use seedlog_api::v1::{
+    ConsumeRequest, ConsumeResponse, DecodedRecord, Header, ProduceRequest, ProduceResponse, Record,
+};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub const PARAMETERS: &[&str] =
-    &["topic_id", "partition", "offset", "start", "start_time_ms", "max_records", "max_bytes", "wait_ms", "values"];
+pub const PARAMETERS: &[&str] = &[
+    "topic_id",
+    "partition",
+    "offset",
+    "start",
+    "start_time_ms",
+    "max_records",
+    "max_bytes",
+    "wait_ms",
+    "values",
+    "decode",
+];
 
 /// The maximum number of records in a response if the request sets no limit.
 const DEFAULT_RECORDS_MAX: u32 = 100;
@@ -61,6 +74,10 @@ struct RecordIn {
     _append_time_ms: Option<IgnoredAny>,
     #[serde(rename = "partition")]
     _partition: Option<IgnoredAny>,
+    #[serde(rename = "key_decoded")]
+    _key_decoded: Option<IgnoredAny>,
+    #[serde(rename = "value_decoded")]
+    _value_decoded: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -111,6 +128,10 @@ pub struct RecordOut {
     term: u64,
     append_time_ms: i64,
     partition: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_decoded: Option<Box<DecodedOut>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_decoded: Option<Box<DecodedOut>>,
 }
 
 #[derive(Serialize)]
@@ -175,7 +196,19 @@ impl RecordOut {
             term: record.term,
             append_time_ms: record.append_time_ms,
             partition: record.partition,
+            key_decoded: None,
+            value_decoded: None,
         }
+    }
+
+    /// As [`RecordOut::of`] for several records. `decoded` has an entry for each of them, or is empty.
+    pub fn all(records: Vec<Record>, decoded: Vec<DecodedRecord>, as_text: bool) -> Vec<RecordOut> {
+        let mut shown: Vec<_> = records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
+        for (record, DecodedRecord { key, value }) in shown.iter_mut().zip(decoded) {
+            record.key_decoded = key.map(|key| Box::new(key.into()));
+            record.value_decoded = value.map(|value| Box::new(value.into()));
+        }
+        shown
     }
 }
 
@@ -187,12 +220,13 @@ pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8
 
 pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
+    let wants_decoding = query.wants_decoding()?;
     let request = ConsumeRequest { topic, ..consume_request(query)? };
     let reader = Reader::open(service, &request).await?;
     let waited = request.wait_ms > 0;
     let topic_id = reader.topic_id;
 
-    let ConsumeResponse { records, next_offset, .. } = match reader.consume(request).await {
+    let ConsumeResponse { mut records, mut next_offset, .. } = match reader.consume(request).await {
         // A long poll that times out at the end of the partition is not an error: the client just polls again.
         Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
             return Ok(response::json(&ConsumeOut { records: Vec::new(), next_offset: next, topic_id }));
@@ -200,8 +234,13 @@ pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<
         consumed => consumed?,
     };
 
-    let records = records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
-    Ok(response::json(&ConsumeOut { records, next_offset, topic_id }))
+    let mut decoded = Vec::new();
+    if wants_decoding {
+        decoded = schemas::decode_first(service, &records).await;
+        next_offset = records.get(decoded.len()).map_or(next_offset, |left_out| left_out.offset);
+        records.truncate(decoded.len());
+    }
+    Ok(response::json(&ConsumeOut { records: RecordOut::all(records, decoded, as_text), next_offset, topic_id }))
 }
 
 /// The consume request that the query describes.

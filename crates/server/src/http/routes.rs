@@ -7,7 +7,7 @@ use super::large_body;
 use super::query::Query;
 use super::{
     access, activity, admin, chapter_1, clients, diagnose, events, groups, health, login, metrics, openapi, producers,
-    records, response, search, servers, topics, transactions, web_ui,
+    records, response, schemas, search, servers, topics, transactions, web_ui,
 };
 use crate::call::{self, Call};
 use crate::endpoints::NodeStage;
@@ -40,6 +40,7 @@ pub enum Endpoint {
     Consume,
     Tail,
     Search,
+    RecordSchema,
     Servers,
     RegisterProducer,
     ListTopics,
@@ -64,6 +65,8 @@ pub enum Endpoint {
     RaiseLevel,
     Diagnose,
     Activity,
+    TopicActivity,
+    GroupActivity,
     LogLevels,
     SetLogLevels,
     OpenApi,
@@ -84,12 +87,15 @@ pub static ROUTES: &[(&str, Method, Endpoint)] = &[
     ("/v1/topics/{topic}/records", Method::POST, Endpoint::Produce),
     ("/v1/topics/{topic}/tail", Method::GET, Endpoint::Tail),
     ("/v1/topics/{topic}/search", Method::POST, Endpoint::Search),
+    ("/v1/topics/{topic}/schema", Method::GET, Endpoint::RecordSchema),
+    ("/v1/topics/{topic}/activity", Method::GET, Endpoint::TopicActivity),
     ("/v1/topics/{topic}/trim", Method::POST, Endpoint::Trim),
     ("/v1/groups", Method::GET, Endpoint::ListGroups),
     ("/v1/groups/{group}", Method::GET, Endpoint::DescribeGroup),
     ("/v1/groups/{group}", Method::DELETE, Endpoint::DeleteGroup),
     ("/v1/groups/{group}/offsets", Method::GET, Endpoint::GetOffsets),
     ("/v1/groups/{group}/offsets", Method::PUT, Endpoint::CommitOffsets),
+    ("/v1/groups/{group}/activity", Method::GET, Endpoint::GroupActivity),
     ("/v1/transactions", Method::GET, Endpoint::ListTransactions),
     ("/v1/caller", Method::GET, Endpoint::Caller),
     ("/v1/users", Method::GET, Endpoint::ListUsers),
@@ -117,7 +123,9 @@ impl Endpoint {
         match self {
             Endpoint::Consume => records::PARAMETERS,
             Endpoint::Tail => events::PARAMETERS,
-            Endpoint::Search => &["topic_id", "values"],
+            Endpoint::Search => &["topic_id", "values", "decode"],
+            Endpoint::RecordSchema => schemas::PARAMETERS,
+            Endpoint::TopicActivity => &["topic_id"],
             Endpoint::DescribeTopic => &["topic_id", "producer_id"],
             Endpoint::Produce | Endpoint::SetTopic | Endpoint::DeleteTopic | Endpoint::Trim => &["topic_id"],
             Endpoint::Metrics | Endpoint::GetOffsets => &["topic"],
@@ -132,7 +140,7 @@ impl Endpoint {
     fn method(self) -> Option<call::Method> {
         Some(match self {
             Endpoint::ProduceOne | Endpoint::Produce => call::Method::Produce,
-            Endpoint::ConsumeOne | Endpoint::Consume => call::Method::Consume,
+            Endpoint::ConsumeOne | Endpoint::Consume | Endpoint::RecordSchema => call::Method::Consume,
             Endpoint::Tail => call::Method::ConsumeStream,
             Endpoint::Search => call::Method::Search,
             Endpoint::Servers => call::Method::GetServers,
@@ -158,7 +166,7 @@ impl Endpoint {
             Endpoint::RaiseLevel => call::Method::RaiseFeatureLevel,
             Endpoint::Diagnose => call::Method::Diagnose,
             Endpoint::LogLevels | Endpoint::SetLogLevels => call::Method::SetLogLevels,
-            Endpoint::Activity | Endpoint::Caller => return None,
+            Endpoint::Activity | Endpoint::TopicActivity | Endpoint::GroupActivity | Endpoint::Caller => return None,
             Endpoint::OpenApi | Endpoint::Live | Endpoint::Ready | Endpoint::Metrics => return None,
         })
     }
@@ -343,6 +351,7 @@ async fn dispatch(
         Endpoint::Consume => records::consume(&service, topic, query).await,
         Endpoint::Tail => events::tail(service, topic, query, &parts.headers, call).await,
         Endpoint::Search => search::search(&service, topic, query, &body).await,
+        Endpoint::RecordSchema => schemas::schema(&service, topic, query).await,
         Endpoint::Servers => servers::servers(&service).await,
         Endpoint::RegisterProducer => producers::register(&service).await,
         Endpoint::ListTopics => topics::list(&service, query).await,
@@ -366,7 +375,9 @@ async fn dispatch(
         Endpoint::TransferLeader => admin::transfer_leader(&service, &body).await,
         Endpoint::RaiseLevel => admin::raise_level(&service).await,
         Endpoint::Diagnose => diagnose::diagnose(&service).await,
-        Endpoint::Activity => activity::activity(&service),
+        Endpoint::Activity => activity::of_cluster(&service),
+        Endpoint::TopicActivity => activity::of_topic(&service, name, query).await,
+        Endpoint::GroupActivity => activity::of_group(&service, &groups::decode_name(name)?),
         Endpoint::LogLevels => diagnose::log_levels(&service),
         Endpoint::SetLogLevels => diagnose::set_log_levels(&service, &body),
         Endpoint::OpenApi => Ok(openapi::document()),

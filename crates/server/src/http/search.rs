@@ -23,6 +23,7 @@ struct SearchIn {
     key: Optional<String>,
     key_text: Optional<String>,
     text: String,
+    field_condition: String,
     since_ms: Optional<Integer<i64>>,
     until_ms: Optional<Integer<i64>>,
     newest_first: bool,
@@ -57,6 +58,10 @@ struct SearchOut {
     searched_offsets: u64,
     deleted_offsets: u64,
     held_back_offsets: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    undecoded_records: Option<u64>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    decode_error: String,
     topic_id: u32,
 }
 
@@ -73,10 +78,10 @@ struct RangeOut {
 
 pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
-    let request = SearchRequest { topic, topic_id: query.topic_id()?, ..parse(body)? };
+    let request = SearchRequest { topic, topic_id: query.topic_id()?, decode: query.wants_decoding()?, ..parse(body)? };
     let step = service.search(request).await?;
 
-    let records = step.records.into_iter().map(|record| RecordOut::of(record, as_text)).collect();
+    let records = RecordOut::all(step.records, step.decoded, as_text);
     let remaining = step.remaining.into_iter().map(|range| RangeOut {
         partition: range.partition,
         first_offset: range.first_offset,
@@ -92,6 +97,8 @@ pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]
         searched_offsets: step.searched_offsets,
         deleted_offsets: step.deleted_offsets,
         held_back_offsets: step.held_back_offsets,
+        undecoded_records: step.undecoded_records,
+        decode_error: step.decode_error,
         topic_id: step.topic_id,
     }))
 }
@@ -112,6 +119,7 @@ pub(super) fn parse(body: &[u8]) -> Result<SearchRequest, BadBody> {
         ranges: ranges.collect(),
         key: decode_field(given.key.0, given.key_text.0, &|| "search".to_owned(), "key")?,
         text: given.text,
+        field_condition: given.field_condition,
         since_ms: given.since_ms.number(),
         until_ms: given.until_ms.number(),
         newest_first: given.newest_first,

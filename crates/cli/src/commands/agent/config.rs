@@ -71,6 +71,7 @@ impl Settings {
         config.client_addrs = self.client_addrs(&config);
         self.security().apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
+        config.schema_registry = self.open_schema_registry()?;
 
         config.limits.record_bytes_max = bytes(&self.record_bytes_max);
         config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);

@@ -45,6 +45,8 @@ pub enum SettingError {
     Exposed { what: &'static str, addr: SocketAddr, loopback: &'static str, from: SettingSource },
     #[error("gossip-key-file ({from}): {error}")]
     GossipKeys { error: BadKeyFile, from: SettingSource },
+    #[error("{name} ({from}): {why}")]
+    SchemaRegistry { name: &'static str, from: SettingSource, why: String },
     #[error("debug-dir ({from}): cannot create files in {}: {error}", dir.display())]
     DebugDir { dir: PathBuf, from: SettingSource, error: std::io::Error },
     #[error("{message} ({from})")]

@@ -11,6 +11,7 @@ mod error;
 mod file;
 mod layers;
 pub mod print;
+mod schema_registry;
 pub mod security;
 mod settings;
 mod source;

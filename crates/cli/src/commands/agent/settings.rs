@@ -6,7 +6,7 @@ use super::error::SettingError;
 use super::file::ConfigFile;
 use super::layers::{Overrides, PrintableSetting, Setting, SettingField, SettingLayers, source_of};
 use super::source::SettingSource;
-use super::value::{HostNames, MaybeHostPort, NodeNames, SettingValue as _};
+use super::value::{HostNames, MaybeHostPort, NodeNames, SettingValue as _, Url};
 use crate::host_port::HostPort;
 use crate::moment::Age;
 use crate::size::Size;
@@ -118,6 +118,15 @@ settings! {
         heartbeat_ms: Setting<u64> = defaults().heartbeat.as_millis() as u64, same;
         /// Rate of the background check for damaged data, in bytes per second; 0 disables it
         scrub_rate: Setting<Size> = Size(defaults().scrub_bytes_per_s);
+    }
+    "Schemas" {
+        /// Schema registry for showing and searching Avro, Protobuf and JSON Schema records, such as
+        /// http://registry:8081
+        schema_registry: Option<Setting<Url>>;
+        /// File with USER:PASSWORD for the schema registry
+        schema_registry_credentials_file: Option<Setting<PathBuf>>;
+        /// CA certificate for verifying the schema registry [default: the CAs of the system]
+        schema_registry_ca_file: Option<Setting<PathBuf>>;
     }
     "Traces" {
         /// Send request traces to an OpenTelemetry collector, such as http://127.0.0.1:4317

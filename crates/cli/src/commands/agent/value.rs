@@ -80,6 +80,10 @@ pub struct NodeNames(pub Vec<String>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);
 
+/// A URL. It is checked later, because the error for an invalid value here would quote a password in it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Url(pub String);
+
 /// Implements [`SettingValue`]. Each row lists a type, its [`ValueKind`], its placeholder, a description of valid
 /// values, its parser and its formatter.
 macro_rules! values {
@@ -111,6 +115,7 @@ values! {
     Size: Size, "SIZE", Size::EXPECTED, parse_text, Self::to_string;
     Age: Text, "DURATION", Age::EXPECTED, parse_text, Self::to_string;
     Endpoint: Text, "URL", Endpoint::EXPECTED, parse_text, Self::to_string;
+    Url: Text, "URL", "a URL", (|text| parse_text(text).map(Self)), (|it| it.0.clone());
     ClientAddrs: Text, "HOST:PORT", ClientAddrs::EXPECTED, parse_text, Self::to_string;
     HostPort: Text, "HOST:PORT", "host:port, such as 127.0.0.1:8401, node-1.example:8401 or [::1]:8401",
         parse_text, Self::to_string;

@@ -11,6 +11,7 @@ use crate::size::Size;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use seedlog_client::{DEFAULT_TOPIC, Strategy};
+use seedlog_schemas::{BadFieldCondition, FieldCondition};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -21,9 +22,13 @@ A time refers to the timestamps of the records, as in Kafka. In each partition, 
 that timestamp or a later one, and --until stops before the first such record. Give the time in RFC 3339 format
 (2026-11-24T10:00:00Z), as a Unix timestamp (@1764000000) or relative to now (-1h).
 
-With --key or --search, the nodes search the existing records and send only the matches. Times then apply to each single
-record, even if timestamps are out of order. The last line on stderr says how much was searched. A search needs a
-leader, and does not work with --follow or --group.
+With --key, --search or --where, the nodes search the existing records and send only the matches. Times then apply to
+each single record, even if timestamps are out of order. The last line on stderr says how much was searched. A search
+needs a leader, and does not work with --follow or --group.
+
+With --decode, keys and values in Confluent's wire format (Avro, Protobuf or JSON Schema) are printed as JSON, and
+--key and --search also match this JSON. The nodes need the setting schema-registry. A record that cannot be decoded is
+printed as it is, with a warning. Decoding needs a leader.
 
 Without --follow, partitions are read one at a time, up to the end offsets they had when the command started. If a
 node goes down, the command fails over to another node and continues with the next record. It fails if records are
@@ -57,6 +62,8 @@ Examples:
   seedlog consume orders -p 2 --from 100 --until 200   offsets 100 to 199
   seedlog consume orders --key order-1042 --json       the records of one key, with partition and offset
   seedlog consume orders --search refund --from -2h --until -1h
+  seedlog consume orders --decode --follow             Avro or Protobuf records as JSON
+  seedlog consume orders --where 'customer.id = 42'
   seedlog consume -t orders --format '%p %o %T %k %s\\n'
   seedlog consume --follow --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400
   seedlog consume --from -1h --follow                  the last hour, and then new records
@@ -111,6 +118,15 @@ pub struct ConsumeArgs {
     #[arg(conflicts_with_all = ["follow", "group"])]
     pub search: Option<String>,
 
+    /// Print only the records whose value has this field, such as 'customer.id = 42'; implies --decode
+    #[arg(long = "where", value_name = "FIELD = VALUE", value_parser = field_condition)]
+    #[arg(conflicts_with_all = ["follow", "group"])]
+    pub field_condition: Option<String>,
+
+    /// Print keys and values that name a schema as JSON, see below
+    #[arg(long)]
+    pub decode: bool,
+
     /// Stop after this many records
     #[arg(short = 'n', short_alias = 'c', long = "count", alias = "max-messages", value_name = "N")]
     pub count: Option<u64>,
@@ -152,4 +168,8 @@ pub struct ConsumeArgs {
 
 fn strategy(given: &str) -> Result<Strategy, String> {
     Strategy::named(given).ok_or_else(|| format!("expected {}", Strategy::ALL.map(Strategy::name).join(", ")))
+}
+
+fn field_condition(given: &str) -> Result<String, BadFieldCondition> {
+    given.parse::<FieldCondition>().map(|_| given.to_owned())
 }

@@ -4,6 +4,7 @@
 //! back, so that their offsets are not committed.
 
 use super::args::ConsumeArgs;
+use super::decode::RecordDecoder;
 use super::quota::PrintQuota;
 use super::show::RecordLayout;
 use super::start::StartPosition;
@@ -37,7 +38,8 @@ pub async fn run(
     let addr = &args.cluster.servers.format_addrs();
     let mut consumer = topic.consumer(group, options(args)?).await.map_err(|error| Failure::call(addr, error))?;
     let mut signals = Signals::install()?;
-    let copied = poll_and_print(args, &mut consumer, &mut signals, quota, layout).await;
+    let decoder = args.decode.then(|| RecordDecoder::new(topic.clone(), addr.clone()));
+    let copied = poll_and_print(args, &mut consumer, &mut signals, quota, layout, decoder).await;
     let closed = select! {
         closed = consumer.close() => closed.map_err(|error| Failure::call(addr, error).to_string()),
         () = signals.next() => Err("interrupted by a signal".to_owned()),
@@ -77,6 +79,7 @@ async fn poll_and_print(
     signals: &mut Signals,
     mut quota: PrintQuota,
     layout: &RecordLayout,
+    mut decoder: Option<RecordDecoder>,
 ) -> Result<(), Failure> {
     let mut records_max = 1;
     let mut partitions = Vec::new();
@@ -106,7 +109,7 @@ async fn poll_and_print(
         let began = clock::now();
         let mut is_signalled = false;
         let written = select! {
-            written = layout.print(admitted, &mut buffer) => written,
+            written = print(admitted, decoder.as_mut(), layout, &mut buffer) => written,
             () = async {
                 signals.next().await;
                 is_signalled = true;
@@ -128,6 +131,18 @@ async fn poll_and_print(
         records_max = records_max.min(POLL_RECORDS_MAX);
     }
     Ok(())
+}
+
+async fn print(
+    records: &[Record],
+    decoder: Option<&mut RecordDecoder>,
+    layout: &RecordLayout,
+    buffer: &mut Vec<u8>,
+) -> Result<StdoutState, Failure> {
+    let Some(decoder) = decoder else { return layout.print(records, buffer).await };
+    let mut records = records.to_vec();
+    decoder.decode(&mut records).await?;
+    layout.print(&records, buffer).await
 }
 
 /// Only a command with `--follow` is meant to end by a signal.

@@ -5,6 +5,7 @@
 //! a direct read prints what the most current node has, and then fails.
 
 pub mod args;
+mod decode;
 mod format;
 mod last;
 mod local;
@@ -21,7 +22,9 @@ use crate::connect::{self, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, StdoutState, check_write};
 use args::ConsumeArgs;
-use futures_util::FutureExt as _;
+use decode::RecordDecoder;
+use futures_util::stream::{self, TryReadyChunksError};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use quota::PrintQuota;
 use seedlog_client::{Cluster, TraceContext};
 use show::RecordLayout;
@@ -31,10 +34,13 @@ use std::io::{BufWriter, Write};
 use std::pin::pin;
 use std::process::ExitCode;
 
+const DECODED_RECORDS_MAX: usize = 4096;
+
 pub async fn run(mut args: ConsumeArgs, format: Output) -> Exit {
     if let Some(topic) = args.positional_topic.take() {
         args.topic = topic;
     }
+    args.decode |= args.field_condition.is_some();
     args.trace.run_in_span("seedlog consume", async |span| consume(&args, span, format).await).await
 }
 
@@ -63,9 +69,14 @@ async fn consume(args: &ConsumeArgs, span: Option<TraceContext>, format: Output)
         member::run(args, &cluster, group, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
-    if args.key.is_some() || args.search.is_some() {
+    if args.key.is_some() || args.search.is_some() || args.field_condition.is_some() {
         let cluster = connect_to_topic(args, found, span).await?;
         search::run(args, &cluster, quota, &layout).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if args.decode {
+        let cluster = connect_to_topic(args, found, span).await?;
+        print_decoded(args, cluster, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
 
@@ -95,6 +106,40 @@ async fn open_confirmed(
     let cluster = connect_to_topic(args, found, span).await?;
     let addr = args.cluster.servers.format_addrs();
     RecordSource::open(&cluster, &args.topic, &addr, args.partition, args.from, args.follow).await
+}
+
+/// Prints the records in groups, because each group takes a request for its decoding.
+async fn print_decoded(
+    args: &ConsumeArgs,
+    cluster: Cluster,
+    mut quota: PrintQuota,
+    layout: &RecordLayout,
+) -> Result<(), Failure> {
+    let addr = args.cluster.servers.format_addrs();
+    let source = RecordSource::open(&cluster, &args.topic, &addr, args.partition, args.from, args.follow).await?;
+    let records =
+        stream::unfold(source.until(args.until), async |mut source| Some((source.next().await.transpose()?, source)));
+    let mut groups = pin!(records.try_ready_chunks(DECODED_RECORDS_MAX));
+
+    let mut decoder = RecordDecoder::new(cluster, addr);
+    let mut buffer = Vec::new();
+    while !quota.is_exhausted()
+        && let Some(group) = groups.next().await
+    {
+        let (mut records, failure) = match group {
+            Ok(records) => (records, None),
+            Err(TryReadyChunksError(records, failure)) => (records, Some(failure)),
+        };
+        let admitted = records.iter().take_while(|record| quota.admit(record)).count();
+        decoder.decode(&mut records[..admitted]).await?;
+        if layout.print(&records[..admitted], &mut buffer).await? == StdoutState::Closed || admitted < records.len() {
+            break;
+        }
+        if let Some(failure) = failure.filter(|_| !quota.is_exhausted()) {
+            return Err(failure);
+        }
+    }
+    Ok(())
 }
 
 /// Prints the records that one node has. `cause` says why no leader has confirmed the topic and its end.

@@ -1,6 +1,8 @@
-//! `seedlog consume --key` and `--search`: the nodes search step by step, and the command prints the matches.
+//! `seedlog consume --key`, `--search` and `--where`: the nodes search step by step, and the command prints the
+//! matches.
 
 use super::args::ConsumeArgs;
+use super::decode::{RecordDecoder, names_schema};
 use super::quota::PrintQuota;
 use super::show::RecordLayout;
 use super::source::partition_starts;
@@ -30,6 +32,9 @@ struct TopicSearch {
     deleted_offsets: u64,
     /// The number of offsets that were not searched because they are behind an open transaction.
     held_back_offsets: u64,
+    /// The number of records that may match but could not be decoded, and the first reason.
+    undecoded_records: u64,
+    decode_error: String,
     found: u64,
     /// Whether all offsets are searched and all matches are printed.
     is_complete: bool,
@@ -38,12 +43,17 @@ struct TopicSearch {
 /// Searches `topic`. However the search ends, a line on stderr says what it has covered.
 pub async fn run(args: &ConsumeArgs, topic: &Cluster, quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
     let mut search = TopicSearch::open(args, topic).await?;
+    let may_have_missed = !args.decode && search.newest_record_names_schema().await;
     let mut signals = Signals::install()?;
     let ended = select! {
         () = signals.next() => Err(Failure::with_exit_code(INTERRUPTED, "interrupted before the end")),
         ended = search.print(quota, layout) => ended,
     };
     // stderr may be the same closed pipe as stdout.
+    if may_have_missed {
+        let _ =
+            writeln!(io::stderr(), "seedlog: the records seem to name a schema; --decode also searches their fields");
+    }
     let _ = writeln!(io::stderr(), "seedlog: {}", search.summary(&args.topic));
     ended
 }
@@ -59,6 +69,8 @@ impl TopicSearch {
         let mut request = SearchRequest {
             key: args.key.clone().map(Into::into),
             text: args.search.clone().unwrap_or_default(),
+            field_condition: args.field_condition.clone().unwrap_or_default(),
+            decode: args.decode,
             ..SearchRequest::default()
         };
         if let StartPosition::Time(moment) = args.from {
@@ -95,14 +107,23 @@ impl TopicSearch {
             searched_offsets: 0,
             deleted_offsets: 0,
             held_back_offsets: 0,
+            undecoded_records: 0,
+            decode_error: String::new(),
             found: 0,
             is_complete: false,
         })
     }
 
+    /// A failure counts as no, because the search itself reports it.
+    async fn newest_record_names_schema(&self) -> bool {
+        let request = SearchRequest { newest_first: true, max_records: 1, ..SearchRequest::default() };
+        self.cluster.search(request).await.is_ok_and(|step| step.records.iter().any(names_schema))
+    }
+
     async fn print(&mut self, mut quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
         let mut bar = None;
         let mut buffer = Vec::new();
+        let mut decoder = RecordDecoder::new(self.cluster.clone(), self.addr.clone());
         while !self.request.ranges.is_empty() {
             if quota.is_exhausted() {
                 return Ok(());
@@ -112,10 +133,14 @@ impl TopicSearch {
 
             self.request.max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
             let step = self.cluster.search(self.request.clone()).await;
-            let step = step.map_err(|error| Failure::call(&self.addr, error))?;
+            let mut step = step.map_err(|error| Failure::call(&self.addr, error))?;
             self.searched_offsets += step.searched_offsets;
             self.deleted_offsets += step.deleted_offsets;
             self.held_back_offsets += step.held_back_offsets;
+            self.undecoded_records += step.undecoded_records();
+            if self.decode_error.is_empty() {
+                self.decode_error = step.decode_error;
+            }
             self.offsets = self.searched_offsets + offset_count(&step.remaining);
             self.request.ranges = step.remaining;
             if step.records.is_empty() {
@@ -126,6 +151,9 @@ impl TopicSearch {
             bar = None;
             let admitted = step.records.iter().take_while(|record| quota.admit(record)).count();
             self.found += admitted as u64;
+            for (record, decoded) in step.records[..admitted].iter_mut().zip(step.decoded) {
+                decoder.apply(record, decoded);
+            }
             let reader = layout.print(&step.records[..admitted], &mut buffer).await?;
             if reader == StdoutState::Closed || admitted < step.records.len() {
                 return Ok(());
@@ -151,6 +179,10 @@ impl TopicSearch {
         }
         if self.held_back_offsets > 0 {
             scope += &format!("; not searched: {} behind open transactions", counted(self.held_back_offsets, "offset"));
+        }
+        if self.undecoded_records > 0 {
+            let records = counted(self.undecoded_records, "record");
+            scope += &format!("; could not decode {records} ({})", self.decode_error);
         }
         if self.is_complete {
             format!("{found}; searched {scope}")

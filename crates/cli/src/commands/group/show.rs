@@ -8,10 +8,15 @@ use clap::Args;
 use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
 use serde_json::{Value, json};
 
+const STALLED_SHOWN_MAX: usize = 5;
+
 pub const LIST_HELP: &str = "\
 Lists the groups that you have access to. LAG is the number of records between the committed offsets and the end
 offsets. It includes records that compaction has removed. It is `unknown` if the group has no committed offset, and
 ends with `+` if a member has not committed an offset for one of its partitions that has records.
+
+BEHIND is the age of the oldest record that the group has not committed. PROGRESS is the node's verdict on the group's
+recent commits: caught up, keeping up, catching up, measuring, stopped, not committing, falling behind or stalled.
 
 Examples:
   seedlog group list
@@ -20,7 +25,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = "\
 OFFSET is the committed offset, which is the next record to read. END is the end offset, which the next appended
-record will get. The generation increases with each rebalance.
+record will get. BEHIND is the age of the record at OFFSET. The generation increases with each rebalance.
 
 Examples:
   seedlog group describe workers
@@ -44,9 +49,10 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     let row = |group: &Group| {
         let topics: Vec<&str> = group.topics.iter().map(|topic| &*topic.name).collect();
         let members = group.members.len().to_string();
-        [group.name.clone(), state(group).to_owned(), members, lag_cell(group), topics.join(",")]
+        let behind = age_cell(group.lag_ms());
+        [group.name.clone(), state(group).into(), members, lag_cell(group), behind, progress(group), topics.join(",")]
     };
-    let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "TOPICS"], groups.iter().map(row));
+    let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "BEHIND", "PROGRESS", "TOPICS"], groups.iter().map(row));
     output::result(format, &(), &rows)
 }
 
@@ -68,6 +74,7 @@ fn as_text(group: &Group) -> String {
         ("protocol", sanitized_cell(protocol(group))),
         ("strategy", sanitized_cell(&group.strategy)),
         ("lag", lag_text(group)),
+        ("progress", progress(group)),
     ];
 
     let mut text: String = facts.iter().map(|(name, value)| format!("{name:10}  {value}\n")).collect();
@@ -88,10 +95,15 @@ fn as_text(group: &Group) -> String {
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
         let partition = it.partition.to_string();
         let end = it.next_offset.to_string();
-        [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), sanitized_cell(&it.member_id)]
+        let member = sanitized_cell(&it.member_id);
+        [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), age_cell(it.lag_ms), member]
     };
-    let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "MEMBER"], partitions(group).map(row));
+    let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "BEHIND", "MEMBER"], partitions(group).map(row));
     text += &format!("\n{rows}");
+    for (topic, it) in partitions(group).filter(|(_, it)| it.stalled_ms.is_some()).take(STALLED_SHOWN_MAX) {
+        let waited = age_cell(it.stalled_ms);
+        text += &format!("\nPartition {} of {:?} is stalled: no commit for {waited}.\n", it.partition, topic.name);
+    }
     if group.lag().is_some() && partitions(group).any(|(_, it)| it.has_unknown_lag()) {
         text += "\nThe lag excludes partitions without a committed offset.\n";
     }
@@ -121,6 +133,21 @@ fn state(group: &Group) -> &'static str {
 
 pub fn partitions(group: &Group) -> impl Iterator<Item = (&GroupTopic, &GroupPartition)> {
     group.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+}
+
+fn progress(group: &Group) -> String {
+    group.status().name().replace('_', " ")
+}
+
+/// Each unit is used from two on, as in the web UI.
+fn age_cell(ms: Option<u64>) -> String {
+    let Some(seconds) = ms.map(|ms| ms / 1000) else { return "-".to_owned() };
+    match seconds {
+        0..120 => format!("{seconds}s"),
+        120..7200 => format!("{}m", seconds / 60),
+        7200..172_800 => format!("{}h", seconds / 3600),
+        _ => format!("{}d", seconds / 86_400),
+    }
 }
 
 fn lag_cell(group: &Group) -> String {
@@ -153,6 +180,8 @@ pub fn as_json(group: &Group) -> Value {
             "first_offset": it.first_offset,
             "next_offset": it.next_offset,
             "lag": it.lag,
+            "lag_ms": it.lag_ms,
+            "stalled_ms": it.stalled_ms,
             "member_id": it.member_id,
         })
     };
@@ -163,6 +192,8 @@ pub fn as_json(group: &Group) -> Value {
         "protocol": protocol(group),
         "strategy": group.strategy,
         "lag": group.lag(),
+        "lag_ms": group.lag_ms(),
+        "status": group.status().name(),
         "uncommitted_partitions": group.uncommitted_partitions(),
         "members": group.members.iter().map(member).collect::<Vec<_>>(),
         "partitions": partitions(group).map(partition).collect::<Vec<_>>(),

@@ -52,10 +52,7 @@ fn a_group_continues_where_it_has_stopped_or_where_it_was_moved() {
     user.fails("group seek g --to 3 --yes", 2, "partition 1 of \"t\" has no offset 3, expected 0..=2");
     assert_eq!(user.must("consume -t t -g late --from latest -n 0"), "");
     user.must("produce -t t -p 1 -m f");
-    assert_eq!(
-        user.must("group list"),
-        "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        1    t\nlate  empty  0        1    t\n"
-    );
+    assert_eq!(listed_groups(&user), ["g empty 0 1 t", "late empty 0 1 t"]);
     user.fails("group delete g", 2, "to delete the group \"g\" and its 2 committed offsets, use --yes");
     user.must("group delete g --yes");
     user.fails("group describe g", 1, "there is no group \"g\"");
@@ -210,7 +207,9 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
     assert!(warned.contains("offsets 0..1 were deleted before the group read them"), "{warned}");
     user.must("consume -t default -g g");
     user.must("group delete g -t t --yes");
-    assert_eq!(user.must("group list"), "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    default\n");
+    let listed = user.must("group list");
+    assert!(listed.starts_with("NAME  STATE  MEMBERS  LAG  BEHIND  PROGRESS   TOPICS\n"), "{listed}");
+    assert!(listed.ends_with("\ng     empty  0        0    0s      caught up  default\n"), "{listed}");
 }
 
 #[tokio::test]
@@ -250,7 +249,7 @@ fn a_restored_cluster_has_the_offsets_of_a_group_but_not_its_members() {
     user.must("backup restore backup restored");
     let restored = Node::agent(&["--data-dir", user.path("restored").to_str().unwrap()], &[]);
     let listed = User::of(&restored.rpc).must("group list");
-    assert_eq!(listed, "NAME  STATE  MEMBERS  LAG  TOPICS\ng     empty  0        0    t\n");
+    assert!(listed.ends_with("TOPICS\ng     empty  0        0    0s      caught up  t\n"), "{listed}");
 }
 
 #[test]
@@ -277,4 +276,13 @@ fn a_member_without_partitions_ends_when_its_topic_is_deleted() {
     for member in &mut members {
         assert!(!within(SOON, || member.child.try_wait().unwrap()).success(), "{}", member.log.read());
     }
+}
+
+/// The rows of `seedlog group list`, without the columns that depend on time.
+fn listed_groups(user: &User) -> Vec<String> {
+    let row = |line: &str| {
+        let cells: Vec<_> = line.split_whitespace().collect();
+        [&cells[..4], &cells[cells.len() - 1..]].concat().join(" ")
+    };
+    user.must("group list").lines().skip(1).map(row).collect()
 }

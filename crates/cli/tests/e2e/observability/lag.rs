@@ -66,7 +66,7 @@ async fn the_lag_is_unknown_until_the_members_have_committed() {
         for group in [listed, node.get_json("/v1/groups/g"), user.json("group describe g")] {
             assert_eq!((&group["lag"], &group["uncommitted_partitions"]), (&json!(lag), &json!(uncommitted)));
         }
-        assert_eq!(user.must("group list").split_whitespace().nth_back(1), Some(in_list));
+        assert_eq!(user.must("group list").lines().nth(1).unwrap().split_whitespace().nth(3), Some(in_list));
         assert!(user.must("group describe g").contains(&format!("lag         {in_description}")));
 
         let metrics = Metrics::of(&node.http).unwrap();

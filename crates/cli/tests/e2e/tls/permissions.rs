@@ -38,14 +38,23 @@ pub const TABLE: &[Row] = &[
         CONSUME,
         "log.v1.Log/Consume",
         b"",
-        &[("GET /v1/topics/default/records?offset=0", ""), ("GET /", r#"{"offset":0}"#)],
+        &[
+            ("GET /v1/topics/default/records?offset=0", ""),
+            ("GET /v1/topics/default/schema?offset=0", ""),
+            ("GET /", r#"{"offset":0}"#),
+        ],
     ),
     (CONSUME, "log.v1.Log/Search", b"", &[("POST /v1/topics/default/search", "{}")]),
     (CONSUME, "log.v1.Log/ConsumeStream", b"", &[("GET /v1/topics/default/tail?offset=0", "")]),
     (ANY, "log.v1.Log/GetServers", b"", &[("GET /v1/servers", ""), ("GET /v1/activity", "")]),
     (PRODUCE, "log.v1.Log/RegisterProducer", b"", &[("POST /v1/producers", "")]),
     (ANY, "log.v1.AdminService/ListTopics", b"", &[("GET /v1/topics", "")]),
-    (ANY, "log.v1.AdminService/DescribeTopic", b"", &[("GET /v1/topics/default", "")]),
+    (
+        ANY,
+        "log.v1.AdminService/DescribeTopic",
+        b"",
+        &[("GET /v1/topics/default", ""), ("GET /v1/topics/default/activity", "")],
+    ),
     // With `for_produce`.
     (PRODUCE, "log.v1.AdminService/DescribeTopic", b"\x20\x01", &[]),
     // With `mirror_claim`, which needs two actions.
@@ -62,7 +71,12 @@ pub const TABLE: &[Row] = &[
     (ANY, "log.v1.GroupService/ListGroups", b"", &[("GET /v1/groups", "")]),
     (CONSUME, "log.v1.GroupService/GetOffsets", b"\x0a\x01g", &[("GET /v1/groups/g/offsets", "")]),
     (CONSUME, "log.v1.GroupService/CommitOffsets", b"\x0a\x01g", &[("PUT /v1/groups/g/offsets", r#"{"offsets":[]}"#)]),
-    (&["consume", "admin"], "log.v1.GroupService/DescribeGroup", b"\x0a\x01g", &[("GET /v1/groups/g", "")]),
+    (
+        &["consume", "admin"],
+        "log.v1.GroupService/DescribeGroup",
+        b"\x0a\x01g",
+        &[("GET /v1/groups/g", ""), ("GET /v1/groups/g/activity", "")],
+    ),
     (ADMIN, "log.v1.GroupService/DeleteGroup", b"\x0a\x01g", &[("DELETE /v1/groups/g", "")]),
     (ADMIN, "log.v1.AdminService/RemoveServer", b"", &[("POST /v1/remove-server", r#"{"id":""}"#)]),
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
@@ -100,6 +114,7 @@ pub const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/Ping", b"", &[]),
     (PEER, "raft.v1.RaftService/Entries", b"", &[]),
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
+    (PEER, "raft.v1.RaftService/Traffic", b"", &[]),
 ];
 
 /// Routes that need no permission. Monitoring also reaches the last three without TLS.

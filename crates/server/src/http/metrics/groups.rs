@@ -39,6 +39,19 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
                 group has no committed offset in the topic";
     page.gauges("group_lag_records", help, ["group", "topic"], known);
 
+    let verdicts = series.iter().filter_map(|([group, topic], _)| {
+        Some(([group.clone(), topic.clone()], service.progress().last_verdict(group, topics.find(topic)?)?))
+    });
+    let verdicts: Vec<_> = verdicts.collect();
+    let time_lags = verdicts.iter().filter_map(|(labels, verdict)| Some((labels.clone(), verdict.lag_ms? / 1000)));
+    let help = "How long ago the oldest record that a group has not committed in a topic was appended";
+    page.gauges("group_lag_seconds", help, ["group", "topic"], time_lags);
+
+    let statuses = verdicts.into_iter().map(|([group, topic], it)| ([group, topic, it.status.name().to_owned()], 1));
+    let help = "1 for the current status of a group in a topic: caught_up, keeping_up, catching_up, measuring, \
+                stopped, not_committing, falling_behind or stalled";
+    page.gauges("group_status", help, ["group", "topic", "status"], statuses);
+
     let unknown = series.into_iter().map(|(labels, lag)| (labels, lag.uncommitted_partitions));
     let help = "Partitions with an unknown lag: they have a member and records, but no committed offset";
     page.gauges("group_uncommitted_partitions", help, ["group", "topic"], unknown);

@@ -108,7 +108,7 @@ pub fn by_topic(
     let mut by_name: BTreeMap<&str, GroupTopic> = BTreeMap::new();
     for state in partitions.into_iter().filter_map(|id| topics.partition(id)) {
         let Some(topic) = topics.get(state.topic).filter(|topic| may_see(&topic.name)) else { continue };
-        let new = || GroupTopic { name: topic.name.to_string(), id: state.topic, partitions: Vec::new() };
+        let new = || GroupTopic { name: topic.name.to_string(), id: state.topic, ..GroupTopic::default() };
         let partition = topic.partitions.partition_point(|id| *id < state.id) as u32;
         by_name.entry(&topic.name).or_insert_with(new).partitions.push(GroupPartition { partition, ..describe(state) });
     }

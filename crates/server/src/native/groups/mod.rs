@@ -6,7 +6,7 @@ mod findings;
 
 pub(crate) use describe::{by_topic, partition_progress};
 #[cfg(feature = "http")]
-pub(crate) use describe::{lag, owners};
+pub(crate) use describe::{group as describe_group, lag, owners};
 pub(crate) use findings::findings;
 
 use crate::error::malformed;
@@ -17,7 +17,7 @@ use prost::Message as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     CommitOffsetsRequest, CommitOffsetsResponse, DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest,
-    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, ListGroupsRequest, ListGroupsResponse,
+    DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, Group, ListGroupsRequest, ListGroupsResponse,
     PartitionOffset, TopicOffsets,
 };
 use seedlog_auth::Permission;
@@ -151,7 +151,7 @@ impl Service {
             if list.has_more {
                 break;
             }
-            let group = describe::group(name, group, &topics, false, is_shown);
+            let group = self.with_progress(describe::group(name, group, &topics, false, is_shown));
             if topic_filter.is_none() || !group.topics.is_empty() {
                 bytes += group.encoded_len();
                 list.groups.push(group);
@@ -176,7 +176,18 @@ impl Service {
 
         let mut group = describe::group(&name, stored, &topics, true, |topic| self.may_see_topic(topic));
         group.is_rebalancing |= waits;
-        Ok(DescribeGroupResponse { group: Some(group), bookmark: self.bookmark() })
+        Ok(DescribeGroupResponse { group: Some(self.with_progress(group)), bookmark: self.bookmark() })
+    }
+
+    #[cfg(feature = "http")]
+    fn with_progress(&self, group: Group) -> Group {
+        self.progress().annotate(group)
+    }
+
+    /// The simulation does not sample the progress of groups.
+    #[cfg(not(feature = "http"))]
+    fn with_progress(&self, group: Group) -> Group {
+        group
     }
 
     /// Deletes a group, or only its offsets for one topic if the request names one.

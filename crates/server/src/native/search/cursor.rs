@@ -3,14 +3,15 @@
 //! A [`SearchCursor`] reads a window of offsets at a time, filters it, and buffers the matches until the merge in
 //! `mod.rs` takes them. At the end of the step, its remaining range is returned to the client for the next request.
 
-use super::filter::{Direction, Filter, MatchLimits, memory_of};
+use super::filter::{Direction, Filter, Match, MatchLimits};
 use crate::error::malformed;
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::read::{ReadLimits, Reader};
 use seedlog_api::ApiError;
-use seedlog_api::v1::{Record, SearchOrigin, SearchRange, StoredBatch};
+use seedlog_api::v1::{SearchOrigin, SearchRange, StoredBatch};
 use seedlog_runtime::blocking;
 use seedlog_runtime::memory::Charge;
+use seedlog_schemas::DecodeError;
 use seedlog_state::topics::PartitionState;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -52,10 +53,15 @@ pub struct SearchCursor {
     pub deleted_offsets: u64,
     /// The number of requested offsets that cannot be searched yet because of an open transaction.
     pub held_back_offsets: u64,
+    /// The records that could not be decoded in all reads before the last one, and in the last one.
+    earlier_undecoded: u64,
+    last_undecoded: u64,
+    /// The first reason why a record could not be decoded.
+    pub decode_error: Option<DecodeError>,
 }
 
 struct PendingMatch {
-    record: Record,
+    found: Match,
     /// The sort key for the merge: the earliest timestamp (the latest, when searching backwards) of this match and the
     /// buffered ones after it. With its own timestamp, one outlier would hold up the rest of its partition.
     merge_ms: i64,
@@ -101,13 +107,16 @@ impl SearchCursor {
             initial_offsets: end - start + deleted_offsets,
             deleted_offsets,
             held_back_offsets: end_offset.min(state.next_offset).saturating_sub(end.max(first_offset)),
+            earlier_undecoded: 0,
+            last_undecoded: 0,
+            decode_error: None,
             step,
         })
     }
 
     /// The offsets that are unread, or whose matches the response does not have.
     fn remaining(&self) -> Range<u64> {
-        match (self.matches.front().map(|next| &next.record), self.step.filter.direction) {
+        match (self.matches.front().map(|next| &next.found.record), self.step.filter.direction) {
             (None, _) => self.unread.clone(),
             (Some(next), Direction::Forward) => next.offset..self.unread.end,
             (Some(next), Direction::Backward) => self.unread.start..next.offset + 1,
@@ -118,6 +127,11 @@ impl SearchCursor {
     pub fn searched_offsets(&self) -> u64 {
         let remaining = self.remaining();
         self.initial_offsets - self.deleted_offsets - (remaining.end - remaining.start)
+    }
+
+    /// The number of records among [`SearchCursor::searched_offsets`] that could not be decoded.
+    pub fn undecoded_records(&self) -> u64 {
+        self.earlier_undecoded + self.matches.front().map_or(self.last_undecoded, |next| next.found.undecoded_before)
     }
 
     /// Where the next step continues. `None` if the search of this partition is complete.
@@ -171,13 +185,13 @@ impl SearchCursor {
         self.reached_ms.is_some() || self.step.filter.direction == Direction::Backward || self.remaining().is_empty()
     }
 
-    pub fn take_match(&mut self) -> Option<Record> {
-        self.matches.pop_front().map(|next| next.record)
+    pub fn take_match(&mut self) -> Option<Match> {
+        self.matches.pop_front().map(|next| next.found)
     }
 
     /// The memory that the buffered matches take.
     pub fn match_bytes(&self) -> usize {
-        self.matches.iter().map(|waiting| memory_of(&waiting.record)).sum()
+        self.matches.iter().map(|waiting| waiting.found.memory()).sum()
     }
 
     /// The number of bytes that the last read counts against the limit of the step.
@@ -209,6 +223,8 @@ impl SearchCursor {
             Direction::Backward => self.unread.end = examined.boundary,
         }
         self.matches = with_merge_times(examined.matches, self.step.filter.direction);
+        self.earlier_undecoded += std::mem::replace(&mut self.last_undecoded, examined.undecoded);
+        self.decode_error = self.decode_error.take().or(examined.decode_error);
         self.reached_ms = examined.reached_ms.or(self.reached_ms);
         self.last_read_bytes = examined.bytes.max(charge.bytes()).max(READ_BYTES_MIN);
         if examined.bytes < READ_BYTES_MAX / 2 {
@@ -260,13 +276,13 @@ fn origin_of(state: &PartitionState) -> SearchOrigin {
     SearchOrigin { end_offset: state.stable_end(), compaction_revision: state.compaction.revision }
 }
 
-fn with_merge_times(records: Vec<Record>, direction: Direction) -> VecDeque<PendingMatch> {
+fn with_merge_times(records: Vec<Match>, direction: Direction) -> VecDeque<PendingMatch> {
     let mut matches: VecDeque<PendingMatch> = VecDeque::with_capacity(records.len());
-    for record in records.into_iter().rev() {
-        let own_ms = record.timestamp_ms();
+    for found in records.into_iter().rev() {
+        let own_ms = found.record.timestamp_ms();
         let behind_ms = matches.front().map_or(own_ms, |behind| behind.merge_ms);
         let merge_ms = if direction == Direction::Forward { own_ms.min(behind_ms) } else { own_ms.max(behind_ms) };
-        matches.push_front(PendingMatch { record, merge_ms });
+        matches.push_front(PendingMatch { found, merge_ms });
     }
     matches
 }

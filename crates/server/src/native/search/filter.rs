@@ -1,15 +1,18 @@
-//! Matches records against the conditions of a search: key, text and time range. This module does no I/O.
+//! Finds the records of some batches that meet the conditions of a search. This module reads no disk, but it blocks if
+//! a record names a schema that the node must ask its registry for.
 
+use super::conditions::{Conditions, Outcome};
+use crate::decoding::{decode_record, decoded_bytes};
 use crate::error::malformed;
 use bytes::Bytes;
-use regex::bytes::{Regex, RegexBuilder};
-use seedlog_api::v1::{Header, Record, SearchRequest, StoredBatch};
+use seedlog_api::v1::{DecodedRecord, Header, Record, SearchRequest, StoredBatch};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, record_bytes};
 use seedlog_records::{BadBatch, Batch, Records};
+use seedlog_schemas::{DecodeError, Decoder, SchemaRegistry};
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
-const TEXT_BYTES_MAX: usize = 1024;
 /// [`Filter::examine`] takes no further batch after this many bytes. A small read can decompress to gigabytes.
 const EXAMINED_BYTES_MAX: usize = 8 << 20;
 
@@ -23,8 +26,31 @@ pub struct Filter {
     pub direction: Direction,
     pub since_ms: Option<i64>,
     until_ms: Option<i64>,
-    key: Option<Bytes>,
-    text: Option<Regex>,
+    conditions: Conditions,
+    /// Whether the caller wants the matches decoded.
+    decodes_matches: bool,
+    registry: Option<Arc<dyn SchemaRegistry>>,
+}
+
+/// A record that meets the conditions. It is a copy, so it does not keep its batch in memory.
+pub struct Match {
+    pub record: Record,
+    pub decoded: Option<Box<DecodedRecord>>,
+    /// The part of [`FilterOutput::undecoded`] that precedes this record in the direction of the search.
+    pub undecoded_before: u64,
+}
+
+struct BatchToSearch<'a> {
+    stored: &'a StoredBatch,
+    records: &'a Records,
+    /// The search ends before this offset.
+    end_offset: u64,
+}
+
+/// A match within its batch.
+struct BatchMatch<'a> {
+    record: seedlog_records::Record<'a>,
+    undecoded_before: u64,
 }
 
 /// [`Filter::examine`] ends with the match that reaches one of these.
@@ -37,25 +63,33 @@ pub struct MatchLimits {
 /// The matches that [`Filter::examine`] has found, and how far it got.
 #[derive(Default)]
 pub struct FilterOutput {
-    /// The matching records in search order. They are copies, so they do not keep their batches in memory.
-    pub matches: Vec<Record>,
+    /// The matching records in search order.
+    pub matches: Vec<Match>,
+    /// How many of the examined records might match, but could not be decoded.
+    pub undecoded: u64,
+    /// The first reason why a record could not be decoded.
+    pub decode_error: Option<DecodeError>,
     /// The examined offsets end here in a forward search, and begin here in a backward search.
     pub boundary: u64,
     /// The approximate timestamp at the boundary. `None` if there was no batch.
     pub reached_ms: Option<i64>,
-    /// The size of the examined batches, as far as they were decompressed.
+    /// The size of the examined batches, as far as they were decompressed, and of the JSON that they were decoded to.
     pub bytes: usize,
 }
 
-/// The approximate memory of a match, in bytes.
-pub fn memory_of(record: &Record) -> usize {
-    size_of::<Record>() + record.headers.len() * size_of::<Header>() + record_bytes(record)
+impl Match {
+    /// The approximate memory, in bytes.
+    pub fn memory(&self) -> usize {
+        let Match { record, decoded, .. } = self;
+        let plain_bytes = size_of::<Record>() + record.headers.len() * size_of::<Header>() + record_bytes(record);
+        plain_bytes + decoded.as_deref().map_or(0, decoded_bytes)
+    }
 }
 
 impl Filter {
     /// # Errors
-    /// If the text is too long, or if the time range ends before its start.
-    pub fn new(request: &SearchRequest) -> Result<Filter, ApiError> {
+    /// If a condition is invalid, or if the time range ends before its start.
+    pub fn new(request: &SearchRequest, registry: Option<Arc<dyn SchemaRegistry>>) -> Result<Filter, ApiError> {
         let SearchRequest { since_ms, until_ms, newest_first, .. } = *request;
         if let Some((since_ms, until_ms)) = since_ms.zip(until_ms)
             && until_ms < since_ms
@@ -63,18 +97,9 @@ impl Filter {
             return Err(malformed(format!("until_ms is {until_ms}, which is before since_ms, {since_ms}")));
         }
 
-        let text = match request.text.len() {
-            0 => None,
-            1..=TEXT_BYTES_MAX => {
-                let built = RegexBuilder::new(&regex::escape(&request.text)).case_insensitive(true).build();
-                Some(built.map_err(|error| malformed(format!("cannot search for this text: {error}")))?)
-            }
-            bytes => {
-                return Err(malformed(format!("the search text has {bytes} bytes, the limit is {TEXT_BYTES_MAX}")));
-            }
-        };
+        let conditions = Conditions::new(request)?;
         let direction = if newest_first { Direction::Backward } else { Direction::Forward };
-        Ok(Filter { direction, since_ms, until_ms, key: request.key.clone(), text })
+        Ok(Filter { direction, since_ms, until_ms, conditions, decodes_matches: request.decode, registry })
     }
 
     /// Finds the first matches among `offsets`. `batches` ascend, and have all records of these offsets.
@@ -92,9 +117,10 @@ impl Filter {
         }
         let mut examined = FilterOutput::default();
         let mut match_bytes = 0;
+        let mut decoder = Decoder::new(self.registry.clone());
 
         for stored in &batches {
-            if examined.bytes >= EXAMINED_BYTES_MAX {
+            if examined.bytes >= EXAMINED_BYTES_MAX || decoder.is_due_for_renewal() {
                 return Ok(examined);
             }
             let batch = Batch::parse(stored.batch.clone())?;
@@ -107,15 +133,24 @@ impl Filter {
             }
 
             let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
-            examined.bytes += records.bytes().len();
-            for found in self.matches_in(stored, &records, offsets.end, limits.records_max)? {
-                let record = stored.record(found, Bytes::copy_from_slice);
+            let output_bytes = decoder.output_bytes();
+            let batch = BatchToSearch { stored, records: &records, end_offset: offsets.end };
+            let batch_matches = self.matches_in(batch, limits.records_max, &mut decoder, &mut examined)?;
+            examined.bytes += records.bytes().len() + decoder.output_bytes() - output_bytes;
+
+            for BatchMatch { record, undecoded_before } in batch_matches {
+                let record = stored.record(record, Bytes::copy_from_slice);
                 let past_record = self.boundary_after(record.offset..record.offset + 1);
                 examined.reached_ms = record.timestamp_ms;
-                match_bytes += memory_of(&record);
-                examined.matches.push(record);
-                if examined.matches.len() >= limits.records_max || match_bytes >= limits.bytes_max {
-                    return Ok(FilterOutput { boundary: past_record, ..examined });
+                let decoded = self.decodes_matches.then(|| decode_record(&mut decoder, &record).into());
+                let found = Match { record, decoded, undecoded_before };
+                match_bytes += found.memory();
+                examined.matches.push(found);
+
+                let is_full = examined.matches.len() >= limits.records_max || match_bytes >= limits.bytes_max;
+                // Without conditions, no schema of this batch was needed before, and it may name very many.
+                if is_full || (self.conditions.is_empty() && decoder.is_due_for_renewal()) {
+                    return Ok(FilterOutput { boundary: past_record, undecoded: undecoded_before, ..examined });
                 }
             }
         }
@@ -130,48 +165,59 @@ impl Filter {
         }
     }
 
-    /// The first `count_max` matches of one batch before `end_offset`, in the direction of the search.
+    /// The first `count_max` matches of one batch, in the direction of the search. Adds the records that could not be
+    /// decoded to `examined`.
     fn matches_in<'a>(
         &self,
-        stored: &StoredBatch,
-        records: &'a Records,
-        end_offset: u64,
+        BatchToSearch { stored, records, end_offset }: BatchToSearch<'a>,
         count_max: usize,
-    ) -> Result<VecDeque<seedlog_records::Record<'a>>, BadBatch> {
+        decoder: &mut Decoder,
+        examined: &mut FilterOutput,
+    ) -> Result<VecDeque<BatchMatch<'a>>, BadBatch> {
         let mut found = VecDeque::new();
-        // One pass over the whole batch is much faster than one for each field.
-        if self.text.as_ref().is_some_and(|text| !text.is_match(records.bytes())) {
-            return Ok(found);
-        }
+        let Some(conditions) = self.conditions.for_batch(records.bytes()) else { return Ok(found) };
 
+        let undecoded_at_start = examined.undecoded;
         for record in records.iter_from(stored.skip) {
             let record = record?;
             if stored.first_offset + u64::from(record.offset_delta) >= end_offset {
                 break;
             }
-            if !self.is_match(&record, stored.timestamp_ms(record.timestamp_ms)) {
+            if !self.is_in_time(stored.timestamp_ms(record.timestamp_ms)) {
                 continue;
             }
+            match conditions.check(&record, decoder) {
+                Outcome::Match => {}
+                Outcome::NoMatch => continue,
+                Outcome::Undecoded(error) => {
+                    examined.undecoded += 1;
+                    examined.decode_error.get_or_insert(error);
+                    continue;
+                }
+            }
+
+            let batch_match = BatchMatch { record, undecoded_before: examined.undecoded };
             match self.direction {
                 Direction::Forward if found.len() == count_max => break,
-                Direction::Forward => found.push_back(record),
+                Direction::Forward => found.push_back(batch_match),
                 Direction::Backward => {
-                    found.push_front(record);
+                    found.push_front(batch_match);
                     found.truncate(count_max);
                 }
+            }
+        }
+
+        // A batch can only be read forwards, so the records that were counted after a match are those that precede it.
+        if self.direction == Direction::Backward {
+            for batch_match in &mut found {
+                batch_match.undecoded_before = undecoded_at_start + examined.undecoded - batch_match.undecoded_before;
             }
         }
         Ok(found)
     }
 
-    fn is_match(&self, record: &seedlog_records::Record<'_>, timestamp_ms: i64) -> bool {
-        let has_text = |text: &Regex| {
-            let headers = record.headers.clone().flat_map(|(name, value)| [Some(name.as_bytes()), value]);
-            [record.key, record.value].into_iter().chain(headers).flatten().any(|field| text.is_match(field))
-        };
+    fn is_in_time(&self, timestamp_ms: i64) -> bool {
         self.since_ms.is_none_or(|since_ms| timestamp_ms >= since_ms)
             && self.until_ms.is_none_or(|until_ms| timestamp_ms < until_ms)
-            && self.key.as_deref().is_none_or(|key| record.key == Some(key))
-            && self.text.as_ref().is_none_or(has_text)
     }
 }

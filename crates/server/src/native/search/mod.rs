@@ -1,9 +1,11 @@
-//! `log.v1.Search`: finds the records of a topic by key, text or time. Each request runs one step, which is limited in
-//! time and bytes. The node keeps no state between steps: the client sends the remaining ranges back to continue.
+//! `log.v1.Search`: finds the records of a topic by key, text, field or time. Each request runs one step, which is
+//! limited in time and bytes. The node keeps no state between steps: the client sends the remaining ranges back.
 //!
 //! The step merges the partitions by timestamp. It always continues with the partition that comes next in time, so it
-//! reads only those that it needs. `cursor.rs` reads one partition, and `filter.rs` finds the matches in its batches.
+//! reads only those that it needs. `cursor.rs` reads one partition, `filter.rs` finds the matches in its batches, and
+//! `conditions.rs` checks one record.
 
+mod conditions;
 mod cursor;
 pub(crate) mod filter;
 
@@ -12,9 +14,9 @@ use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::read::Reader;
 use crate::service::Service;
 use cursor::{SearchCursor, SearchStep};
-use filter::{Filter, MatchLimits, memory_of};
+use filter::{Filter, Match, MatchLimits};
 use seedlog_api::ApiError;
-use seedlog_api::v1::{Record, SearchRange, SearchRequest, SearchResponse};
+use seedlog_api::v1::{SearchRange, SearchRequest, SearchResponse};
 use seedlog_auth::Permission;
 use seedlog_runtime::memory::Charge;
 use seedlog_runtime::{buggify, clock};
@@ -51,7 +53,7 @@ impl Service {
             given => given.min(READ_RECORDS_MAX),
         };
         let step = Arc::new(SearchStep {
-            filter: Filter::new(&request)?,
+            filter: Filter::new(&request, self.schema_registry())?,
             limits: MatchLimits { records_max, bytes_max: PENDING_MATCH_BYTES / ranges.len().max(2) },
             first_read_bytes: PENDING_MATCH_BYTES / ranges.len().max(16),
             _permit: permit,
@@ -69,22 +71,32 @@ impl Service {
             cursors.push(SearchCursor::new(reader, step.clone(), &range)?);
         }
 
-        let records = merge(&mut cursors, records_max, &mut charge).await?;
+        let mut response = SearchResponse::default();
+        for Match { record, decoded, .. } in merge(&mut cursors, records_max, &mut charge).await? {
+            response.records.push(record);
+            response.decoded.extend(decoded.map(|decoded| *decoded));
+        }
+
         let total = |count: fn(&SearchCursor) -> u64| cursors.iter().map(count).fold(0, u64::saturating_add);
+        let has_decoded = request.decode || !request.field_condition.is_empty();
+        let with_undecoded = cursors.iter().find(|cursor| cursor.undecoded_records() > 0);
+        let decode_error = with_undecoded.and_then(|cursor| cursor.decode_error.as_ref());
         Ok(SearchResponse {
-            records,
+            undecoded_records: has_decoded.then(|| total(SearchCursor::undecoded_records)),
+            decode_error: decode_error.map(ToString::to_string).unwrap_or_default(),
             remaining: cursors.iter().filter_map(SearchCursor::to_range).collect(),
             searched_offsets: total(SearchCursor::searched_offsets),
             deleted_offsets: total(|cursor| cursor.deleted_offsets),
             held_back_offsets: total(|cursor| cursor.held_back_offsets),
             topic_id: topic.id(),
             bookmark: self.bookmark(),
+            ..response
         })
     }
 }
 
 /// Takes matches from the cursors in the order of their timestamps, until the response is full or the step is over.
-async fn merge(cursors: &mut [SearchCursor], records_max: usize, charge: &mut Charge) -> Result<Vec<Record>, ApiError> {
+async fn merge(cursors: &mut [SearchCursor], records_max: usize, charge: &mut Charge) -> Result<Vec<Match>, ApiError> {
     let deadline = clock::now() + STEP_DURATION_MAX;
     let step_bytes = if buggify!("short_search_step") { 1 } else { STEP_BYTES_MAX };
     let mut queue: BinaryHeap<_> =
@@ -101,9 +113,9 @@ async fn merge(cursors: &mut [SearchCursor], records_max: usize, charge: &mut Ch
         && let Some((_, index)) = queue.pop()
     {
         let cursor = &mut cursors[index];
-        if let Some(record) = cursor.take_match() {
-            response_bytes += memory_of(&record);
-            records.push(record);
+        if let Some(found) = cursor.take_match() {
+            response_bytes += found.memory();
+            records.push(found);
         } else if !is_over {
             cursor.read().await?;
             read_bytes += cursor.last_read_bytes();

@@ -8,27 +8,35 @@ import { Resource } from "../lib/resource.js";
 import { href } from "../lib/route.js";
 import { TOPIC_COLUMNS, watchTopics } from "../topics/list.js";
 import { badge, card, emptyState, figures, loaded, pageHeader } from "../widgets/blocks.js";
-import { chart } from "../widgets/chart.js";
+import { Chart } from "../widgets/chart.js";
 import { table } from "../widgets/table.js";
 import { findingsView, health, nodesCard, nodeWarnings, thisNode } from "./nodes.js";
 
 const ROWS = 5;
 
-function charts({ step_ms: stepMs, steps }) {
-  const rate = (label, name) => ({ label, values: steps.map((step) => (1000 * step[name]) / stepMs) });
-  const latency = (label) => ({ label, values: steps.map((step) => step[`ack_ms_${label}`]) });
-  const bytes = [rate("in", "produced_bytes"), rate("out", "consumed_bytes")];
-  return h(
-    "div.charts",
-    chart({ title: "Records per second", stepMs, format: number, series: [rate("appended", "appended_records")] }),
-    chart({ title: "Bytes per second on this node", stepMs, format: size, series: bytes }),
-    chart({
-      title: "Produce latency",
-      stepMs,
-      format: (ms) => `${number(ms)} ms`,
-      series: ["p50", "p99"].map(latency),
-    }),
-  );
+const CHARTS = [
+  { title: "Records per second", format: number, fields: { in: "produced_records", out: "consumed_records" } },
+  { title: "Bytes per second", format: size, fields: { in: "produced_bytes", out: "consumed_bytes" } },
+  { title: "Produce latency", format: (ms) => `${number(ms)} ms`, fields: { p50: "ack_ms_p50", p99: "ack_ms_p99" } },
+];
+const COUNTERS = ["produced_records", "consumed_records", "produced_bytes", "consumed_bytes"];
+
+/** The traffic of the whole cluster, with its counters as rates. */
+async function loadTraffic(signal) {
+  const { step_ms, steps } = await call("/v1/activity", { signal });
+  const ratesOf = (cluster) => Object.fromEntries(COUNTERS.map((name) => [name, (1000 * cluster[name]) / step_ms]));
+  return { step_ms, steps: steps.map(({ at_ms, cluster }) => ({ at_ms, ...cluster, ...ratesOf(cluster) })) };
+}
+
+function trafficCharts(charts, traffic, nodeCount) {
+  const included = traffic.steps.at(-1)?.nodes ?? nodeCount;
+  return [
+    h(
+      "div.charts",
+      charts.map((chart) => chart.render(traffic)),
+    ),
+    included < nodeCount && h("p.muted", `The latest figures cover ${included} of ${nodeCount} nodes.`),
+  ];
 }
 
 /** The first rows of a list, by the column `rankedBy`. */
@@ -42,7 +50,8 @@ function topCard({ title, section, resource, columns, rankedBy: { value } }) {
 }
 
 export function overviewView({ signal, servers }) {
-  const activity = new Resource(signal, () => call("/v1/activity", { signal }), 5000);
+  const activity = new Resource(signal, () => loadTraffic(signal), 5000);
+  const charts = CHARTS.map((definition) => new Chart(definition));
   const topics = watchTopics(signal);
   const groups = watchGroups(signal);
   const findings = findingsView(signal);
@@ -58,7 +67,7 @@ export function overviewView({ signal, servers }) {
         Records: node ? number(node.kept_records) : "–",
         "Free disk": Number.isFinite(node?.disk_free_bytes) ? size(node.disk_free_bytes) : "–",
       }),
-      loaded(activity, charts),
+      loaded(activity, (traffic) => trafficCharts(charts, traffic, data.servers.length)),
       h(
         "div.halves",
         topCard({
@@ -73,7 +82,7 @@ export function overviewView({ signal, servers }) {
           title: "Groups with the most lag",
           section: "groups",
           resource: groups,
-          columns: [GROUP_COLUMNS.name, GROUP_COLUMNS.lag, GROUP_COLUMNS.trend],
+          columns: [GROUP_COLUMNS.name, GROUP_COLUMNS.lag, GROUP_COLUMNS.progress],
           rankedBy: GROUP_COLUMNS.lag,
         }),
       ),

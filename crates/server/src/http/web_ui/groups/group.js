@@ -9,7 +9,8 @@ import { badge, clipped, emptyState, figures, itemLink, loaded, notice, pageHead
 import { openDialog } from "../widgets/dialog.js";
 import { button } from "../widgets/form.js";
 import { listTable, numericColumn } from "../widgets/table.js";
-import { groupLag, groupTrend, withTrends } from "./lag.js";
+import { activityView, GROUP_CHARTS } from "./activity.js";
+import { groupLag, groupProgress, stalledBadge, timeLag } from "./lag.js";
 import { stateBadge } from "./list.js";
 import { membersNotice, openResetOffsets, openSkipRecord } from "./reset.js";
 
@@ -50,7 +51,7 @@ function partitionsTable(resource) {
         (it) => it.lag,
         (lag) => h(lag > 0 ? "b" : "span.muted", number(lag)),
       ),
-      { title: "Trend", cell: (it) => it.trend ?? "–" },
+      { ...numericColumn("Behind", (it) => it.lag_ms), cell: (it) => h("span.inline", stalledBadge(it), timeLag(it)) },
       { ...numericColumn("Committed", (it) => it.offset), cell: committedCell },
       numericColumn("End offset", (it) => it.next_offset, String),
       { title: "Client", value: clientOf, cell: (it) => clipped(clientOf(it)) },
@@ -109,25 +110,26 @@ function openDeleteGroup(resource) {
 
 export function groupView({ name, signal }) {
   const resource = new Resource(signal, async () => {
-    const [group] = withTrends([await callGroup(name, "", { signal })], () => [name]);
+    const group = await callGroup(name, "", { signal });
     // The node counts only the partitions that have a member. A consumer may have crashed at its first record.
     const uncommitted = group.partitions.filter((it) => it.offset === null && it.first_offset < it.next_offset);
-    const partitions = withTrends(group.partitions, (it) => [name, it.topic, it.partition]);
-    return { ...group, partitions, uncommitted_partitions: uncommitted.length };
+    return { ...group, uncommitted_partitions: uncommitted.length };
   });
+  const activity = activityView(GROUP_CHARTS, () => callGroup(name, "/activity", { signal }), signal);
 
   const render = (group) => {
     const tab = TABS.find((it) => it.id === currentRoute().tab) ?? TABS[0];
-    const stalled = group.partitions.filter((it) => it.isStalled).length;
     return [
       figures({
         Lag: groupLag(group),
-        Trend: stalled > 0 ? badge("bad", `No progress in ${count(stalled, "partition")}`) : groupTrend(group),
+        Behind: timeLag(group),
+        Progress: groupProgress(group),
         Members: number(group.member_count),
         Protocol: group.protocol,
         Strategy: clipped(group.strategy || "–"),
         Generation: number(group.generation),
       }),
+      activity(),
       tabs(TABS, tab),
       tab.render(resource),
     ];

@@ -4,7 +4,7 @@ import { list } from "../lib/api.js";
 import { Resource } from "../lib/resource.js";
 import { badge, emptyState, itemLink, itemLinks, loaded, pageHeader } from "../widgets/blocks.js";
 import { listTable, numericColumn } from "../widgets/table.js";
-import { groupLag, groupTrend, withTrends } from "./lag.js";
+import { groupLag, groupProgress, timeLag } from "./lag.js";
 
 function stateOf({ member_count, is_rebalancing }) {
   if (member_count === 0) return { tone: "neutral", text: "No members" };
@@ -16,7 +16,8 @@ export const stateBadge = (group) => badge(stateOf(group).tone, stateOf(group).t
 export const GROUP_COLUMNS = {
   name: { title: "Name", value: (it) => it.name, cell: (it) => itemLink("groups", it.name) },
   lag: { ...numericColumn("Lag", (it) => it.lag), cell: groupLag },
-  trend: { title: "Trend", cell: groupTrend },
+  timeLag: { ...numericColumn("Behind", (it) => it.lag_ms), cell: timeLag },
+  progress: { title: "Progress", cell: groupProgress },
   state: { title: "State", value: (it) => stateOf(it).text, cell: stateBadge },
   members: numericColumn("Members", (it) => it.member_count),
   topics: { title: "Topics", cell: (it) => itemLinks("topics", it.topics) },
@@ -26,7 +27,7 @@ export const GROUP_COLUMNS = {
 export function watchGroups(signal, topic) {
   return new Resource(signal, async () => {
     const { groups } = await list("groups", { signal, query: { topic } });
-    return withTrends(groups, ({ name }) => (topic ? [name, topic] : [name]));
+    return groups;
   });
 }
 

@@ -1,8 +1,10 @@
 // A key, a value or the value of a header. The API gives it as text if it is UTF-8, and as base64 otherwise.
+// If it names a schema, `decoded` has the schema's id, and the JSON or an error.
 
 import { h } from "../lib/dom.js";
 import { visible } from "../lib/format.js";
 import { badge } from "../widgets/blocks.js";
+import { formatName } from "./schema.js";
 
 const PREVIEW_LENGTH = 240;
 /** How much text precedes a match that would otherwise be out of sight. */
@@ -12,8 +14,9 @@ const HEX_LINE_BYTES = 16;
 /** The field `key` or `value` of a record or header. Undefined if it is null. */
 export function contentOf(owner, name) {
   const text = owner[`${name}_text`];
-  if (text !== undefined) return { text };
-  return typeof owner[name] === "string" ? { base64: owner[name] } : undefined;
+  const decoded = owner[`${name}_decoded`];
+  if (text !== undefined) return { text, decoded };
+  return typeof owner[name] === "string" ? { base64: owner[name], decoded } : undefined;
 }
 
 export function bytesOf({ text, base64 }) {
@@ -36,7 +39,13 @@ export function hexDump(bytes) {
 /** The beginning of the content, or the part in which `wanted` occurs. */
 export function preview(content, wanted) {
   if (!content) return h("i.muted", "null");
-  const { text, base64 } = content;
+  const { text, base64, decoded, display } = content;
+  if (display !== undefined) return preview({ text: display }, wanted);
+  if (decoded?.json) return [badge("info", formatName(decoded)), " ", preview({ text: decoded.json }, wanted)];
+  if (decoded) {
+    const firstBytes = bytesOf({ text: text?.slice(0, PREVIEW_LENGTH), base64: base64?.slice(0, PREVIEW_LENGTH) });
+    return [h("span", { title: decoded.error }, badge("warn", `Schema ${decoded.schema_id}?`)), " ", hex(firstBytes)];
+  }
   if (!text && !base64) return h("i.muted", "empty");
   if (base64) return [badge("neutral", "Binary"), " ", hex(bytesOf({ base64: base64.slice(0, PREVIEW_LENGTH) }))];
 

@@ -5,7 +5,7 @@ import { h } from "../lib/dom.js";
 import { count, number, sum } from "../lib/format.js";
 import { Resource } from "../lib/resource.js";
 import { badge, emptyState, loaded } from "../widgets/blocks.js";
-import { heldBackNotice, offsetsIn, searchStep } from "./search.js";
+import { decodingNotice, heldBackNotice, offsetsIn, searchStep } from "./search.js";
 import { RecordTable } from "./table.js";
 
 const ROWS_MAX = 100;
@@ -18,17 +18,20 @@ async function advance(before, { topic, query, signal }) {
   const ends = partitions.map((it) => it.stable_end);
   const followed = partitions.filter((_, partition) => partition === (query.partition ?? partition));
   const heldBack = sum(followed, (it) => it.next_offset - it.stable_end);
-  if (!before) return { ends, heldBack, records: [], found: 0, skipped: 0 };
+  if (!before) return { ends, heldBack, records: [], found: 0, skipped: 0, undecoded: 0 };
 
   let ranges = ends
     .map((end_offset, partition) => ({ partition, first_offset: before.ends[partition] ?? 0, end_offset }))
     .filter((it) => it.first_offset < it.end_offset && it.partition === (query.partition ?? it.partition));
   const records = [];
+  let { undecoded, decodeError } = before;
   for (let step = 0; step < STEPS_PER_ROUND_MAX && ranges.length > 0 && records.length < ROWS_MAX; step++) {
     const body = { ...query.conditions, ranges, newest_first: true, max_records: ROWS_MAX - records.length };
     const response = await searchStep(topic, body, signal);
     records.push(...response.records);
     ranges = response.remaining;
+    undecoded += response.undecoded_records;
+    decodeError ??= response.decode_error;
   }
   return {
     ends,
@@ -36,6 +39,8 @@ async function advance(before, { topic, query, signal }) {
     records: records.concat(before.records).slice(0, ROWS_MAX),
     found: before.found + records.length,
     skipped: before.skipped + offsetsIn(ranges),
+    undecoded,
+    decodeError,
   };
 }
 
@@ -52,7 +57,7 @@ export function liveView(topic, query, signal) {
   const resource = new Resource(signal, load, PAUSE_MS);
 
   return () =>
-    loaded(resource, ({ records, found, skipped, heldBack }) => [
+    loaded(resource, ({ records, found, skipped, heldBack, undecoded, decodeError }) => [
       h(
         "div.coverage",
         table.hasOpenRow ? badge("warn", "Paused while a record is open") : badge("good", "Live"),
@@ -64,6 +69,7 @@ export function liveView(topic, query, signal) {
         ),
       ),
       heldBackNotice(topic, heldBack),
+      decodingNotice({ undecoded, decodeError, records }),
       records.length > 0 ? table.render(records) : emptyState("Waiting for new records", "", "live"),
     ]);
 }

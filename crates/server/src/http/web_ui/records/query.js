@@ -5,12 +5,27 @@ import { count, dateTime } from "../lib/format.js";
 import { parseInteger, parseTime } from "../lib/parse.js";
 import { button, field, input, partitionOptions, searchBox, select, timeInput } from "../widgets/form.js";
 import { icon } from "../widgets/icons.js";
+import { KEY_FORMATS, keyToBase64 } from "./keys.js";
 
-const MATCHES = { "": "Contains", key: "Key equals" };
+const MATCHES = { "": "Contains", key: "Key equals", field: "Field equals" };
+const PLACEHOLDERS = {
+  "": "Search keys, values and headers",
+  key: "Search the topic for an exact key",
+  field: "customer.id = 42",
+};
+const KEYS = { "": "Automatic", ...Object.fromEntries(Object.entries(KEY_FORMATS).map(([id, it]) => [id, it.label])) };
 const STARTS = { "": "Newest first", oldest: "Oldest first", offset: "From an offset" };
 
+/** The condition of a search for the text in the search box. */
+function contentCondition(q, match, keyFormat) {
+  if (!q) return {};
+  if (match === "field") return { field_condition: q };
+  if (match === "key") return keyFormat ? { key: keyToBase64(q, keyFormat) } : { key_text: q };
+  return { text: q };
+}
+
 /** Reads the parameters of the URL. Returns the `conditions` and `ranges` of a search, and its `scope` in words. */
-export function parseQuery({ q, match, start, ...parameters }, topic) {
+export function parseQuery({ q, match, start, keys, ...parameters }, topic) {
   const optional = (name, parse, limits) =>
     parameters[name] ? parse(`"${name}"`, parameters[name], limits) : undefined;
   const partition = optional("partition", parseInteger, { max: topic.partitions.length - 1 });
@@ -20,11 +35,12 @@ export function parseQuery({ q, match, start, ...parameters }, topic) {
   const until_ms = optional("until", parseTime);
   if (since_ms >= until_ms) throw new Error(`"since" must be before "until", which is ${dateTime(until_ms)}`);
 
+  const keyFormat = Object.hasOwn(KEY_FORMATS, keys) ? KEY_FORMATS[keys] : undefined;
   const partitions = partition === undefined ? [...topic.partitions.keys()] : [partition];
   const scope = [
     partition === undefined ? `in ${count(partitions.length, "partition")}` : `in partition ${partition}`,
     offset !== undefined && `from offset ${offset}`,
-    q && `for the ${match === "key" ? "key" : "text"} “${q}”`,
+    q && `for the ${match === "key" || match === "field" ? match : "text"} “${q}”`,
     since_ms !== undefined && `since ${dateTime(since_ms)}`,
     until_ms !== undefined && `until ${dateTime(until_ms)}`,
   ];
@@ -32,8 +48,9 @@ export function parseQuery({ q, match, start, ...parameters }, topic) {
     partition,
     offset,
     isLive,
+    keyFormat,
     isFiltered: Boolean(q || parameters.since || parameters.until),
-    conditions: { [match === "key" ? "key_text" : "text"]: q || undefined, since_ms, until_ms, newest_first: !start },
+    conditions: { ...contentCondition(q, match, keyFormat), since_ms, until_ms, newest_first: !start },
     ranges: partitions.map((partition) => ({ partition, first_offset: offset ?? 0 })),
     scope: scope.filter(Boolean).join(" "),
   };
@@ -45,7 +62,7 @@ const toLocal = (utc) => (Date.parse(utc) >= 0 ? dateTime(Date.parse(utc)).repla
 
 /** The view of the form. It calls `apply` with new parameters for the URL. */
 export function queryForm(parameters, partitionCount, apply) {
-  const { q = "", match = "", start = "", partition = "", offset = "", live = "" } = parameters;
+  const { q = "", match = "", start = "", partition = "", offset = "", live = "", keys = "" } = parameters;
   const form = {
     q,
     match,
@@ -53,6 +70,7 @@ export function queryForm(parameters, partitionCount, apply) {
     partition,
     offset,
     live,
+    keys,
     since: toLocal(parameters.since),
     until: toLocal(parameters.until),
   };
@@ -74,11 +92,12 @@ export function queryForm(parameters, partitionCount, apply) {
         "div",
         select(form, "match", MATCHES, { "aria-label": "Match" }),
         searchBox("Search records", {
-          placeholder: form.match ? "Search the topic for an exact key" : "Search keys, values and headers",
+          placeholder: PLACEHOLDERS[form.match],
           value: form.q,
           oninput: (event) => (form.q = event.target.value),
         }),
         h("button.primary", "Search"),
+        field("Keys", select(form, "keys", KEYS, { onchange })),
         button([icon("live"), "Live"], () => submit({ live: live ? "" : "1" }), {
           "aria-pressed": String(Boolean(live)),
         }),

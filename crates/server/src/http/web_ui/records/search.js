@@ -11,7 +11,7 @@ const KEPT_RECORDS_MAX = 200;
 
 /** One step of a search. */
 export function searchStep(topic, body, signal) {
-  return callTopic(topic, "/search", { method: "POST", query: { values: "text" }, body, signal });
+  return callTopic(topic, "/search", { method: "POST", query: { values: "text", decode: true }, body, signal });
 }
 
 /** The number of offsets in ranges that have an end. */
@@ -34,6 +34,15 @@ export function heldBackNotice(topic, offsets) {
   return offsets > 0 && notice("neutral", `Not included: ${count(offsets, "offset")} held back by `, link, ".");
 }
 
+/** Says how many records a search could not decode. Otherwise explains the first listed record with an error. */
+export function decodingNotice({ undecoded, decodeError, records }) {
+  if (undecoded > 0) {
+    return notice("warn", `Could not decode ${count(undecoded, "record")} that may match: ${decodeError}.`);
+  }
+  const failed = records.flatMap((it) => [it.value_decoded, it.key_decoded]).find((decoded) => decoded?.error);
+  return failed && notice("neutral", `A record seems to name schema ${failed.schema_id}, but ${failed.error}.`);
+}
+
 /** A search that pauses after each page of matches. */
 export class Search {
   /** `running`, `paused`, `stopped`, `failed` or `complete`. Only a complete search has covered all its ranges. */
@@ -47,6 +56,9 @@ export class Search {
   deleted = 0;
   heldBack = 0;
   total;
+  /** The number of records that could not be decoded, and the first reason. */
+  undecoded = 0;
+  decodeError;
 
   constructor(topic, { conditions, ranges }, signal) {
     Object.assign(this, { topic, conditions, ranges });
@@ -81,10 +93,12 @@ export class Search {
     this.state = "stopped";
   }
 
-  #add({ records, remaining, searched_offsets, deleted_offsets, held_back_offsets }) {
+  #add({ records, remaining, searched_offsets, deleted_offsets, held_back_offsets, undecoded_records, decode_error }) {
     // The first step also counts the offsets that were deleted before the search began.
     if (this.total !== undefined) this.deleted += deleted_offsets;
     this.heldBack += held_back_offsets;
+    this.undecoded += undecoded_records;
+    this.decodeError ??= decode_error;
     this.records = this.records.concat(records).slice(-KEPT_RECORDS_MAX);
     this.found += records.length;
     this.ranges = remaining;

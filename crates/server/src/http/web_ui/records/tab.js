@@ -7,7 +7,7 @@ import { badge, emptyState, errorNotice, loading, notice } from "../widgets/bloc
 import { button } from "../widgets/form.js";
 import { liveView } from "./live.js";
 import { parseQuery, queryForm } from "./query.js";
-import { heldBackNotice, Search } from "./search.js";
+import { decodingNotice, heldBackNotice, Search } from "./search.js";
 import { RecordTable } from "./table.js";
 
 const BADGES = {
@@ -54,9 +54,9 @@ function coverage(search, query) {
 /** A link to the same search without its partition, offset and times, if it has any. */
 function wholeTopicLink() {
   const { name, parameters } = currentRoute();
-  const { q, match, partition, offset, since, until } = parameters;
+  const { q, match, keys, partition, offset, since, until } = parameters;
   const isLimited = partition || offset || since || until;
-  return isLimited && h("a", { href: href(["topics", name], { q, match }) }, "Search the whole topic");
+  return isLimited && h("a", { href: href(["topics", name], { q, match, keys }) }, "Search the whole topic");
 }
 
 function withoutRecords({ state }, { isFiltered }) {
@@ -79,6 +79,7 @@ function searchView(topic, query, signal) {
       coverage(search, query),
       errorNotice(error),
       heldBackNotice(topic, search.heldBack),
+      decodingNotice(search),
       search.deleted > 0 && notice("warn", `Not included: ${count(search.deleted, "offset")} deleted meanwhile.`),
       isMissing && notice("warn", `Offset ${query.offset} has no record. The list begins with the next one.`),
       found > 0 ? table.render(records) : withoutRecords(search, query),

@@ -3,8 +3,9 @@
 import { h } from "../lib/dom.js";
 import { dateTime, TIME_ZONE } from "../lib/format.js";
 import { icon } from "../widgets/icons.js";
-import { contentOf, preview, valuePreview } from "./content.js";
+import { preview, valuePreview } from "./content.js";
 import { detailView } from "./detail.js";
+import { keyContent } from "./keys.js";
 
 /** Remembers which rows are open. The record that the query names by partition and offset is open at first. */
 export class RecordTable {
@@ -40,16 +41,16 @@ export class RecordTable {
 
   /** The cells are built once, because a preview may have to look through a megabyte. */
   #newRow(record) {
-    const { partition, offset, conditions } = this.query;
+    const { partition, offset, conditions, keyFormat } = this.query;
     const cells = [
       h("td.partition", record.partition),
       h("td.offset", { title: record.offset }, record.offset),
       h("td.time", record.timestamp_ms === undefined ? "–" : dateTime(record.timestamp_ms)),
-      h("td.key", preview(contentOf(record, "key"), conditions.text ?? conditions.key_text)),
+      h("td.key", preview(keyContent(record, keyFormat), conditions.text ?? conditions.key_text)),
       h("td.value", valuePreview(record, conditions.text)),
     ];
     const isNamed = record.partition === partition && record.offset === offset;
-    return { cells, detail: isNamed ? detailView(this.topic, record) : undefined };
+    return { cells, detail: isNamed ? detailView(this.topic, record, keyFormat) : undefined };
   }
 
   #renderRow(record) {
@@ -58,7 +59,7 @@ export class RecordTable {
     const onclick = ({ target, currentTarget }) => {
       const selectsText = !getSelection().isCollapsed && currentTarget.contains(getSelection().anchorNode);
       if (selectsText && !target.closest("button")) return;
-      row.detail = row.detail ? undefined : detailView(this.topic, record);
+      row.detail = row.detail ? undefined : detailView(this.topic, record, this.query.keyFormat);
     };
     const toggle = h("button", { "aria-label": key, "aria-expanded": String(Boolean(row.detail)) }, icon("chevron"));
     return [

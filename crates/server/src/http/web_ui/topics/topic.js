@@ -1,5 +1,6 @@
 // One topic and its tabs.
 
+import { activityView, TOPIC_CHARTS } from "../groups/activity.js";
 import { groupsTable, watchGroups } from "../groups/list.js";
 import { callTopic } from "../lib/api.js";
 import { h, Slot } from "../lib/dom.js";
@@ -18,10 +19,15 @@ import { recordCount, retention, topicBadges, totalsOf } from "./summary.js";
 
 const TABS = [
   { id: "", title: "Records", view: recordsTab },
+  { id: "activity", title: "Activity", view: activityTab },
   { id: "partitions", title: "Partitions", view: partitionsTab },
   { id: "groups", title: "Consumers", view: groupsTab },
   { id: "settings", title: "Settings", view: settingsTab },
 ];
+
+function activityTab(resource, signal) {
+  return activityView(TOPIC_CHARTS, () => callTopic(resource.data, "/activity", { signal }), signal);
+}
 
 function partitionsTab(resource) {
   const nameCell = ({ partition, stable_end, next_offset, dirty_bytes }) =>

@@ -1,0 +1,178 @@
+//! [`RegistryClient`]: sends requests to the configured registry and to no other address, at a bounded rate.
+
+use reqwest::{Certificate, StatusCode, Url, header, redirect};
+use seedlog_runtime::Mutex;
+use seedlog_runtime::clock::{self, Instant};
+use std::time::Duration;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// A node sends at most 100 requests a second.
+const REQUEST_INTERVAL_MIN: Duration = Duration::from_millis(10);
+/// After the registry was unavailable, requests fail at once for this long, so that few reads wait for a timeout.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// How to reach a registry.
+pub struct RegistrySettings {
+    /// The base of its API, such as `http://registry:8081`.
+    pub url: String,
+    /// `USER:PASSWORD`, for HTTP basic authentication.
+    pub credentials: Option<String>,
+    /// The CA certificates in PEM that replace those of the system.
+    pub ca_pem: Option<Vec<u8>>,
+}
+
+/// An invalid setting. The messages quote no value, because it could contain a password.
+#[derive(Debug, thiserror::Error)]
+pub enum BadRegistrySettings {
+    #[error("expected a URL without a query, such as http://registry:8081 or https://registry/apis/ccompat/v7")]
+    Url,
+    #[error("the URL contains credentials; put them into schema-registry-credentials-file instead")]
+    CredentialsInUrl,
+    #[error("expected one line with USER:PASSWORD")]
+    Credentials,
+    #[error("expected certificates in PEM format, and a schema-registry with https://")]
+    Ca,
+    #[error("cannot set up TLS: {0}; name the registry's CA with schema-registry-ca-file")]
+    Tls(String),
+}
+
+/// Why a request has failed. Callers see these messages, so they quote nothing from a response.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum RequestError {
+    #[error("the schema registry does not have it")]
+    NotFound,
+    #[error("the schema registry is not available: {0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Unusable(String),
+}
+
+struct Credentials {
+    user: String,
+    password: String,
+}
+
+struct Outage {
+    until: Instant,
+    error: RequestError,
+}
+
+pub struct RegistryClient {
+    http: reqwest::Client,
+    url: Url,
+    credentials: Option<Credentials>,
+    next_request_at: Mutex<Instant>,
+    outage: Mutex<Option<Outage>>,
+}
+
+impl RegistryClient {
+    pub fn new(settings: &RegistrySettings) -> Result<RegistryClient, BadRegistrySettings> {
+        let url = parse_url(&settings.url)?;
+        let credentials = settings.credentials.as_deref().map(parse_credentials).transpose()?;
+
+        seedlog_runtime::tls::set_default_provider();
+        let builder = reqwest::Client::builder().redirect(redirect::Policy::none()).no_proxy().timeout(REQUEST_TIMEOUT);
+        let builder = match (&settings.ca_pem, url.scheme()) {
+            (Some(pem), "https") => {
+                let certificates = Certificate::from_pem_bundle(pem).ok().filter(|all| !all.is_empty());
+                builder.tls_certs_only(certificates.ok_or(BadRegistrySettings::Ca)?)
+            }
+            (Some(_), _) => return Err(BadRegistrySettings::Ca),
+            (None, "https") => builder,
+            // Plain HTTP must also work on a system without CA certificates.
+            (None, _) => builder.tls_certs_only([]),
+        };
+        let http = builder.build().map_err(|error| BadRegistrySettings::Tls(root_cause(&error)))?;
+        Ok(RegistryClient {
+            http,
+            url,
+            credentials,
+            next_request_at: Mutex::new(clock::now()),
+            outage: Mutex::default(),
+        })
+    }
+
+    /// Returns the body at the path with these segments, or `None` if it has more than `bytes_max` bytes.
+    pub async fn get(&self, path: &[&str], bytes_max: usize) -> Result<Option<Vec<u8>>, RequestError> {
+        if let Some(outage) = self.outage.lock().as_ref().filter(|outage| clock::now() < outage.until) {
+            return Err(outage.error.clone());
+        }
+        clock::sleep_until(self.reserve_request_time()).await;
+
+        let body = self.send(path, bytes_max).await;
+        if let Err(error @ RequestError::Unavailable(_)) = &body {
+            *self.outage.lock() = Some(Outage { until: clock::now() + RETRY_DELAY, error: error.clone() });
+        }
+        body
+    }
+
+    fn reserve_request_time(&self) -> Instant {
+        let mut next_request_at = self.next_request_at.lock();
+        let reserved = clock::now().max(*next_request_at);
+        *next_request_at = reserved + REQUEST_INTERVAL_MIN;
+        reserved
+    }
+
+    async fn send(&self, path: &[&str], bytes_max: usize) -> Result<Option<Vec<u8>>, RequestError> {
+        let mut url = self.url.clone();
+        // This escapes each segment, so a subject cannot lead to another path or host.
+        url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(path);
+        let accepted = "application/vnd.schemaregistry.v1+json, application/json";
+        let mut request = self.http.get(url).header(header::ACCEPT, accepted);
+        if let Some(Credentials { user, password }) = &self.credentials {
+            request = request.basic_auth(user, Some(password));
+        }
+
+        let mut response = request.send().await.map_err(transport_error)?;
+        check_status(response.status())?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
+            if body.len() + chunk.len() > bytes_max {
+                return Ok(None);
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(Some(body))
+    }
+}
+
+fn parse_url(text: &str) -> Result<Url, BadRegistrySettings> {
+    let url = Url::parse(text).map_err(|_| BadRegistrySettings::Url)?;
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(BadRegistrySettings::CredentialsInUrl);
+    }
+    let is_plain = matches!(url.scheme(), "http" | "https") && url.query().is_none() && url.fragment().is_none();
+    if is_plain { Ok(url) } else { Err(BadRegistrySettings::Url) }
+}
+
+fn parse_credentials(text: &str) -> Result<Credentials, BadRegistrySettings> {
+    let line = Some(text.trim_end_matches(['\r', '\n'])).filter(|line| !line.contains('\n'));
+    let (user, password) = line.and_then(|line| line.split_once(':')).ok_or(BadRegistrySettings::Credentials)?;
+    Ok(Credentials { user: user.to_owned(), password: password.to_owned() })
+}
+
+fn check_status(status: StatusCode) -> Result<(), RequestError> {
+    let responded = || format!("the schema registry responded with HTTP status {}", status.as_u16());
+    match status.as_u16() {
+        200 => Ok(()),
+        404 => Err(RequestError::NotFound),
+        300..=399 => Err(RequestError::Unusable(format!("{}, and redirects are not followed", responded()))),
+        401 | 403 => Err(RequestError::Unusable(format!("{}: check schema-registry-credentials-file", responded()))),
+        429 | 502..=504 => Err(RequestError::Unavailable(format!("HTTP status {}", status.as_u16()))),
+        _ => Err(RequestError::Unusable(responded())),
+    }
+}
+
+fn transport_error(error: reqwest::Error) -> RequestError {
+    if error.is_timeout() {
+        return RequestError::Unavailable(format!("no response within {REQUEST_TIMEOUT:?}"));
+    }
+    RequestError::Unavailable(root_cause(&error.without_url()))
+}
+
+fn root_cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
