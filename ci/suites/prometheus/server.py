@@ -60,8 +60,8 @@ class Prometheus:
                 return True
         return False
 
-    def wait_for_alert(self, name: str, subject: Node | str) -> None:
-        until(f"{name} fires for {subject}", lambda: self.is_firing(name, subject))
+    def wait_for_alert(self, name: str, subject: Node | str, seconds: float = 60) -> None:
+        until(f"{name} fires for {subject}", lambda: self.is_firing(name, subject), seconds)
         self.fired.add(name)
 
 

@@ -18,9 +18,10 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     second, third = [node for node in cluster.nodes if node is not leader]
 
     cluster.seedlog("group", "seek", "idle", "--to=end", "--topic=default", "--yes")
-    prometheus.wait_for_alert("SeedlogGroupLagGrows", "idle")
+    prometheus.wait_for_alert("SeedlogGroupLagGrows", "idle", seconds=300)
 
     consume_without_commits(cluster, prometheus)
+    stall_group(cluster, prometheus)
     fill_partitions(cluster, prometheus)
     overload_compaction(cluster, prometheus)
     leave_transaction_open(cluster, prometheus)
@@ -80,6 +81,14 @@ def consume_without_commits(cluster, prometheus) -> None:
     arguments = ["-Xenable.auto.offset.store=false", "-G", "forgetful", "default"]
     with running(*kcat_command(cluster), *arguments, stdout=subprocess.DEVNULL):
         prometheus.wait_for_alert("SeedlogGroupLagUnknown", "forgetful")
+
+
+def stall_group(cluster, prometheus) -> None:
+    """The group has an offset, which its member never advances. A node waits three minutes for a new group."""
+    cluster.seedlog("group", "seek", "stuck", "--to=end", "--topic=default", "--yes")
+    arguments = ["-Xenable.auto.offset.store=false", "-G", "stuck", "default"]
+    with running(*kcat_command(cluster), *arguments, stdout=subprocess.DEVNULL):
+        prometheus.wait_for_alert("SeedlogGroupStalled", "stuck", seconds=300)
 
 
 def leave_transaction_open(cluster, prometheus) -> None:

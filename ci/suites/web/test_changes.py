@@ -118,7 +118,7 @@ def test_partitions_without_a_commit_are_neither_caught_up_nor_free_to_skip(ui, 
     write_events(node, topic, 30)
     commit(node, "half", topic, [10])
     ui.open("groups/half")
-    expect(ui.figure("Trend")).to_have_text("No commit in 2 partitions")
+    expect(ui.figure("Progress")).to_have_text("No commit in 2 partitions")
     ui.button("Reset offsets").click()
     ui.choose("Move to", "Latest")
     expect(ui.dialog).to_contain_text("skip up to 20 records")

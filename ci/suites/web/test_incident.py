@@ -103,7 +103,7 @@ def test_an_operator_finds_an_order_and_frees_the_stuck_group(connect, cluster, 
     with billing(cluster):
         ui.link("Consumer groups").click()
         ui.rows.filter(has_text=f"{lag:,}").get_by_role("link", name="billing").click(timeout=180_000)
-        expect(ui.rows.first).to_contain_text("No progress")
+        expect(ui.rows.first).to_contain_text("Stalled for", timeout=240_000)
         ui.screenshot("group-stuck")
         ui.link("View").click()
         expect(ui.content).to_have_text(BAD_VALUE)

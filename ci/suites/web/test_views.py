@@ -20,7 +20,7 @@ def test_the_demo_fills_the_views(connect, tmp_path):
     with running(os.environ["SEEDLOG"], "dev", *options, stdout=subprocess.PIPE) as process:
         ui = connect(f"http://{json.loads(process.stdout.readline())['http_addr']}")
         for path, text in {
-            "groups": "Growing",
+            "groups": "Falling behind",
             "groups/shipping": "Committed",
             "groups/shipping/members": "127.0.0.1",
             "topics": "Compacted",
@@ -29,11 +29,11 @@ def test_the_demo_fills_the_views(connect, tmp_path):
             "topics/orders/settings": "Cleanup policy",
             "clients": "ANONYMOUS",
             "nodes": "this node",
-            "overview": re.compile(r"\d msp99.*Growing"),
+            "overview": re.compile(r"\d msp99.*Falling behind"),
             "topics/orders": "50 records",
         }.items():
             ui.open(path)
-            expect(ui.main).to_contain_text(text)
+            expect(ui.main).to_contain_text(text, timeout=120_000)
             ui.screenshot(f"demo-{path.replace('/', '-')}")
         ui.values.nth(1).click()
         expect(ui.button("JSON")).to_have_attribute("aria-pressed", "true")
