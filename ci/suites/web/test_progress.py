@@ -15,7 +15,9 @@ from fixtures.background import repeating
 
 pytestmark = pytest.mark.nightly
 
-HEALTHY = {"measuring", "keeping_up", "caught_up"}
+HEALTHY = {"keeping_up", "caught_up"}
+# A group has no status until it has its partitions.
+NO_ALARM = HEALTHY | {"measuring", "unknown"}
 BAD_RECORD = b"poison"
 
 
@@ -65,12 +67,12 @@ def test_each_node_gives_the_right_verdicts_through_a_leader_change(connect, clu
     def check_healthy_groups() -> None:
         for node in cluster.nodes:
             seen = statuses(node)
-            assert {seen.get("rare", "measuring"), seen.get("prompt", "measuring")} <= HEALTHY, (node, seen)
+            assert {seen.get("rare", "unknown"), seen.get("prompt", "unknown")} <= NO_ALARM, (node, seen)
 
     def wait_for_verdicts() -> None:
         def is_right(node: Node) -> bool:
             seen = statuses(node)
-            is_healthy = all(seen.get(group) in HEALTHY - {"measuring"} for group in ["rare", "prompt"])
+            is_healthy = all(seen.get(group) in HEALTHY for group in ["rare", "prompt"])
             return is_healthy and (seen["slow"], seen["stuck"]) == ("falling_behind", "stalled")
 
         until("each node has the right verdicts", lambda: all(map(is_right, cluster.nodes)), seconds=300, interval=1)
