@@ -21,6 +21,9 @@ const (
 	writeInterval = 200 * time.Millisecond
 	// The group counts as stable when no partition has moved for this time, which exceeds all heartbeat intervals.
 	quietTime = 7 * time.Second
+	// A member learns of a change with its next heartbeat, so the result depends on when in that cycle the change comes.
+	// Each round delays its changes by this much more, which spreads five rounds evenly over cycles of 3 s and of 5 s.
+	phaseStep = 1200 * time.Millisecond
 	nobody    = -1
 )
 
@@ -65,7 +68,10 @@ func main() {
 
 	for round := range number(6) {
 		var extra *kgo.Client
+		delay := time.Duration(round) * phaseStep
+		time.Sleep(delay)
 		measure("join", func() { extra = join(number(4) + round) })
+		time.Sleep(delay)
 		measure("leave", extra.Close)
 	}
 }
