@@ -61,7 +61,9 @@ def dashboard_queries():
 def alert_queries(prometheus):
     for rule in prometheus.rules():
         # With `bool`, a false comparison returns 0 instead of nothing.
-        yield re.sub(r" ([<>]=?|[!=]=) ", r" \1 bool ", rule["query"])
+        query = re.sub(r" ([<>]=?|[!=]=) ", r" \1 bool ", rule["query"])
+        # A healthy group has none of the statuses that raise an alert.
+        yield re.sub(r'status=~?"[^"]*"', 'status!=""', query)
 
 
 def documented_queries():
