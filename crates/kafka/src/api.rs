@@ -120,3 +120,8 @@ macro_rules! declare {
 }
 
 with_apis!(declare);
+
+impl Request for messages::RawFetchRequest {
+    const API: Api = Api::Fetch;
+    type Response = messages::FetchResponseOf<bytes::Bytes>;
+}

@@ -1,4 +1,4 @@
-//! The error codes that seedlog sends.
+//! The error codes that seedlog sends, and those that its mirror expects from a Kafka broker.
 
 use crate::output::Output;
 use crate::wire::{BadMessage, Decoder, Version, Wire};
@@ -27,6 +27,7 @@ codes! {
     LEADER_NOT_AVAILABLE = 5, true;
     NOT_LEADER_OR_FOLLOWER = 6, true;
     REQUEST_TIMED_OUT = 7, true;
+    REPLICA_NOT_AVAILABLE = 9, true;
     MESSAGE_TOO_LARGE = 10, false;
     OFFSET_METADATA_TOO_LARGE = 12, false;
     COORDINATOR_LOAD_IN_PROGRESS = 14, true;
@@ -71,6 +72,10 @@ codes! {
     NON_EMPTY_GROUP = 68, false;
     GROUP_ID_NOT_FOUND = 69, false;
     FETCH_SESSION_ID_NOT_FOUND = 70, true;
+    LISTENER_NOT_FOUND = 72, true;
+    FENCED_LEADER_EPOCH = 74, true;
+    UNKNOWN_LEADER_EPOCH = 75, true;
+    OFFSET_NOT_AVAILABLE = 78, true;
     MEMBER_ID_REQUIRED = 79, false;
     GROUP_MAX_SIZE_REACHED = 81, false;
     FENCED_INSTANCE_ID = 82, false;
@@ -82,6 +87,7 @@ codes! {
     DUPLICATE_RESOURCE = 92, false;
     UNACCEPTABLE_CREDENTIAL = 93, false;
     UNKNOWN_TOPIC_ID = 100, true;
+    INCONSISTENT_TOPIC_ID = 103, true;
     TRANSACTIONAL_ID_NOT_FOUND = 105, false;
     FENCED_MEMBER_EPOCH = 110, false;
     UNRELEASED_INSTANCE_ID = 111, false;
@@ -93,7 +99,7 @@ codes! {
 }
 
 impl ErrorCode {
-    /// Such as `OFFSET_OUT_OF_RANGE`. `UNKNOWN` for a code that seedlog does not send.
+    /// Such as `OFFSET_OUT_OF_RANGE`. `UNKNOWN` for a code that is not listed here.
     pub fn name(self) -> &'static str {
         CODES.iter().find(|(code, ..)| *code == self).map_or("UNKNOWN", |(_, name, _)| name)
     }

@@ -377,7 +377,7 @@ macro_rules! messages {
             $($(#[$field_doc])* pub $field: $type,)*
         }
 
-        impl $(<$parameter>)? Default for $name $(<$parameter>)? {
+        impl $(<$parameter: Default>)? Default for $name $(<$parameter>)? {
             fn default() -> Self {
                 $name { $($field: None $(.or(Some($default)))?.unwrap_or_default(),)* }
             }
@@ -385,7 +385,7 @@ macro_rules! messages {
 
         // A message may have no fields.
         #[allow(unused_variables, unused_mut)]
-        impl $(<$parameter: $crate::Wire>)? $crate::Wire for $name $(<$parameter>)? {
+        impl $(<$parameter: $crate::Wire + Default>)? $crate::Wire for $name $(<$parameter>)? {
             const IS_STRUCT: bool = true;
 
             fn encode(&self, version: $crate::Version, out: &mut impl $crate::Output) {

@@ -28,9 +28,9 @@ const PRODUCER_EPOCH: usize = 51;
 const BASE_SEQUENCE: usize = 53;
 pub(crate) const COUNT: usize = 57;
 /// Bits in the second byte of the attributes.
-const APPEND_TIME: u8 = 8;
-const TRANSACTIONAL: u8 = 16;
-const CONTROL: u8 = 32;
+pub(crate) const APPEND_TIME: u8 = 8;
+pub(crate) const TRANSACTIONAL: u8 = 16;
+pub(crate) const CONTROL: u8 = 32;
 
 /// The bytes of exactly one batch, whose header is consistent. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -219,11 +219,7 @@ impl Batch {
         bytes_max: usize,
         mut visit: impl FnMut(&Record<'_>) -> Result<(), E>,
     ) -> Result<Batch, E> {
-        let found = self.checksum();
-        let computed = checksum(&self.0);
-        if found != computed {
-            return Err(BadBatch::Checksum { found, computed }.into());
-        }
+        verify_checksum(&self.0)?;
         if let Some(ProducerSequence { id, epoch, sequence }) = self.producer() {
             ProducerSequence::new(id, epoch.into(), sequence.into())?;
         }
@@ -293,17 +289,23 @@ impl Batch {
 }
 
 #[inline]
-fn expect_field(field: &'static str, found: i64, expected: i64) -> Result<(), BadBatch> {
+pub(crate) fn expect_field(field: &'static str, found: i64, expected: i64) -> Result<(), BadBatch> {
     if found == expected { Ok(()) } else { Err(BadBatch::Field { field, found, expected }) }
 }
 
 #[inline]
-fn get_field<const N: usize>(batch: &[u8], at: usize) -> [u8; N] {
+pub(crate) fn get_field<const N: usize>(batch: &[u8], at: usize) -> [u8; N] {
     *batch[at..].first_chunk().expect("the header is complete")
 }
 
 pub(crate) fn set_field(batch: &mut [u8], at: usize, field: &[u8]) {
     batch[at..at + field.len()].copy_from_slice(field);
+}
+
+pub(crate) fn verify_checksum(batch: &[u8]) -> Result<(), BadBatch> {
+    let found = u32::from_be_bytes(get_field(batch, CRC));
+    let computed = checksum(batch);
+    if found == computed { Ok(()) } else { Err(BadBatch::Checksum { found, computed }) }
 }
 
 fn checksum(batch: &[u8]) -> u32 {

@@ -8,6 +8,10 @@ pub enum BadBatch {
     Short { bytes: usize },
     #[error("the {field} of the batch is {found}, expected {expected}")]
     Field { field: &'static str, found: i64, expected: i64 },
+    #[error("the records have message format {version}, and only format 2 (Kafka 0.11 and later) is supported")]
+    OldFormat { version: u8 },
+    #[error("the batch has the invalid offsets {first}..={last}")]
+    Offsets { first: i64, last: i64 },
     #[error("the {field} is {found}, the limit is {max}")]
     Producer { field: &'static str, found: u64, max: u64 },
     #[error("the record count of the batch is {found}, expected at least 1")]

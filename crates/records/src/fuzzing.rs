@@ -1,7 +1,7 @@
-//! Checks that hold for any input bytes. The fuzz target `records` and the tests call them.
+//! Checks that hold for any input bytes. The fuzz targets `records` and `broker_batches` and the tests call them.
 
-use crate::batch::finalize;
-use crate::{BadBatch, Batch, Builder, Compression, HEADER_BYTES, Record};
+use crate::batch::{self, finalize, get_field};
+use crate::{AbortedTransaction, BadBatch, Batch, Builder, Compression, HEADER_BYTES, Record, read_committed};
 
 const BYTES_MAX: usize = 1 << 20;
 
@@ -18,6 +18,36 @@ pub fn records(input: &[u8]) {
     let (again, compressed) = recode(stored.clone(), Compression::ALL[input.len() % 5]).expect("it was accepted");
     assert_eq!(again, stored);
     assert_eq!(recode(compressed.clone(), Compression::None), Ok((compressed, plain)));
+}
+
+/// Treats the input as a broker's response, after correcting the checksums. The first byte is the offset of the fetch,
+/// and the second is where an aborted transaction of the producer 7 begins. The result must be in order.
+pub fn broker_batches(input: &[u8]) {
+    let [offset, aborted_from, batches @ ..] = input else { return };
+    let offset = u64::from(*offset);
+    let aborted = [AbortedTransaction { producer_id: 7, first_offset: (*aborted_from).into() }];
+    let Ok(read) = read_committed(with_checksums(batches).into(), offset, &aborted, BYTES_MAX) else { return };
+
+    let mut end = 0;
+    for placed in read.batches {
+        let batch = Batch::parse(placed.batch.bytes().clone()).expect("the header is consistent");
+        assert!(batch.count() > 0 && batch.producer().is_none() && !batch.is_transactional());
+        assert!(batch.compression().is_ok() && placed.first_offset >= end);
+        end = placed.first_offset + u64::from(batch.span());
+        assert!(end > offset);
+    }
+    assert!(read.next_offset >= end.max(offset));
+}
+
+fn with_checksums(mut batches: &[u8]) -> Vec<u8> {
+    let mut corrected = Vec::new();
+    while batches.len() >= HEADER_BYTES {
+        let length = batch::LEADER_EPOCH + u32::from_be_bytes(get_field(batches, batch::LENGTH)) as usize;
+        let Some(batch) = batches.split_off(..length.max(HEADER_BYTES)) else { break };
+        corrected.extend(finalize(batch.to_vec()));
+    }
+    corrected.extend(batches);
+    corrected
 }
 
 /// Removes the records whose offset delta, modulo 8, selects a set bit of `removed`. The other records must not change,

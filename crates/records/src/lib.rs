@@ -1,12 +1,15 @@
 //! The one format of records: Kafka's record batch, version 2. Clients, disks and readers all use this format.
 //!
 //! A [`Builder`] encodes a [`Batch`]. [`Batch::parse`] reads only the header, [`Batch::check`] reads everything, and
-//! [`Batch::records`] gives the records. This crate has no I/O and no clock.
+//! [`Batch::records`] gives the records. [`read_committed`] converts what a Kafka broker stores into such batches. This
+//! crate has no I/O and no clock.
 //!
 //! Source: the documentation of Apache Kafka, section "Message Format".
 
 mod batch;
+mod broker_batch;
 mod builder;
+mod committed;
 mod compression;
 mod error;
 #[cfg(any(test, fuzzing))]
@@ -20,6 +23,7 @@ mod varint;
 
 pub use batch::{Batch, HEADER_BYTES};
 pub use builder::Builder;
+pub use committed::{AbortedTransaction, CommittedRead, PlacedBatch, UnreadableBatch, read_committed};
 pub use compression::Compression;
 pub use error::BadBatch;
 pub use producer::{IN_FLIGHT_MAX, ProducerSequence};

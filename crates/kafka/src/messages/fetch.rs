@@ -20,6 +20,11 @@ messages! {
         rack_id: String [11..],
     }
 
+    /// A fetch whose response keeps the records as bytes, because Apache Kafka has batches that [`Batches`] rejects.
+    RawFetchRequest {
+        request: FetchRequest,
+    }
+
     FetchTopic<P> {
         name: String [..FETCH_BY_ID_FROM_VERSION],
         id: Uuid [FETCH_BY_ID_FROM_VERSION..],
@@ -35,14 +40,15 @@ messages! {
         max_bytes: i32 = 1 << 20,
     }
 
-    FetchResponse {
+    /// `B` is the type of a partition's records: see [`FetchResponse`] and [`RawFetchRequest`].
+    FetchResponseOf<B> {
         throttle_time_ms: i32,
         error: ErrorCode [7..],
         session_id: i32 [7..],
-        topics: Vec<FetchTopic<FetchedPartition>>,
+        topics: Vec<FetchTopic<FetchedPartitionOf<B>>>,
     }
 
-    FetchedPartition {
+    FetchedPartitionOf<B> {
         partition: i32,
         error: ErrorCode,
         /// The offset after the last record.
@@ -52,7 +58,7 @@ messages! {
         aborted_transactions: Option<Vec<AbortedTransaction>> = Some(Vec::new()),
         preferred_read_replica: i32 [11..] = -1,
         /// The first batch may begin before the offset of the request.
-        batches: Batches,
+        batches: B,
     }
 
     AbortedTransaction {
@@ -88,6 +94,9 @@ messages! {
         leader_epoch: i32 [4..] = -1,
     }
 }
+
+pub type FetchResponse = FetchResponseOf<Batches>;
+pub type FetchedPartition = FetchedPartitionOf<Batches>;
 
 /// Stands for the offset after the last record.
 pub const LATEST: i64 = -1;
