@@ -1,9 +1,10 @@
-//! SCRAM without channel binding (RFC 5802, RFC 7677): its keys, and the server's side of the exchange.
+//! SCRAM without channel binding (RFC 5802, RFC 7677): its keys, and both sides of the exchange.
 //!
 //! ```text
-//! client: n,,n=USER,r=CLIENT_NONCE                  ClientFirstMessage::parse
-//! server: r=NONCE,s=SALT,i=ITERATIONS               Challenge::message
-//! client: c=biws,r=NONCE,p=PROOF                    Challenge::verify
+//!                                           client                  server
+//! client: n,,n=USER,r=CLIENT_NONCE          ClientExchange::new     ClientFirstMessage::parse
+//! server: r=NONCE,s=SALT,i=ITERATIONS                               Challenge::message
+//! client: c=biws,r=NONCE,p=PROOF            ClientExchange::prove   Challenge::verify
 //! server: v=SIGNATURE
 //! ```
 //!
@@ -14,6 +15,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ring::{digest, hmac, pbkdf2};
 use seedlog_state::access::{Credential, Mechanism, Secret};
 use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
 use subtle::ConstantTimeEq as _;
 
 /// The range of PBKDF2 iterations that Kafka accepts.
@@ -49,7 +51,7 @@ pub fn credential(mechanism: Mechanism, salted_password: &[u8], salt: &[u8], ite
 }
 
 /// `ClientProof` of the RFC. `auth_message` is the three messages so far, without the GS2 header and the proof.
-pub fn client_proof(mechanism: Mechanism, salted_password: &[u8], auth_message: &[u8]) -> Vec<u8> {
+pub(crate) fn client_proof(mechanism: Mechanism, salted_password: &[u8], auth_message: &[u8]) -> Vec<u8> {
     let client_key = sign(mechanism, salted_password, b"Client Key");
     xor(&client_key, &sign(mechanism, &hash(mechanism, &client_key), auth_message))
 }
@@ -66,6 +68,66 @@ pub fn decoy(key: &Secret, user: &str, mechanism: Mechanism, iterations: u32) ->
     let salt = random_text(random.first_chunk().expect("both hashes have 32 bytes or more")).into_bytes();
     let zeros = Secret(vec![0; key_bytes(mechanism)]);
     Credential { mechanism, iterations, salt, stored_key: zeros.clone(), server_key: zeros, is_paired: false }
+}
+
+/// The client's side of a login.
+pub struct ClientExchange {
+    mechanism: Mechanism,
+    nonce: String,
+    /// The first message after its header.
+    bare: String,
+}
+
+/// The client's response to a challenge.
+pub struct ClientProof {
+    pub message: String,
+    /// The final message of a server that knows the password.
+    pub expected_response: String,
+}
+
+impl ClientExchange {
+    /// `nonce` must be new for each exchange: see [`random_text`].
+    pub fn new(mechanism: Mechanism, user: &str, nonce: &str) -> ClientExchange {
+        let user = user.replace('=', "=3D").replace(',', "=2C");
+        ClientExchange { mechanism, nonce: nonce.to_owned(), bare: format!("n={user},r={nonce}") }
+    }
+
+    pub fn first_message(&self) -> String {
+        format!("n,,{}", self.bare)
+    }
+
+    /// Blocks the thread as [`salted_password`] does.
+    ///
+    /// # Errors
+    /// If the challenge is malformed, belongs to another exchange, or has iterations outside `iterations_allowed`. A
+    /// false server could ask for too few to make the password easier to guess, or for too many to block the client.
+    pub fn prove(
+        self,
+        password: &str,
+        challenge: &[u8],
+        iterations_allowed: RangeInclusive<u32>,
+    ) -> Result<ClientProof, BadLogin> {
+        let challenge = str::from_utf8(challenge).map_err(|_| BadLogin::Malformed)?;
+        let mut attributes = challenge.split(',');
+        let nonce = attribute(attributes.next(), "r=")?;
+        let salt = BASE64_STANDARD.decode(attribute(attributes.next(), "s=")?).map_err(|_| BadLogin::Malformed)?;
+        let iterations = attribute(attributes.next(), "i=")?.parse().ok();
+        let iterations = iterations.filter(|count| iterations_allowed.contains(count)).ok_or(BadLogin::Malformed)?;
+        if !nonce.starts_with(&self.nonce) {
+            return Err(BadLogin::Nonce);
+        }
+
+        let salted = salted_password(self.mechanism, password.as_bytes(), &salt, iterations);
+        let signed = format!("c=biws,r={nonce}");
+        let auth_message = format!("{},{challenge},{signed}", self.bare);
+        let proof = client_proof(self.mechanism, &salted, auth_message.as_bytes());
+        let server_key = sign(self.mechanism, &salted, b"Server Key");
+        let signature = sign(self.mechanism, &server_key, auth_message.as_bytes());
+        Ok(ClientProof {
+            message: format!("{signed},p={}", BASE64_STANDARD.encode(proof)),
+            expected_response: format!("v={}", BASE64_STANDARD.encode(signature)),
+        })
+    }
 }
 
 /// The first message of a client.
@@ -202,6 +264,17 @@ mod tests {
         assert_eq!(first.verify(CLIENT_FINAL.as_bytes()).unwrap(), SERVER_FINAL);
         let second = challenge(CLIENT_FIRST.as_bytes(), "other").unwrap();
         assert_eq!(second.verify(CLIENT_FINAL.as_bytes()), Err(BadLogin::Nonce));
+    }
+
+    #[test]
+    fn the_client_sends_the_messages_of_the_rfc_and_refuses_a_foreign_or_weak_challenge() {
+        let exchange = || ClientExchange::new(Sha256, "user", "rOprNGfwEbeRWgbNEkqO");
+        let prove = |challenge: &str| exchange().prove("pencil", challenge.as_bytes(), ITERATIONS_MIN..=ITERATIONS_MAX);
+        assert_eq!(exchange().first_message(), CLIENT_FIRST);
+        let proof = prove(SERVER_FIRST).unwrap();
+        assert_eq!([proof.message, proof.expected_response], [CLIENT_FINAL, SERVER_FINAL]);
+        assert_eq!(prove(&SERVER_FIRST.replace("rOpr", "")).err(), Some(BadLogin::Nonce));
+        assert_eq!(prove(&SERVER_FIRST.replace("4096", "1")).err(), Some(BadLogin::Malformed));
     }
 
     #[test]

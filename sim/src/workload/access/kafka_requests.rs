@@ -3,7 +3,6 @@
 use super::*;
 use crate::client::kafka::*;
 use crate::model::access::Login;
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use seedlog_auth::scram;
 use seedlog_client::kafka::messages::{
     AclBinding, AclEntry, AclFilter, AclResource, AlterUserScramCredentialsRequest, CreateAclsRequest,
@@ -23,22 +22,11 @@ pub async fn log_in(connection: &mut Connection, login: &Login) -> io::Result<Er
         return Ok(connection.call(&token(format!("\0{user}\0{password}"))).await?.error);
     };
 
-    let first = format!("n={user},r={}", now_ns());
-    let response = connection.call(&token(format!("n,,{first}"))).await?;
+    let exchange = scram::ClientExchange::new(mechanism, user, &now_ns().to_string());
+    let response = connection.call(&token(exchange.first_message())).await?;
     assert_eq!(response.error, ErrorCode::NONE, "the first response does not tell whether the user exists");
-    let challenge = String::from_utf8_lossy(&response.auth_bytes);
-    let last = final_message(mechanism, password, &first, &challenge).expect("a valid challenge");
-    Ok(connection.call(&token(last)).await?.error)
-}
-
-/// The client's response to the challenge of SCRAM (RFC 5802, section 3).
-fn final_message(mechanism: Mechanism, password: &str, first: &str, challenge: &str) -> Option<String> {
-    let attribute = |name| challenge.split(',').find_map(|attribute| attribute.strip_prefix(name));
-    let salt = BASE64_STANDARD.decode(attribute("s=")?).ok()?;
-    let salted = scram::salted_password(mechanism, password.as_bytes(), &salt, attribute("i=")?.parse().ok()?);
-    let signed = format!("c=biws,r={}", attribute("r=")?);
-    let proof = scram::client_proof(mechanism, &salted, format!("{first},{challenge},{signed}").as_bytes());
-    Some(format!("{signed},p={}", BASE64_STANDARD.encode(proof)))
+    let proof = exchange.prove(password, &response.auth_bytes, 1..=scram::ITERATIONS_MAX).expect("a valid challenge");
+    Ok(connection.call(&token(proof.message)).await?.error)
 }
 
 /// Sets the password of one mechanism, with one iteration.
