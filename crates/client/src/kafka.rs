@@ -1,4 +1,4 @@
-//! A Kafka protocol connection, for diagnostics and tests. Applications should use a Kafka client.
+//! A Kafka protocol connection, for the mirror, diagnostics and tests. Applications should use a Kafka client.
 
 use prost::bytes::Buf as _;
 use seedlog_api::ApiError;
@@ -18,6 +18,7 @@ pub struct Connection {
     last_response_id: i32,
     /// The versions that the node has.
     offered: Vec<ApiVersions>,
+    response_bytes_max: usize,
 }
 
 impl Connection {
@@ -31,7 +32,14 @@ impl Connection {
         let (reader, writer) = dialer.connect(address).await?;
         // Every node has version 0 of ApiVersions.
         let offered = vec![ApiVersions { key: Api::ApiVersions as i16, min: 0, max: 0 }];
-        let mut connection = Connection { reader, writer, last_request_id: 0, last_response_id: 0, offered };
+        let mut connection = Connection {
+            reader,
+            writer,
+            last_request_id: 0,
+            last_response_id: 0,
+            offered,
+            response_bytes_max: MESSAGE_BYTES_MAX,
+        };
         connection.offered = connection.call(&ApiVersionsRequest::default()).await?.apis;
         if let Some(login) = login {
             connection.log_in(login).await?;
@@ -69,11 +77,20 @@ impl Connection {
         }
     }
 
-    fn version(&self, api: Api) -> io::Result<i16> {
+    /// Accepts responses of up to `bytes`. The default is what a seedlog node sends at most.
+    pub fn set_response_bytes_max(&mut self, bytes: usize) {
+        self.response_bytes_max = bytes;
+    }
+
+    /// The version of `api` that the connection uses.
+    ///
+    /// # Errors
+    /// Of the kind `Unsupported`, if the two sides have no common version.
+    pub fn version(&self, api: Api) -> io::Result<i16> {
         let offered = self.offered.iter().find(|offered| offered.key == api as i16);
         let is_offered = |version: &i16| offered.is_some_and(|offered| (offered.min..=offered.max).contains(version));
         api.versions().rfind(is_offered).ok_or_else(|| {
-            let what = format!("the node supports none of the versions {:?} of {api:?}", api.versions());
+            let what = format!("the server supports none of the versions {:?} of {api:?}", api.versions());
             io::Error::new(io::ErrorKind::Unsupported, what)
         })
     }
@@ -105,8 +122,8 @@ impl Connection {
     pub async fn receive<R: Request>(&mut self) -> io::Result<R::Response> {
         let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
         let length = self.reader.read(size_of::<u32>()).await?.get_u32() as usize;
-        if length > MESSAGE_BYTES_MAX {
-            return Err(invalid(format!("the response has {length} bytes, the limit is {MESSAGE_BYTES_MAX}")));
+        if length > self.response_bytes_max {
+            return Err(invalid(format!("the response has {length} bytes, the limit is {}", self.response_bytes_max)));
         }
 
         let mut bytes = self.reader.read(length).await?;

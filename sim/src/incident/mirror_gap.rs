@@ -65,8 +65,12 @@ async fn fail_and_recover(context: &mut IncidentContext, destination: &Plan) -> 
     )?;
 
     copy_of("empty").set_topic(TopicChange { mirror_of: Some(String::new()), ..TopicChange::default() }).await?;
-    let failed = run_for_a_while(context, mirror(options)).await?;
-    expect_eq("the failed topics after an empty one was made writable", failed, vec!["empty".to_owned()])
+    expect_eq(
+        "the failed topics after an empty one was made writable",
+        run_for_a_while(context, mirror(options)).await?,
+        vec![],
+    )?;
+    expect_eq("the mirror of the writable topic", copy_of("empty").info().await?.mirror_of, String::new())
 }
 
 /// Returns the names of the failed topics.

@@ -212,6 +212,8 @@ impl MirrorContext {
                 MirrorEvent::TopicFailed { error, .. } | MirrorEvent::OffsetsFailed { error }
                     if error.is_transient() => {}
                 MirrorEvent::TopicFailed { .. }
+                | MirrorEvent::Released { .. }
+                | MirrorEvent::Verifying
                 | MirrorEvent::OffsetsRefused { .. }
                 | MirrorEvent::OffsetsFailed { .. } => world.fail("mirror", format!("the mirror says {event:?}")),
                 MirrorEvent::Skipped { .. } => world.count("mirror_skipped_trimmed"),

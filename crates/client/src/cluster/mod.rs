@@ -346,17 +346,6 @@ impl Cluster {
         client.in_span(self.trace.clone()).with_target(self.target.clone()).with_bookmarks(self.bookmarks.clone())
     }
 
-    /// Makes a single attempt, preferably at a follower.
-    pub(crate) async fn read_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let ChosenNode { address, client } =
-            self.resolver.pick_for_read(clock::now() + self.options.call_timeout).await?;
-        let result = call(self.configure_client(client)).await;
-        self.resolver.note_result(&address, result)
-    }
-
     /// Makes a single attempt, preferably at the leader.
     pub(crate) async fn write_once<T, F>(&self, call: impl FnOnce(Client) -> F) -> Result<T, Error>
     where

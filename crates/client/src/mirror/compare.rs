@@ -1,86 +1,164 @@
 //! Detects a copy that has diverged from its source, by comparing records of both clusters before the mirror appends
-//! more. This can happen when the source is restored from a backup or replaced. This module only reads.
+//! more. This can happen when the source is restored from a backup or replaced, or after an unclean leader election in
+//! Kafka. This module only reads.
 
 use super::pair::{PartitionStatus, TopicPair};
-use super::{Mirror, MirrorError, Side};
-use crate::client::{Fetch, Start};
-use crate::cluster::Cluster;
-use crate::error::Error;
+use super::reader::{ReaderPair, WINDOW_OFFSETS_MAX};
+use super::source::SourceTopic;
+use super::{Mirror, MirrorError};
 use futures_util::future::try_join;
-use seedlog_api::v1::{Record, StoredBatch};
-use seedlog_runtime::buggify::Threshold;
+use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
-/// How many offsets of both sides are compared at once.
-const WINDOW_OFFSETS_MAX: Threshold<u64> = Threshold::new(1 << 16, "short_steps", 64);
+/// The results of earlier comparisons, which spare the mirror from repeating them in each round.
+#[derive(Debug, Default)]
+pub(super) struct Comparisons {
+    /// By the source's topic id and partition.
+    matching_ends: BTreeMap<(u128, u32), MatchingEnd>,
+    /// By name, the released topics that were found to contain their sources.
+    contained_sources: BTreeMap<String, ContainedSource>,
+}
 
-/// Reads one partition from either the source or the destination.
-struct PartitionReader {
-    partition: Cluster,
-    side: Side,
+/// A copy that ends at this offset matches its source for as long as that has this leader epoch.
+#[derive(Debug, PartialEq, Eq)]
+struct MatchingEnd {
+    copy_id: u32,
+    offset: u64,
+    leader_epoch: i32,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct ContainedSource {
+    id: u128,
+    ends: Vec<u64>,
+}
+
+impl MatchingEnd {
+    fn new(pair: &TopicPair, partition: u32, offset: u64) -> Option<MatchingEnd> {
+        Some(MatchingEnd {
+            copy_id: pair.copy.as_ref()?.id,
+            offset,
+            leader_epoch: pair.source.leader_epoch(partition)?,
+        })
+    }
+}
+
+impl ContainedSource {
+    fn new(source: &SourceTopic) -> ContainedSource {
+        ContainedSource { id: source.id, ends: source.ends() }
+    }
+}
+
+impl Comparisons {
+    pub fn note_matching_end(&mut self, pair: &TopicPair, partition: u32, offset: u64) {
+        self.matching_ends
+            .extend(MatchingEnd::new(pair, partition, offset).map(|end| ((pair.source.id, partition), end)));
+    }
+
+    fn has_matching_end(&self, pair: &TopicPair, partition: u32, offset: u64) -> bool {
+        let known = self.matching_ends.get(&(pair.source.id, partition));
+        known.is_some() && known == MatchingEnd::new(pair, partition, offset).as_ref()
+    }
+
+    pub fn note_contained(&mut self, source: &SourceTopic) {
+        self.contained_sources.insert(source.name.clone(), ContainedSource::new(source));
+    }
+
+    pub fn is_contained(&self, source: &SourceTopic) -> bool {
+        self.contained_sources.get(&source.name) == Some(&ContainedSource::new(source))
+    }
 }
 
 impl Mirror {
-    /// Checks that the last record of the copy equals the record at the same offset in the source. If the copy was made
-    /// from another source, also checks that this one has not aborted transactions whose records are in the copy.
+    /// Checks that the copy ends as the source does at the same offsets.
     pub(super) async fn check_not_diverged(
         &self,
         pair: &TopicPair,
         status: &PartitionStatus,
     ) -> Result<(), MirrorError> {
-        let PartitionStatus { source, destination, .. } = status;
-        let Some(mut offset) = destination.end.checked_sub(1) else { return Ok(()) };
-        if !source.contains(&offset) || destination.is_empty() {
+        let PartitionStatus { partition, source, destination, .. } = status;
+        if destination.end == 0 || self.comparisons.lock().has_matching_end(pair, *partition, destination.end) {
+            return Ok(());
+        }
+        if !source.contains(&(destination.end - 1)) || destination.is_empty() {
             return compare_ids(pair);
         }
 
-        let (from, to) = self.partition_clients(pair, status.partition);
-        let original = PartitionReader { partition: from, side: Side::Source };
-        let copy = PartitionReader { partition: to, side: Side::Destination };
-        let is_new_source = pair.foreign_copy().is_some();
+        let readers = self.readers(pair, *partition);
         let common_offsets = source.start.max(destination.start)..destination.end;
-
-        let mut last = try_join(original.comparable_record(offset), copy.comparable_record(offset)).await?;
-        if is_new_source && last == (None, None) {
-            // Both sides end with a gap, such as an aborted transaction. It must begin at the same record.
-            let ends = try_join(original.last_offset(common_offsets.clone()), copy.last_offset(common_offsets.clone()))
-                .await?;
-            offset = match ends {
-                (Some(at_source), Some(in_copy)) if at_source == in_copy => in_copy,
-                _ => return compare_ids(pair),
-            };
-            last = try_join(original.comparable_record(offset), copy.comparable_record(offset)).await?;
+        let difference = match pair.foreign_copy() {
+            None => first_difference_at_end(&readers, common_offsets).await?,
+            Some(_) => first_difference_from_new_source(&readers, pair, status, common_offsets).await?,
+        };
+        if let Some(offset) = difference {
+            return Err(MirrorError::Diverged { topic: status.topic.clone(), partition: *partition, offset });
         }
-
-        let diverged =
-            |offset| MirrorError::Diverged { topic: status.topic.clone(), partition: status.partition, offset };
-        match last {
-            (Some(at_source), Some(in_copy)) if !is_same_record(&at_source, &in_copy) => return Err(diverged(offset)),
-            (Some(_), Some(_)) => {}
-            _ => return compare_ids(pair),
-        }
-
-        // A restore aborts open transactions, which the earlier source may have committed.
-        let restored = &pair.source.partitions[status.partition as usize];
-        if is_new_source && let Some(start) = restored.first_reset_offset {
-            let doubtful = start.max(common_offsets.start)..restored.gaps_end.min(common_offsets.end);
-            if let Some(offset) = first_missing(&original, &copy, doubtful).await? {
-                return Err(diverged(offset));
-            }
-        }
+        self.comparisons.lock().note_matching_end(pair, *partition, destination.end);
         Ok(())
+    }
+
+    /// Checks that a released copy has the last record of the source. Otherwise the source was written after the
+    /// cutover, or is not the origin of the copy.
+    pub(super) async fn check_contains_source(
+        &self,
+        pair: &TopicPair,
+        status: &PartitionStatus,
+    ) -> Result<(), MirrorError> {
+        let PartitionStatus { topic, partition, source, destination, .. } = status;
+        let ReaderPair { original, copy } = self.readers(pair, *partition);
+        let Some(last) = original.last_record(source.start.max(destination.start)..source.end).await? else {
+            return Ok(());
+        };
+
+        let offset = last.offset;
+        let is_contained = destination.contains(&offset)
+            && copy.record(offset).await?.map_or(copy.may_have_compacted(offset), |copied| copied.matches(&last));
+        if is_contained {
+            Ok(())
+        } else {
+            Err(MirrorError::NotInReleasedCopy { topic: topic.clone(), partition: *partition, offset })
+        }
     }
 }
 
-/// Whether one record is a copy of the other. A copy has its own append time. If the original shows its append time,
-/// that is the copy's timestamp.
-fn is_same_record(first: &Record, second: &Record) -> bool {
-    let has_same_timestamp = first.timestamp_ms == second.timestamp_ms
-        || first.timestamp_ms == Some(second.append_time_ms)
-        || second.timestamp_ms == Some(first.append_time_ms);
-    let without_times = |record: &Record| Record { timestamp_ms: None, append_time_ms: 0, ..record.clone() };
-    has_same_timestamp && without_times(first) == without_times(second)
+/// Compares the last record of the copy, and the gap that may follow it.
+async fn first_difference_at_end(readers: &ReaderPair<'_>, offsets: Range<u64>) -> Result<Option<u64>, MirrorError> {
+    let ReaderPair { original, copy } = readers;
+    let last = copy.last_record(offsets.clone()).await?;
+    if let Some(last) = &last {
+        let at_source = original.record(last.offset).await?;
+        if !at_source.map_or(original.may_have_compacted(last.offset), |record| record.matches(last)) {
+            return Ok(Some(last.offset));
+        }
+    }
+
+    let gap = last.map_or(offsets.start, |last| last.offset + 1)..offsets.end;
+    if copy.may_have_compacted(gap.start) {
+        return Ok(None);
+    }
+    Ok(original.first_record(gap).await?.map(|record| record.offset))
+}
+
+/// A copy that was made from another source continues only if its last record proves that the two are related, and if
+/// this source has not aborted transactions whose records are in the copy.
+async fn first_difference_from_new_source(
+    readers: &ReaderPair<'_>,
+    pair: &TopicPair,
+    status: &PartitionStatus,
+    offsets: Range<u64>,
+) -> Result<Option<u64>, MirrorError> {
+    let ReaderPair { original, copy } = readers;
+    // Both sides may end with a gap, such as an aborted transaction. It must begin after the same record.
+    match try_join(original.last_record(offsets.clone()), copy.last_record(offsets.clone())).await? {
+        (Some(at_source), Some(in_copy)) if at_source.matches(&in_copy) => {}
+        (Some(at_source), Some(in_copy)) if at_source.offset == in_copy.offset => return Ok(Some(in_copy.offset)),
+        _ => return compare_ids(pair).map(|()| None),
+    }
+
+    // A restore aborts open transactions, which the earlier source may have committed.
+    let restored = &pair.source.partitions[status.partition as usize];
+    let Some(start) = restored.first_reset_offset else { return Ok(None) };
+    first_missing(readers, start.max(offsets.start)..restored.gaps_end.min(offsets.end)).await
 }
 
 /// The fallback when no record can be compared: the copy must already name the cluster id and topic id of this source.
@@ -90,11 +168,8 @@ fn compare_ids(pair: &TopicPair) -> Result<(), MirrorError> {
 }
 
 /// The first of the `offsets` at which only the copy has a record.
-async fn first_missing(
-    original: &PartitionReader,
-    copy: &PartitionReader,
-    offsets: Range<u64>,
-) -> Result<Option<u64>, MirrorError> {
+async fn first_missing(readers: &ReaderPair<'_>, offsets: Range<u64>) -> Result<Option<u64>, MirrorError> {
+    let ReaderPair { original, copy } = readers;
     for start in offsets.clone().step_by(WINDOW_OFFSETS_MAX.get() as usize) {
         let window = start..offsets.end.min(start + WINDOW_OFFSETS_MAX.get());
         let (at_source, in_copy) = try_join(original.offsets(window.clone()), copy.offsets(window)).await?;
@@ -103,48 +178,4 @@ async fn first_missing(
         }
     }
     Ok(None)
-}
-
-impl PartitionReader {
-    /// The record at `offset` with its producer's timestamp, and without its term. `None` in a gap.
-    async fn comparable_record(&self, offset: u64) -> Result<Option<Record>, MirrorError> {
-        let fetch = Fetch { start: Start::Offset(offset), records_max: 1, bytes_max: 1, wait: Duration::ZERO };
-        let fetched = self.partition.read(|client| async move { client.fetch_batches(fetch).await }).await;
-        let Some(stored) = fetched.map_err(MirrorError::from_call(self.side))?.batches.into_iter().next() else {
-            return Ok(None);
-        };
-
-        let mut as_produced = StoredBatch { term: 0, shows_append_time: false, ..stored };
-        let undecodable =
-            |_| MirrorError::from_call(self.side)(Error::BadResponse { what: "a batch that does not decode" });
-        let records = as_produced.take_records().map_err(undecodable)?;
-        Ok(records.into_iter().find(|record| record.offset == offset))
-    }
-
-    /// The last of the offsets `range` that has a record. Searches backwards, in growing windows.
-    async fn last_offset(&self, mut range: Range<u64>) -> Result<Option<u64>, MirrorError> {
-        let mut width = 1;
-        while !range.is_empty() {
-            width = WINDOW_OFFSETS_MAX.get().min(4 * width);
-            let start = range.end.saturating_sub(width).max(range.start);
-            if let Some(last) = self.offsets(start..range.end).await?.pop() {
-                return Ok(Some(last));
-            }
-            range.end = start;
-        }
-        Ok(None)
-    }
-
-    /// Returns the offsets in `range` that have a record. The range must not be longer than [`WINDOW_OFFSETS_MAX`].
-    async fn offsets(&self, mut range: Range<u64>) -> Result<Vec<u64>, MirrorError> {
-        let mut found = Vec::new();
-        while !range.is_empty() {
-            let records_max = (range.end - range.start) as u32;
-            let fetch = Fetch { start: Start::Offset(range.start), records_max, bytes_max: 0, wait: Duration::ZERO };
-            let page = self.partition.fetch_page(fetch).await.map_err(MirrorError::from_call(self.side))?;
-            found.extend(page.records.iter().map(|record| record.offset).filter(|offset| *offset < range.end));
-            range.start = page.next_offset;
-        }
-        Ok(found)
-    }
 }

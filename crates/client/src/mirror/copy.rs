@@ -1,27 +1,28 @@
 //! Copies the records of one partition: reads batches from the source, and appends them to the destination at the same
 //! offsets. Each round of the mirror (`run.rs`) does this for a limited number of reads per partition.
 //!
-//! Failed reads and appends are not retried here. The next round determines the end of the copy again, and compares its
+//! Failed appends are not retried here. The next round determines the end of the copy again, and compares its
 //! last record with the source.
 
 use super::goals::CopyGoals;
 use super::pair::{PartitionStatus, TopicPair};
 use super::piece::{CopyPiece, pieces};
+use super::source::ReadRequest;
 use super::{Mirror, MirrorError, Side};
-use crate::client::{Client, Fetch, Start};
+use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::error::Error;
-use crate::tail::UNDECODABLE;
 use futures_util::future::{join, try_join};
-use seedlog_api::ApiError;
 use seedlog_api::v1::{MirrorConditions, ProduceRequest};
+use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::time::Duration;
 
 /// The most reads of one partition in a round, so that a large backlog does not starve other partitions.
 const READS_PER_ROUND_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 1 << 20;
+/// No node accepts a larger batch, and it may not even fit into a request.
+const SENT_BYTES_MAX: usize = DECOMPRESSED_BYTES_MAX;
 
 /// Consecutive batches, and the offsets that they cover with their gaps.
 struct BatchesToCopy {
@@ -38,9 +39,9 @@ impl Mirror {
         goals: &CopyGoals,
     ) -> Result<(), MirrorError> {
         self.check_not_diverged(pair, status).await?;
-        let (from, to) = self.partition_clients(pair, status.partition);
+        let to = self.copy_client(pair).partition(status.partition);
 
-        let read = |wanted| self.read(&from, pair, status.partition, goals, wanted);
+        let read = |wanted| self.read(pair, status.partition, goals, wanted);
         let mut next = read(status.destination.end..status.source.end).await?;
         for reads in 1.. {
             let Some(batches) = next else { break };
@@ -50,6 +51,7 @@ impl Mirror {
             let (written, read_ahead) = join(writing, read(rest)).await;
             written?;
             goals.note_written(pair.source.id, status.partition, written_end);
+            self.comparisons.lock().note_matching_end(pair, status.partition, written_end);
             next = read_ahead?;
         }
         Ok(())
@@ -59,7 +61,6 @@ impl Mirror {
     /// round.
     async fn read(
         &self,
-        from: &Cluster,
         pair: &TopicPair,
         partition: u32,
         goals: &CopyGoals,
@@ -68,35 +69,33 @@ impl Mirror {
         if wanted.is_empty() {
             return Ok(None);
         }
-        let bytes_max = (self.options.buffer_bytes_max / 2).clamp(1, READ_BYTES_MAX) as u32;
-        let fetch =
-            Fetch { start: Start::Offset(wanted.start), records_max: u32::MAX, bytes_max, wait: Duration::ZERO };
+        let allowed_bytes =
+            self.rate_limit.as_ref().map_or(usize::MAX, |limit| limit.read_bytes_max(self.concurrency()));
+        let bytes_max = allowed_bytes.min(self.options.buffer_bytes_max / 2).clamp(1, READ_BYTES_MAX) as u32;
 
         // Reject a node that has not applied the known compaction yet. It could serve a deleted value whose tombstone
         // expires before it is copied.
         let clean_end_min = pair.source_clean_end(partition).min(pair.source.partitions[partition as usize].clean_end);
-        let read = from.read_once(|client| async move {
-            let fetched = client.fetch_batches(fetch).await?;
-            if fetched.clean_end < clean_end_min {
-                let what = format!("it has compacted up to offset {}, expected {clean_end_min}", fetched.clean_end);
-                return Err(Error::Server(ApiError::NotReady { what }));
-            }
-            Ok(fetched)
-        });
-        let fetched = read.await.map_err(MirrorError::from_call(Side::Source))?;
+        let topic = &pair.source;
+        let request =
+            ReadRequest { topic, partition, offset: wanted.start, records_max: u32::MAX, bytes_max, clean_end_min };
+        let fetched = self.source.read(request).await?;
+        if let Some(limit) = &self.rate_limit {
+            limit.pay(fetched.batches.iter().map(|stored| stored.batch.len()).sum()).await;
+        }
 
         // Tombstones have expired before they were copied. The next round reports the error, unless the copy is still
         // empty or another mirror has advanced it.
         if pair.has_missed_deletions(partition, wanted.start, fetched.tombstones_end) {
             return Ok(None);
         }
-        if pair.source.is_compacted() || fetched.clean_end > wanted.start {
+        if pair.source.is_compacted || fetched.clean_end > wanted.start {
             goals.extend(pair.source.id, partition, fetched.end_offset);
         }
 
         let offsets = wanted.start..fetched.next_offset;
-        let batches =
-            pieces(fetched.batches, offsets.clone()).map_err(|_| MirrorError::from_call(Side::Source)(UNDECODABLE))?;
+        let batches = pieces(fetched.batches, offsets.clone());
+        let batches = batches.map_err(|why| MirrorError::unreadable(&topic.name, partition, wanted.start, why))?;
         Ok(Some(BatchesToCopy { batches, offsets }))
     }
 
@@ -107,9 +106,15 @@ impl Mirror {
         status: &PartitionStatus,
         mut rest: BatchesToCopy,
     ) -> Result<(), MirrorError> {
-        loop {
-            let appended = to.write_once(|client| self.append(client, conditions, &mut rest)).await;
-            let Err(error) = appended else { return Ok(()) };
+        let PartitionStatus { topic, partition, .. } = status;
+        while let Some(first) = rest.batches.front() {
+            let bytes = first.batch.bytes().len();
+            let appended = if bytes > SENT_BYTES_MAX {
+                Err(Error::Server(ApiError::BatchTooLarge { bytes, max: SENT_BYTES_MAX }))
+            } else {
+                to.write_once(|client| self.append(client, conditions, &mut rest)).await
+            };
+            let Err(error) = appended else { continue };
 
             // The destination may have a lower batch limit. Halve the batch until it fits or has one record.
             let mut offset = rest.offsets.start;
@@ -117,8 +122,9 @@ impl Mirror {
                 && let Some(piece) = rest.batches.pop_front()
             {
                 if piece.batch.count() > 1 {
-                    let [first, second] =
-                        piece.split_in_half().map_err(|_| MirrorError::from_call(Side::Source)(UNDECODABLE))?;
+                    let unreadable =
+                        |why| MirrorError::unreadable(topic, *partition, offset + u64::from(piece.gap), why);
+                    let [first, second] = piece.split_in_half().map_err(unreadable)?;
                     rest.batches.push_front(second);
                     rest.batches.push_front(first);
                     continue;
@@ -127,17 +133,17 @@ impl Mirror {
             }
             return Err(match MirrorError::from_call(Side::Destination)(error) {
                 MirrorError::Call { error, .. } if !error.is_transient() => {
-                    let topic = status.topic.clone();
-                    let partition = status.partition;
-                    MirrorError::Refused { topic, partition, offset, error }
+                    MirrorError::Refused { topic: topic.clone(), partition: *partition, offset, error }
                 }
                 error => error,
             });
         }
+        Ok(())
     }
 
-    /// Appends the batches over one stream, and removes those that the destination has acknowledged. Each request
-    /// expects its offset, so neither a late request nor one after a failure can put a record at another place.
+    /// Appends the batches before the first oversized one over one stream, and removes those that the destination has
+    /// acknowledged. Each request expects its offset, so neither a late request nor one after a failure can put a record
+    /// at another place.
     async fn append(
         &self,
         client: Client,
@@ -145,7 +151,9 @@ impl Mirror {
         rest: &mut BatchesToCopy,
     ) -> Result<(), Error> {
         let (mut sender, mut results) = client.produce_stream().await?;
-        let batches = rest.batches.clone();
+        let sendable = rest.batches.iter().take_while(|piece| piece.batch.bytes().len() <= SENT_BYTES_MAX);
+        let batches: Vec<CopyPiece> = sendable.cloned().collect();
+        let sent_count = batches.len();
         let mut offset = rest.offsets.start;
 
         let sending = async move {
@@ -169,19 +177,18 @@ impl Mirror {
         };
 
         let receiving = async {
-            while let Some(piece) = rest.batches.front() {
-                let span = piece.span();
-                let count = u64::from(piece.batch.count());
+            for _ in 0..sent_count {
                 let Some(result) = results.next().await else {
                     return Err(results.take_ended_idle().unwrap_or(Error::StreamEnded));
                 };
                 result?;
 
-                rest.batches.pop_front();
-                rest.offsets.start += span;
-                let mut progress = self.lock_progress();
-                progress.copied += count;
-                progress.lag = progress.lag.map(|lag| lag.saturating_sub(span));
+                let piece = rest.batches.pop_front().expect("it was sent");
+                rest.offsets.start += piece.span();
+                let mut progress = self.progress.lock();
+                progress.copied += u64::from(piece.batch.count());
+                progress.copied_bytes += piece.batch.bytes().len() as u64;
+                progress.lag = progress.lag.map(|lag| lag.saturating_sub(piece.span()));
             }
             Ok(())
         };

@@ -26,6 +26,18 @@ impl fmt::Display for Side {
 pub enum MirrorError {
     #[error("the {side}: {error}")]
     Call { side: Side, error: Error },
+    /// A [`Source`](super::Source) other than seedlog has failed, and may recover.
+    #[error("the source: {what}")]
+    SourceUnavailable { what: String },
+    /// Such a source refuses a request, or does not support it.
+    #[error("the source: {what}")]
+    SourceRefused { what: String },
+    #[error("cannot log in at the source: {what}")]
+    SourceLoginFailed { what: String },
+    #[error("there is no topic {topic:?} at the source, or it is hidden from this client")]
+    UnknownTopic { topic: String },
+    #[error("cannot read offset {offset} of {topic:?}, partition {partition}: {why}")]
+    Unreadable { topic: String, partition: u32, offset: u64, why: String },
     #[error("source and destination are the same cluster, {cluster_id}")]
     SameCluster { cluster_id: String },
     #[error("the {side} is now another cluster: it was {was} and is {is}")]
@@ -73,6 +85,15 @@ pub enum MirrorError {
     OtherSource { topic: String, mirror_of: String },
     #[error("the destination has a topic {topic:?} of its own, which other programs can write")]
     Writable { topic: String },
+    #[error(
+        "the destination's topic {topic:?} is writable, and lacks the source's record at offset {offset} of partition \
+         {partition}"
+    )]
+    NotInReleasedCopy { topic: String, partition: u32, offset: u64 },
+    #[error("another process has begun the cutover of the topic {topic:?}")]
+    Closing { topic: String },
+    #[error("the cutover is refused: {0}")]
+    CutoverRefused(CutoverObstacle),
     #[error("the source's topic {topic:?} is a copy of the destination's, and the mirror would copy it back")]
     MirroredBack { topic: String },
     #[error(
@@ -88,7 +109,51 @@ pub enum MirrorError {
     OutOfStep { error: Error },
 }
 
+/// Why a cutover cannot prove that a copy is complete.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CutoverObstacle {
+    #[error("no topic is selected")]
+    NoTopics,
+    #[error("{topic:?}, partition {partition}, has an open transaction from offset {offset} at the source")]
+    OpenTransaction { topic: String, partition: u32, offset: u64 },
+    #[error("the topic {topic:?} is still being written or changed at the source")]
+    TopicChanged { topic: String },
+    #[error("the copy of {topic:?}, partition {partition}, ends at offset {position}, and the source at {source_end}")]
+    Behind { topic: String, partition: u32, position: u64, source_end: u64 },
+    #[error(
+        "the destination has deleted the offsets {offsets:?} of {topic:?}, partition {partition}, which the source still has"
+    )]
+    DeletedInCopy { topic: String, partition: u32, offsets: Range<u64> },
+    #[error(
+        "in {topic:?}, partition {partition}, the key of the {side}'s record at offset {offset} is deleted or has another \
+         value on the other side (keys that differ: {count})"
+    )]
+    KeysDiffer { topic: String, partition: u32, side: Side, offset: u64, count: u64 },
+    #[error("the group {group:?} still has members at the source")]
+    GroupHasMembers { group: String },
+    #[error("the group {group:?} still commits offsets at the source")]
+    GroupChanged { group: String },
+    #[error("the source does not allow this client to read the offsets of the group {group:?}")]
+    GroupUnreadable { group: String },
+    #[error(
+        "the group {group:?} is at offset {at_source} of {topic:?}, partition {partition}, at the source, but {} at the \
+         destination",
+        at_destination.map_or("has no offset".to_owned(), |offset| format!("at {offset}"))
+    )]
+    OffsetDiffers { group: String, topic: String, partition: u32, at_source: u64, at_destination: Option<u64> },
+}
+
+impl From<CutoverObstacle> for MirrorError {
+    fn from(obstacle: CutoverObstacle) -> MirrorError {
+        MirrorError::CutoverRefused(obstacle)
+    }
+}
+
 impl MirrorError {
+    pub fn unreadable(topic: &str, partition: u32, offset: u64, why: impl fmt::Display) -> MirrorError {
+        MirrorError::Unreadable { topic: topic.to_owned(), partition, offset, why: why.to_string() }
+    }
+
     /// Returns a function that converts the error of a call to the cluster `side`.
     pub(super) fn from_call(side: Side) -> impl Fn(Error) -> MirrorError {
         use ApiError::*;
@@ -98,22 +163,22 @@ impl MirrorError {
             ) => MirrorError::OutOfStep { error },
             Error::Server(OtherHistory { .. }) if side == Side::Source => MirrorError::SourceRolledBack,
             // The next round finds out whether the mirror has lost the topic, and to whom.
-            Error::Server(StaleClaim { .. } | Fenced { .. }) => MirrorError::OutOfStep { error },
-            Error::Server(NotMirrored { name }) => MirrorError::Writable { topic: name },
+            Error::Server(StaleClaim { .. } | Fenced { .. } | NotMirrored { .. }) => MirrorError::OutOfStep { error },
             error => MirrorError::Call { side, error },
         }
     }
 
     /// Whether the error concerns a whole cluster or the mirror itself, wherever it has occurred.
     pub(super) fn stops_the_mirror(&self) -> bool {
-        matches!(self, MirrorError::ClusterChanged { .. } | MirrorError::SourceRolledBack | MirrorError::Fenced { .. })
+        use MirrorError::*;
+        matches!(self, ClusterChanged { .. } | SourceRolledBack | SourceLoginFailed { .. } | Fenced { .. })
     }
 
     /// Whether the next attempt may succeed.
     pub fn is_transient(&self) -> bool {
         match self {
             MirrorError::Call { error, .. } => error.is_transient(),
-            MirrorError::OutOfStep { .. } => true,
+            MirrorError::OutOfStep { .. } | MirrorError::SourceUnavailable { .. } => true,
             _ => false,
         }
     }

@@ -2,6 +2,7 @@
 //! skips them from then on, and publishes them in the mirror's progress at its end.
 
 use super::pair::TopicPair;
+use super::source::SourceKind;
 use super::{Mirror, MirrorError, MirrorEvent};
 use crate::error::Error;
 use seedlog_api::ApiError;
@@ -43,8 +44,10 @@ impl Mirror {
         error: MirrorError,
     ) -> Result<(), MirrorError> {
         let concerns_only_this_topic = match &error {
-            // If this source has lost records that it once had, any other topic may have lost some unnoticed.
-            MirrorError::SourceIsShorter { .. } | MirrorError::Diverged { .. } => pair.foreign_copy().is_some(),
+            // If a seedlog source has lost records that it once had, any other topic may have lost some unnoticed.
+            MirrorError::SourceIsShorter { .. } | MirrorError::Diverged { .. } => {
+                pair.foreign_copy().is_some() || self.source.kind() == SourceKind::Kafka
+            }
             // The cause may be a damaged batch, which can stay unreadable for a long time.
             MirrorError::Call { error: Error::Server(ApiError::Internal { .. }), .. } => !self.options.ends_at_end,
             error => !error.is_transient() && !error.stops_the_mirror(),
@@ -79,6 +82,6 @@ impl Mirror {
                 report(MirrorEvent::TopicRecovered { topic });
             }
         }
-        self.lock_progress().failed_topics = failed;
+        self.progress.lock().failed_topics = failed;
     }
 }

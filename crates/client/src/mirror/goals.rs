@@ -5,16 +5,17 @@
 use super::MirrorError;
 use super::failures::RoundFailures;
 use super::pair::TopicPair;
-use seedlog_api::v1::Topic;
+use super::source::SourceTopic;
+use seedlog_api::v1::Partition;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The goal of each source topic, by topic id.
-pub(super) struct CopyGoals(BTreeMap<u32, TopicGoal>);
+pub(super) struct CopyGoals(BTreeMap<u128, TopicGoal>);
 
 struct TopicGoal {
     /// The source topic when the mirror started.
-    initial: Topic,
+    initial: SourceTopic,
     /// For each partition of `initial`, the offset that its copy must reach.
     ends: Vec<AtomicU64>,
     /// For each partition, the offset up to which `ends` allows for the gaps in its copy.
@@ -23,12 +24,16 @@ struct TopicGoal {
     is_copied: bool,
 }
 
-fn next_offset_of(topic: Option<&Topic>, partition: u32) -> u64 {
-    topic.and_then(|topic| topic.partitions.get(partition as usize)).map_or(0, |it| it.next_offset)
+fn next_offset_of(partitions: &[Partition], partition: u32) -> u64 {
+    partitions.get(partition as usize).map_or(0, |it| it.next_offset)
+}
+
+fn copy_end_of(pair: &TopicPair, partition: u32) -> u64 {
+    pair.copy.as_ref().map_or(0, |copy| next_offset_of(&copy.partitions, partition))
 }
 
 impl CopyGoals {
-    pub fn of(topics: impl IntoIterator<Item = Topic>) -> CopyGoals {
+    pub fn of(topics: impl IntoIterator<Item = SourceTopic>) -> CopyGoals {
         let goals = topics.into_iter().map(|initial| {
             let ends = initial.partitions.iter().map(|partition| partition.next_offset.into()).collect();
             let examined_ends = initial.partitions.iter().map(|_| 0.into()).collect();
@@ -37,25 +42,30 @@ impl CopyGoals {
         CopyGoals(goals.collect())
     }
 
+    /// The topic needs no copying, because it has been released.
+    pub fn remove(&mut self, topic: &str) {
+        self.0.retain(|_, goal| goal.initial.name != topic);
+    }
+
     /// The offset that the copy of the partition must reach.
-    pub fn end(&self, topic_id: u32, partition: u32) -> u64 {
+    pub fn end(&self, topic_id: u128, partition: u32) -> u64 {
         self.find(topic_id, partition).map_or(0, |end| end.load(Ordering::Relaxed))
     }
 
     /// Raises the goal of a compacted partition to `end_offset`, its end at the time of a read. The read may lack
     /// records that compaction has removed, and the newer records with their keys can be anywhere before this offset.
-    pub fn extend(&self, topic_id: u32, partition: u32, end_offset: u64) {
+    pub fn extend(&self, topic_id: u128, partition: u32, end_offset: u64) {
         if let Some(end) = self.find(topic_id, partition) {
             end.fetch_max(end_offset, Ordering::Relaxed);
         }
     }
 
-    fn find(&self, topic_id: u32, partition: u32) -> Option<&AtomicU64> {
+    fn find(&self, topic_id: u128, partition: u32) -> Option<&AtomicU64> {
         self.0.get(&topic_id)?.ends.get(partition as usize)
     }
 
     /// This mirror has written the copy up to `end_offset`, so its own reads have extended the goal.
-    pub fn note_written(&self, topic_id: u32, partition: u32, end_offset: u64) {
+    pub fn note_written(&self, topic_id: u128, partition: u32, end_offset: u64) {
         if let Some(end) = self.0.get(&topic_id).and_then(|goal| goal.examined_ends.get(partition as usize)) {
             end.store(end_offset, Ordering::Relaxed);
         }
@@ -64,12 +74,12 @@ impl CopyGoals {
     /// Extends the goals of a compacted topic where another mirror has written a part of the copy that they need. That
     /// part may have gaps, like a read.
     fn extend_after_other_mirrors(&self, pair: &TopicPair) {
-        let Some(goal) = self.0.get(&pair.source.id).filter(|_| pair.source.is_compacted()) else { return };
+        let Some(goal) = self.0.get(&pair.source.id).filter(|_| pair.source.is_compacted) else { return };
         for (partition, examined_end) in (0..).zip(&goal.examined_ends) {
-            let copy_end = next_offset_of(pair.copy.as_ref(), partition);
+            let copy_end = copy_end_of(pair, partition);
             let examined_end = examined_end.swap(copy_end, Ordering::Relaxed);
             if examined_end < copy_end.min(self.end(pair.source.id, partition)) {
-                self.extend(pair.source.id, partition, next_offset_of(Some(&pair.source), partition));
+                self.extend(pair.source.id, partition, next_offset_of(&pair.source.partitions, partition));
             }
         }
     }
@@ -83,7 +93,7 @@ impl CopyGoals {
             self.extend_after_other_mirrors(pair);
         }
 
-        let pairs: BTreeMap<u32, &TopicPair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
+        let pairs: BTreeMap<u128, &TopicPair> = pairs.iter().map(|pair| (pair.source.id, pair)).collect();
         for (id, TopicGoal { initial, ends, is_copied, .. }) in &mut self.0 {
             let topic = initial.name.clone();
             let pair = match pairs.get(id).filter(|pair| pair.source.name == topic) {
@@ -97,11 +107,11 @@ impl CopyGoals {
 
             *is_copied = true;
             for (partition, before) in (0..).zip(ends.iter_mut().map(|end| *end.get_mut())) {
-                let now = next_offset_of(Some(&pair.source), partition);
+                let now = next_offset_of(&pair.source.partitions, partition);
                 if now < before {
                     return Err(MirrorError::SourceWentBack { topic, partition, before, now });
                 }
-                *is_copied &= before <= next_offset_of(pair.copy.as_ref(), partition);
+                *is_copied &= before <= copy_end_of(pair, partition);
             }
         }
         Ok(())
@@ -111,7 +121,8 @@ impl CopyGoals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_api::v1::Partition;
+    use crate::mirror::seedlog_source::source_topic;
+    use seedlog_api::v1::Topic;
 
     #[test]
     fn the_goal_of_a_compacted_partition_grows_when_another_mirror_has_written_the_copy() {
@@ -121,9 +132,11 @@ mod tests {
             ..Topic::default()
         };
         for (written_end, expected_goal) in [(5, 5), (2, 9)] {
-            let mut goals = CopyGoals::of([topic(5)]);
+            let mut goals = CopyGoals::of([source_topic(topic(5))]);
             goals.note_written(0, 0, written_end);
-            goals.update(&[TopicPair::new("a", topic(9), Some(topic(6)))], &RoundFailures::default()).unwrap();
+            goals
+                .update(&[TopicPair::new("a", source_topic(topic(9)), Some(topic(6)), "")], &RoundFailures::default())
+                .unwrap();
             assert_eq!(goals.end(0, 0), expected_goal);
         }
     }
@@ -144,9 +157,9 @@ mod tests {
             (None, Some(topic(8, 5)), "Unfinished"),
             (None, Some(topic(7, 4)), "SourceWentBack"),
         ] {
-            let pair = |source| TopicPair::new("a", source, copied.map(|end| topic(1, end)));
+            let pair = |source| TopicPair::new("a", source_topic(source), copied.map(|end| topic(1, end)), "");
             let initial = [pair(topic(7, 5))];
-            let mut ends = CopyGoals::of([topic(7, 5)]);
+            let mut ends = CopyGoals::of([source_topic(topic(7, 5))]);
             let failures = RoundFailures::default();
             ends.update(&initial, &failures).unwrap();
             let updated = ends.update(later.map(pair).as_slice(), &failures);

@@ -8,31 +8,47 @@
 //!
 //! If one topic cannot be copied, the others continue, but no group offsets are copied until it recovers or is
 //! excluded.
+//!
+//! The source is a seedlog cluster or another [`Source`]. A [`Cutover`] verifies copies and makes them writable. They
+//! are then *released*, and mirrors skip them.
 
+mod claim;
 mod compare;
 mod copy;
+mod cutover;
 mod error;
 mod failures;
 mod goals;
 mod offsets;
 mod pair;
 mod piece;
+mod rate;
+mod reader;
 mod run;
+mod seedlog_source;
+pub mod source;
 mod status;
 
-pub use error::{MirrorError, Side};
+pub use cutover::{Cutover, CutoverReport, VerifiedTopic};
+pub use error::{CutoverObstacle, MirrorError, Side};
 pub use failures::FailedTopics;
 pub use pair::PartitionStatus;
+pub use piece::BATCH_BYTES_MAX;
+pub use source::Source;
 pub use status::MirrorStatus;
 
 use crate::bookmarks::Bookmarks;
 use crate::cluster::Cluster;
 use crate::error::Error;
+use compare::Comparisons;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use rate::RateLimit;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::Instant;
+use seedlog_source::SeedlogSource;
+use std::num::NonZeroU64;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use wildmatch::WildMatch;
 
@@ -54,6 +70,8 @@ pub struct MirrorOptions {
     pub fencing_token: Option<u64>,
     /// About how much memory the records in flight may take, if no batch has more than 1 MiB.
     pub buffer_bytes_max: usize,
+    /// The most bytes of batches to copy in a second, as they are stored.
+    pub bytes_per_second_max: Option<NonZeroU64>,
     /// How long a mirror without lag waits before it asks both clusters for their topics again.
     pub poll_interval: Duration,
 }
@@ -67,6 +85,7 @@ impl Default for MirrorOptions {
             ends_at_end: false,
             fencing_token: None,
             buffer_bytes_max: 32 << 20,
+            bytes_per_second_max: None,
             poll_interval: Duration::from_millis(200),
         }
     }
@@ -78,7 +97,8 @@ impl MirrorOptions {
         matches_any(&self.skip_trimmed, topic)
     }
 
-    fn selects(&self, topic: &str) -> bool {
+    /// Whether the topic is to be copied.
+    pub fn selects(&self, topic: &str) -> bool {
         let is_named = self.topics.is_empty() || self.topics.iter().any(|name| name == topic);
         is_named && !matches_any(&self.exclude, topic)
     }
@@ -93,6 +113,8 @@ fn matches_any(patterns: &[String], topic: &str) -> bool {
 pub struct Progress {
     /// The number of records that the destination has acknowledged to this mirror.
     pub copied: u64,
+    /// The size of their batches.
+    pub copied_bytes: u64,
     /// The number of offsets that are still to be copied, as last seen. `None`: not known yet, or the last round
     /// failed.
     pub lag: Option<u64>,
@@ -112,8 +134,13 @@ pub enum MirrorEvent {
     /// With [`MirrorOptions::ends_at_end`], the mirror is waiting for an open transaction at the source, because
     /// acknowledged records may follow it.
     HeldBack(PartitionStatus),
-    /// The source deleted these offsets before they were copied, and the mirror skips them.
-    Skipped { topic: String, partition: u32, trimmed: Range<u64> },
+    /// The source deleted these offsets before they were copied, and the mirror skips them. This `is_routine` if no
+    /// consumer can miss them, as at the beginning of a new copy.
+    Skipped { topic: String, partition: u32, trimmed: Range<u64>, is_routine: bool },
+    /// The copy of this topic is writable and has all records of the source, so the mirror skips it.
+    Released { topic: String },
+    /// A cutover has copied the remaining records, and now verifies the copy.
+    Verifying,
     /// The source no longer lists this topic. The destination keeps its copy.
     SourceDeleted { topic: String },
     /// The destination does not take the committed offsets of this group. The mirror continues, and tries them again.
@@ -127,6 +154,8 @@ pub enum MirrorEvent {
     /// The mirror cannot copy now and will try again.
     Trouble { error: MirrorError },
 }
+
+type EventCallback<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
 
 /// Copies the topics of one cluster into another: see the [module](self).
 ///
@@ -159,43 +188,68 @@ pub enum MirrorEvent {
 /// ```
 #[derive(Debug)]
 pub struct Mirror {
-    source: Cluster,
-    destination: Cluster,
+    source: Box<dyn Source>,
+    destination: SeedlogSource,
     options: MirrorOptions,
+    /// In a cutover, what it appends to the `mirror_of` of its copies. Otherwise empty.
+    closing_suffix: String,
+    rate_limit: Option<RateLimit>,
     progress: Mutex<Progress>,
+    comparisons: Mutex<Comparisons>,
 }
 
 impl Mirror {
     pub fn new(source: Cluster, destination: Cluster, options: MirrorOptions) -> Mirror {
         // Bookmarks detect a rollback of the source. Comparing records is not enough, because the source may have
         // trimmed them.
-        let source = source.with_bookmarks(Bookmarks::default());
-        Mirror { source, destination, options, progress: Mutex::default() }
+        let cluster = source.with_bookmarks(Bookmarks::default());
+        Mirror::from_source(SeedlogSource { cluster, side: Side::Source }, destination, options)
+    }
+
+    pub fn from_source(source: impl Source + 'static, destination: Cluster, options: MirrorOptions) -> Mirror {
+        Mirror {
+            source: Box::new(source),
+            destination: SeedlogSource { cluster: destination, side: Side::Destination },
+            closing_suffix: String::new(),
+            rate_limit: options.bytes_per_second_max.map(RateLimit::new),
+            options,
+            progress: Mutex::default(),
+            comparisons: Mutex::default(),
+        }
     }
 
     pub fn progress(&self) -> Progress {
-        self.lock_progress().clone()
+        self.progress.lock().clone()
     }
 
-    /// Runs `work` for each item, and stops at the first error. The buffer size limits the concurrency, because copying
-    /// a partition can hold two reads of 1 MiB.
+    /// How many partitions are copied at once. Each can hold two reads of 1 MiB.
+    fn concurrency(&self) -> usize {
+        let bytes_per_partition = 2 << 20;
+        (self.options.buffer_bytes_max / bytes_per_partition).clamp(1, 64)
+    }
+
     async fn for_each_concurrent<'a, T, F>(&self, items: &'a [T], work: impl Fn(&'a T) -> F) -> Result<(), MirrorError>
     where
         F: Future<Output = Result<(), MirrorError>>,
     {
-        let bytes_per_partition = 2 << 20;
-        let concurrency = (self.options.buffer_bytes_max / bytes_per_partition).clamp(1, 64);
-
-        let mut waiting = items.iter();
-        let mut running: FuturesUnordered<F> = waiting.by_ref().take(concurrency).map(&work).collect();
-        while let Some(done) = running.next().await {
-            done?;
-            running.extend(waiting.next().map(&work));
-        }
-        Ok(())
+        for_each_limited(items, self.concurrency(), work).await
     }
+}
 
-    fn lock_progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+/// Runs `work` for each item, for at most `concurrency` at once. Stops at the first error.
+async fn for_each_limited<'a, T, F>(
+    items: &'a [T],
+    concurrency: usize,
+    work: impl Fn(&'a T) -> F,
+) -> Result<(), MirrorError>
+where
+    F: Future<Output = Result<(), MirrorError>>,
+{
+    let mut waiting = items.iter();
+    let mut running: FuturesUnordered<F> = waiting.by_ref().take(concurrency).map(&work).collect();
+    while let Some(done) = running.next().await {
+        done?;
+        running.extend(waiting.next().map(&work));
     }
+    Ok(())
 }

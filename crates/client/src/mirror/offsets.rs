@@ -6,27 +6,29 @@
 //! destination could skip inputs whose results were never copied.
 
 use super::pair::TopicPair;
+use super::source::{SourceGroup, SourceGroupTopic};
 use super::{Mirror, MirrorError, MirrorEvent, Side};
 use crate::error::Error;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, GroupTopic, PartitionOffset, TopicOffsets};
+use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, PartitionOffset, Topic, TopicOffsets};
+use seedlog_records::check_group_name;
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 /// The groups of the source at one moment.
 pub(super) struct SourceOffsets {
-    groups: Vec<Group>,
+    groups: Vec<SourceGroup>,
     pub read_at: Instant,
     /// The ends of the partitions by topic id, from the first list of topics after that moment.
-    ends: Option<BTreeMap<u32, Vec<u64>>>,
+    ends: Option<BTreeMap<u128, Vec<u64>>>,
 }
 
 impl SourceOffsets {
     /// Whether the copy has all records that precede the offsets. `pairs` must have been listed after the groups.
     pub fn are_reached(&mut self, pairs: &[TopicPair]) -> bool {
-        let ends_of = |pair: &TopicPair| pair.source.partitions.iter().map(|it| it.next_offset).collect();
-        let ends = self.ends.get_or_insert_with(|| pairs.iter().map(|pair| (pair.source.id, ends_of(pair))).collect());
+        let ends =
+            self.ends.get_or_insert_with(|| pairs.iter().map(|pair| (pair.source.id, pair.source.ends())).collect());
         pairs.iter().all(|pair| {
             let wanted = ends.get(&pair.source.id).into_iter().flatten();
             wanted.zip(&pair.existing_copy().partitions).all(|(end, copy)| *end <= copy.next_offset)
@@ -36,8 +38,14 @@ impl SourceOffsets {
 
 impl Mirror {
     pub(super) async fn source_offsets(&self) -> Result<SourceOffsets, MirrorError> {
-        let groups = self.source.list_groups().await.map_err(MirrorError::from_call(Side::Source))?;
+        let groups = self.source.groups(&self.options).await?;
         Ok(SourceOffsets { groups, read_at: clock::now(), ends: None })
+    }
+
+    /// By name.
+    pub(super) async fn destination_groups(&self) -> Result<BTreeMap<String, Group>, MirrorError> {
+        let groups = self.destination.cluster.list_groups().await.map_err(MirrorError::from_call(Side::Destination))?;
+        Ok(groups.into_iter().map(|group| (group.name.clone(), group)).collect())
     }
 
     /// Commits the offsets at the destination. A group that the destination refuses stops neither the records nor other
@@ -52,35 +60,41 @@ impl Mirror {
         if groups.is_empty() {
             return Ok(());
         }
-        let copies = self.destination.list_groups().await.map_err(MirrorError::from_call(Side::Destination))?;
-        let copy_of = |group: &Group| copies.binary_search_by(|it| it.name.cmp(&group.name)).ok().map(|at| &copies[at]);
+        let copies = self.destination_groups().await?;
 
         let mut commits = Vec::new();
         let mut refusals = Vec::new();
         for group in groups {
-            let Some(commit) = commit_request(group, copy_of(group), pairs, self.options.fencing_token) else {
-                continue;
-            };
-            if copy_of(group).is_none_or(|copy| copy.members.is_empty()) {
-                commits.push(commit);
+            let name = &group.name;
+            let copy = copies.get(name);
+            let refusal = |what: String| Error::Server(ApiError::GroupRefused { name: name.clone(), what });
+            if group.is_unreadable {
+                let what = "the source does not allow this client to describe the group".to_owned();
+                refusals.push((name.clone(), Error::Server(ApiError::PermissionDenied { what })));
+            }
+            let Some(commit) = commit_request(group, copy, pairs, self.options.fencing_token) else { continue };
+
+            if let Err(invalid) = check_group_name(name) {
+                refusals.push((name.clone(), refusal(invalid.to_string())));
+            } else if copy.is_some_and(|copy| !copy.members.is_empty()) {
+                refusals.push((name.clone(), refusal("it has members at the destination".to_owned())));
             } else {
-                let name = commit.group;
-                let what = "it has members at the destination".to_owned();
-                refusals.push((name.clone(), Error::Server(ApiError::GroupRefused { name, what })));
+                commits.push(commit);
             }
         }
 
         let refusals = Mutex::new(refusals);
-        let send = async |commit: &CommitOffsetsRequest| match self.destination.commit_offsets(commit.clone()).await {
-            Err(error @ Error::Server(ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. })) => {
-                if let Ok(mut refusals) = refusals.lock() {
-                    refusals.push((commit.group.clone(), error));
+        let send =
+            async |commit: &CommitOffsetsRequest| match self.destination.cluster.commit_offsets(commit.clone()).await {
+                Err(error @ Error::Server(ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. })) => {
+                    if let Ok(mut refusals) = refusals.lock() {
+                        refusals.push((commit.group.clone(), error));
+                    }
+                    Ok(())
                 }
-                Ok(())
-            }
-            Err(Error::Unsettled { last }) => Err(MirrorError::OutOfStep { error: *last }),
-            sent => sent.map_err(MirrorError::from_call(Side::Destination)),
-        };
+                Err(Error::Unsettled { last }) => Err(MirrorError::OutOfStep { error: *last }),
+                sent => sent.map_err(MirrorError::from_call(Side::Destination)),
+            };
         self.for_each_concurrent(&commits, &send).await?;
 
         let already_reported = std::mem::take(refused);
@@ -97,7 +111,7 @@ impl Mirror {
 /// Builds the request for the group's offsets that the destination lacks, if any. It leaves out the partitions for
 /// which a consumer has committed at the destination.
 fn commit_request(
-    group: &Group,
+    group: &SourceGroup,
     copy: Option<&Group>,
     pairs: &[TopicPair],
     fencing_token: Option<u64>,
@@ -109,26 +123,33 @@ fn commit_request(
     Some(CommitOffsetsRequest { group: group.name.clone(), topics, fencing_token, ..Default::default() })
 }
 
-/// The offsets of one topic that the destination lacks. `copy` is the group at the destination.
-fn missing_offsets(topic: &GroupTopic, copy: Option<&Group>, pairs: &[TopicPair]) -> Option<TopicOffsets> {
+/// The pair to whose source the offsets in `topic` refer. `pairs` are sorted by name.
+pub(super) fn pair_of<'a>(topic: &SourceGroupTopic, pairs: &'a [TopicPair]) -> Option<&'a TopicPair> {
     let index = pairs.binary_search_by(|pair| pair.source.name.cmp(&topic.name)).ok()?;
-    let pair = &pairs[index];
-    if pair.source.id != topic.id {
-        return None;
-    }
-    let destination = pair.copy.as_ref()?;
-    let copied_topic = copy.and_then(|copy| copy.topics.iter().find(|it| it.id == destination.id));
-    let existing = copied_topic.map(|topic| topic.partitions.as_slice()).unwrap_or_default();
+    Some(&pairs[index]).filter(|pair| topic.id.is_none_or(|id| id == pair.source.id))
+}
+
+/// What `group` has for a partition of the destination's `topic`.
+pub(super) fn find_partition<'a>(
+    group: Option<&'a Group>,
+    topic: &Topic,
+    partition: u32,
+) -> Option<&'a GroupPartition> {
+    let partitions = &group?.topics.iter().find(|it| it.id == topic.id)?.partitions;
+    Some(&partitions[partitions.binary_search_by_key(&partition, |it| it.partition).ok()?])
+}
+
+/// The offsets of one topic that the destination lacks. `copy` is the group at the destination.
+fn missing_offsets(topic: &SourceGroupTopic, copy: Option<&Group>, pairs: &[TopicPair]) -> Option<TopicOffsets> {
+    let destination = pair_of(topic, pairs)?.copy.as_ref()?;
 
     let mut partitions = Vec::new();
-    for GroupPartition { partition, offset, metadata, .. } in &topic.partitions {
-        let Some(offset) = *offset else { continue };
+    for PartitionOffset { partition, offset, metadata } in &topic.offsets {
         let Some(copied_partition) = destination.partitions.get(*partition as usize) else { continue };
         // The records after the end of the copy may never arrive, and others would get their offsets.
-        let offset = offset.min(copied_partition.next_offset);
+        let offset = copied_partition.next_offset.min(*offset);
 
-        if let Ok(index) = existing.binary_search_by_key(partition, |it| it.partition) {
-            let old = &existing[index];
+        if let Some(old) = find_partition(copy, destination, *partition) {
             let is_from_consumer = old.offset.is_some() && !old.is_copied;
             let is_unchanged = old.offset == Some(offset) && old.metadata == *metadata;
             if is_from_consumer || is_unchanged {

@@ -1,10 +1,17 @@
 //! A topic of the source and its copy, and whether the mirror may continue this copy. This module does no I/O.
 
 use super::error::MirrorError;
+use super::seedlog_source::source_topic;
+use super::source::{SourceKind, SourceTopic};
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{Fencing, Partition, Topic};
 use std::ops::Range;
+use std::sync::OnceLock;
+
+/// In a `mirror_of`, this character begins the suffix that marks a topic as *closing*: a cutover has taken it from all
+/// other mirrors.
+pub(super) const CLOSING_MARK: char = '#';
 
 /// How far the copy of one partition is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,15 +41,35 @@ impl PartitionStatus {
 /// The description of a source topic, and that of the topic with the same name at the destination, if it exists.
 #[derive(Debug)]
 pub(super) struct TopicPair {
-    pub source: Topic,
+    pub source: SourceTopic,
     pub copy: Option<Topic>,
-    /// What the copy has in `mirror_of`: `CLUSTER_ID/TOPIC_ID` of the source.
+    /// `CLUSTER_ID/TOPIC_ID` of the source.
+    pub origin: String,
+    /// What the copy has in `mirror_of` while this mirror owns it: the origin, with a suffix in a cutover.
     pub mirror_of: String,
+    copy_as_source: OnceLock<SourceTopic>,
 }
 
 impl TopicPair {
-    pub fn new(source_id: &str, source: Topic, copy: Option<Topic>) -> TopicPair {
-        TopicPair { mirror_of: format!("{source_id}/{}", source.id), source, copy }
+    pub fn new(source_id: &str, source: SourceTopic, copy: Option<Topic>, closing_suffix: &str) -> TopicPair {
+        let origin = format!("{source_id}/{}", source.id);
+        TopicPair {
+            mirror_of: format!("{origin}{closing_suffix}"),
+            origin,
+            source,
+            copy,
+            copy_as_source: OnceLock::new(),
+        }
+    }
+
+    pub fn set_copy(&mut self, copy: Topic) {
+        self.copy = Some(copy);
+        self.copy_as_source.take();
+    }
+
+    /// The copy, which must exist, in the form that readers take.
+    pub fn copy_as_source(&self) -> &SourceTopic {
+        self.copy_as_source.get_or_init(|| source_topic(self.existing_copy().clone()))
     }
 
     pub fn partitions(&self) -> impl Iterator<Item = PartitionStatus> {
@@ -71,7 +98,7 @@ impl TopicPair {
 
     /// The copy, if it does not name this source yet.
     pub fn foreign_copy(&self) -> Option<&Topic> {
-        self.copy.as_ref().filter(|copy| copy.mirror_of != self.mirror_of)
+        self.copy.as_ref().filter(|copy| origin_of(&copy.mirror_of) != self.origin)
     }
 
     /// Whether the copy names the source's cluster, perhaps with an earlier topic of this name.
@@ -86,14 +113,20 @@ impl TopicPair {
 
     /// Whether no mirror has begun the copy yet.
     pub fn is_new_copy(&self) -> bool {
-        self.copy.as_ref().is_none_or(|copy| copy.mirror_of.is_empty() && !was_written(copy))
+        self.copy.as_ref().is_none_or(|copy| copy.mirror_of.is_empty() && !was_written(&copy.partitions))
+    }
+
+    /// Whether the copy has been taken from its mirror and made writable. Its claim number shows this even if it has no
+    /// records.
+    pub fn is_released(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.mirror_of.is_empty() && copy.mirror_claim > 0)
     }
 
     /// Whether this is the topic `default`, never written at the source and not mirrored yet. Every cluster has this
     /// topic, so the mirror leaves an unused one alone.
     pub fn is_unused_default(&self) -> bool {
         let is_mirrored = self.copy.as_ref().is_some_and(|copy| !copy.mirror_of.is_empty());
-        self.source.name == crate::DEFAULT_TOPIC && !was_written(&self.source) && !is_mirrored
+        self.source.name == crate::DEFAULT_TOPIC && !was_written(&self.source.partitions) && !is_mirrored
     }
 
     /// Checks the mirror's fencing token as the state machine does, so that a mirror with nothing to write exits, too.
@@ -108,20 +141,29 @@ impl TopicPair {
 
     /// Checks that the mirror may continue this copy, as far as the topics' descriptions show; `compare.rs` checks the
     /// records. `claimed` is the id of the copy that this run has claimed earlier, if any.
-    pub fn check(&self, destination_id: &str, claimed: Option<u32>) -> Result<(), MirrorError> {
+    pub fn check(
+        &self,
+        source_kind: SourceKind,
+        destination_id: &str,
+        claimed: Option<u32>,
+    ) -> Result<(), MirrorError> {
+        if let Some(error) = &self.source.error {
+            return Err(error.clone());
+        }
         let topic = self.source.name.clone();
         let Some(copy) = &self.copy else { return Ok(()) };
-        if self.source.mirror_of == format!("{destination_id}/{}", copy.id) {
+        if origin_of(&self.source.mirror_of) == format!("{destination_id}/{}", copy.id) {
             return Err(MirrorError::MirroredBack { topic });
         }
 
         let was_taken_away = claimed == Some(copy.id);
+        let is_cutover = self.mirror_of != self.origin;
         match &*copy.mirror_of {
             same if same == self.mirror_of => {}
-            // A claim number shows that an operator has taken the topic from a mirror, even if it has no records.
-            "" if was_written(copy) || copy.mirror_claim > 0 || was_taken_away => {
-                return Err(MirrorError::Writable { topic });
-            }
+            "" if was_written(&copy.partitions) => return Err(MirrorError::Writable { topic }),
+            // A cutover takes over from a mirror, and from an earlier cutover that may have crashed.
+            other if origin_of(other) == self.origin && is_cutover && !was_taken_away => {}
+            other if origin_of(other) == self.origin => return Err(MirrorError::Closing { topic }),
             other if cluster_of(other) == cluster_of(&self.mirror_of) => {
                 return Err(MirrorError::TopicReplaced { topic, mirror_of: other.to_owned() });
             }
@@ -130,7 +172,8 @@ impl TopicPair {
             _ => {}
         }
 
-        if copy.is_compacted() && !self.source.is_compacted() {
+        // The copy of a Kafka topic is about to follow its new cleanup policy.
+        if copy.is_compacted() && !self.source.is_compacted && source_kind == SourceKind::Seedlog {
             return Err(MirrorError::OnlyCopyCompacted { topic });
         }
 
@@ -163,13 +206,18 @@ impl TopicPair {
     }
 }
 
+/// A `mirror_of` without the suffix of a cutover.
+pub(super) fn origin_of(mirror_of: &str) -> &str {
+    mirror_of.split_once(CLOSING_MARK).map_or(mirror_of, |(origin, _)| origin)
+}
+
 /// The cluster id in a `mirror_of`.
 fn cluster_of(mirror_of: &str) -> &str {
     mirror_of.split_once('/').map_or(mirror_of, |(cluster_id, _)| cluster_id)
 }
 
-pub(super) fn was_written(topic: &Topic) -> bool {
-    topic.partitions.iter().any(|partition| partition.next_offset > 0)
+pub(super) fn was_written(partitions: &[Partition]) -> bool {
+    partitions.iter().any(|partition| partition.next_offset > 0)
 }
 
 #[cfg(test)]
@@ -181,22 +229,34 @@ mod tests {
         Topic { name: "t".into(), id: 7, partitions, mirror_of: mirror_of.into(), ..Topic::default() }
     }
 
+    fn check(source: Topic, copy: Topic, closing_suffix: &str, claimed: Option<u32>) -> Result<(), MirrorError> {
+        TopicPair::new("a", source_topic(source), Some(copy), closing_suffix).check(SourceKind::Seedlog, "b", claimed)
+    }
+
     #[test]
     fn a_copy_continues_only_if_it_can_be_a_prefix_of_the_source() {
         for (copy, claimed, wanted) in [
             (topic("a/7", &[5]), Some(7), "Ok"),
             (topic("", &[0]), None, "Ok"),
             (topic("c/7", &[5, 5]), None, "Ok"),
-            (topic("", &[0]), Some(7), "Writable"),
-            (Topic { mirror_claim: 2, ..topic("", &[0]) }, None, "Writable"),
+            (topic("a/7#1f", &[5]), None, "Closing"),
             (topic("", &[0, 1]), None, "Writable"),
             (topic("a/6", &[0]), None, "TopicReplaced"),
             (topic("c/7", &[5]), Some(7), "OtherSource"),
             (topic("a/7", &[0, 0, 0]), None, "MorePartitions"),
             (topic("c/7", &[5, 6]), None, "SourceIsShorter"),
         ] {
-            let checked = TopicPair::new("a", topic("", &[5, 5]), Some(copy)).check("b", claimed);
+            let checked = check(topic("", &[5, 5]), copy, "", claimed);
             assert!(format!("{checked:?}").contains(wanted), "{wanted}: {checked:?}");
+        }
+    }
+
+    #[test]
+    fn a_cutover_takes_a_copy_from_its_mirror_or_another_cutover_only_once() {
+        for mirror_of in ["a/7", "a/7#1f"] {
+            let check = |claimed| check(topic("", &[5]), topic(mirror_of, &[5]), "#2e", claimed);
+            assert_eq!(check(None), Ok(()));
+            assert_eq!(check(Some(7)), Err(MirrorError::Closing { topic: "t".into() }));
         }
     }
 
@@ -208,7 +268,7 @@ mod tests {
             let mut copy = topic("a/7", &[position]);
             copy.partitions[0].source_clean_end = source_clean_end;
 
-            let checked = TopicPair::new("a", source, Some(copy)).check("b", None);
+            let checked = check(source, copy, "", None);
             assert_eq!(checked.is_err(), has_missed, "{position}, {source_clean_end}: {checked:?}");
         }
     }

@@ -2,11 +2,13 @@
 //! destination. A piece says how many offsets to skip before its batch, so that each record keeps its offset even if
 //! the source has gaps. This module does no I/O.
 
-use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_api::v1::StoredBatch;
 use seedlog_records::{BadBatch, Batch, Builder};
 use std::collections::VecDeque;
 use std::ops::Range;
+
+/// The largest batch that a mirror reads, before and after decompression. It splits those that the destination refuses.
+pub const BATCH_BYTES_MAX: usize = 100 << 20;
 
 /// The most offsets that one request may skip.
 const GAP_MAX: u32 = i32::MAX.cast_unsigned();
@@ -29,7 +31,7 @@ impl CopyPiece {
     /// Splits a piece of several records.
     pub fn split_in_half(&self) -> Result<[CopyPiece; 2], BadBatch> {
         let mut middle = 0;
-        for record in self.batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(0).take(self.batch.count() as usize / 2) {
+        for record in self.batch.records(BATCH_BYTES_MAX)?.iter_from(0).take(self.batch.count() as usize / 2) {
             middle = record?.offset_delta + 1;
         }
 
@@ -77,7 +79,7 @@ fn batch_for_destination(stored: StoredBatch) -> Result<Batch, BadBatch> {
 fn slice_batch(batch: &Batch, kept: Range<u32>, timestamp_ms: Option<i64>) -> Result<Batch, BadBatch> {
     let mut builder = Builder::with_capacity(0);
     let mut next_delta = kept.start;
-    for record in batch.records(DECOMPRESSED_BYTES_MAX)?.iter_from(kept.start) {
+    for record in batch.records(BATCH_BYTES_MAX)?.iter_from(kept.start) {
         let record = record?;
         if record.offset_delta >= kept.end {
             break;

@@ -8,14 +8,14 @@ use super::failures::RoundFailures;
 use super::goals::CopyGoals;
 use super::offsets::SourceOffsets;
 use super::pair::{PartitionStatus, TopicPair};
+use super::source::SourceKind;
 use super::status::ClaimedCopies;
-use super::{Mirror, MirrorError, MirrorEvent, Side};
+use super::{CutoverObstacle, EventCallback, Mirror, MirrorError, MirrorEvent};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
 use futures_util::TryFutureExt as _;
-use seedlog_api::MAX_MESSAGE_BYTES;
-use seedlog_api::v1::{ConfigChange, MirrorConditions, Topic, TopicChange};
+use seedlog_api::v1::ConfigChange;
 use seedlog_runtime::clock;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::time::Duration;
 
@@ -24,17 +24,6 @@ const COPY_OFFSETS_EVERY: Duration = Duration::from_secs(1);
 /// that keep timing out then leave most of the time for copying records.
 const OFFSETS_BACKOFF_FACTOR: u32 = 4;
 const RETRY_TOPICS_EVERY: Duration = Duration::from_secs(2);
-/// The settings that a new copy of a compacted topic gets, besides the cleanup policy.
-const COMPACTION_SETTINGS: [&str; 6] = [
-    "delete.retention.ms",
-    "max.compaction.lag.ms",
-    "min.cleanable.dirty.ratio",
-    "min.compaction.lag.ms",
-    "segment.bytes",
-    "segment.ms",
-];
-
-type EventCallback<'a> = &'a mut (dyn FnMut(MirrorEvent) + Send);
 
 /// What a run knows from its earlier rounds.
 #[derive(Default)]
@@ -46,6 +35,9 @@ struct RunState {
     is_compared: bool,
     /// The copies that this run has started, but not yet advanced to the first offsets of their sources.
     new_copies: BTreeSet<String>,
+    /// The settings that each copy is known to have, by its id.
+    applied_settings: BTreeMap<u32, Vec<ConfigChange>>,
+    released_topics: BTreeSet<String>,
     /// Group offsets that were read from the source, and wait until the records before them are copied.
     offsets: Option<SourceOffsets>,
     /// When to read the group offsets again. `None`: at once.
@@ -79,7 +71,7 @@ impl Mirror {
     pub async fn run(&self, mut report: impl FnMut(MirrorEvent) + Send) -> Result<(), MirrorError> {
         let mut pause = BACKOFF_MIN;
         let mut run = RunState::default();
-        self.lock_progress().failed_topics.clear();
+        self.progress.lock().failed_topics.clear();
         loop {
             let before = self.progress().copied;
             let failures = self.topics_to_leave_out(&mut run);
@@ -92,6 +84,11 @@ impl Mirror {
             match round {
                 Ok(0) => {
                     match run.held_back.take() {
+                        Some(PartitionStatus { topic, partition, source, .. }) if !self.closing_suffix.is_empty() => {
+                            return Err(
+                                CutoverObstacle::OpenTransaction { topic, partition, offset: source.end }.into()
+                            );
+                        }
                         Some(status) => report(MirrorEvent::HeldBack(status)),
                         None if self.options.ends_at_end => {
                             let first_failure = self.progress().failed_topics.into_values().next();
@@ -106,7 +103,7 @@ impl Mirror {
                 Err(error) => {
                     run.is_compared = false;
                     run.offsets_due_at = run.offsets_due_at.min(Some(clock::now() + COPY_OFFSETS_EVERY));
-                    self.lock_progress().lag = None;
+                    self.progress.lock().lag = None;
                     report(MirrorEvent::Trouble { error });
                     clock::sleep(next_backoff(&mut pause)).await;
                 }
@@ -193,8 +190,8 @@ impl Mirror {
         if let Err(error) = self.copy_offsets(offsets, pairs, &mut run.refused_groups, report).await {
             return self.postpone_offsets(run, error, began, report);
         }
-        self.lock_progress().offsets_read_at = Some(offsets.read_at);
-        self.lock_progress().refused_groups = run.refused_groups.len() as u64;
+        self.progress.lock().offsets_read_at = Some(offsets.read_at);
+        self.progress.lock().refused_groups = run.refused_groups.len() as u64;
         run.offsets = None;
         // Count the interval from now, so that a slow copy of many groups leaves time for the records.
         run.offsets_due_at = Some(clock::now() + COPY_OFFSETS_EVERY);
@@ -242,7 +239,15 @@ impl Mirror {
             pair.check_fence(self.options.fencing_token)?;
         }
 
-        self.lock_progress().lag = Some(status.lag());
+        for topic in &status.released_topics {
+            run.claimed.remove(topic);
+            if run.released_topics.insert(topic.clone()) {
+                goals.remove(topic);
+                report(MirrorEvent::Released { topic: topic.clone() });
+            }
+        }
+
+        self.progress.lock().lag = Some(status.lag());
         if !run.is_compared {
             run.is_compared = true;
             report(MirrorEvent::Began(status));
@@ -263,11 +268,19 @@ impl Mirror {
             run.new_copies.insert(pair.source.name.clone());
         }
         self.claim(pair).await?;
-        let name = &pair.source.name;
-        run.claimed.insert(name.clone(), pair.existing_copy().id);
+        let copy_id = pair.existing_copy().id;
+        run.claimed.insert(pair.source.name.clone(), copy_id);
+        let follows_source = self.source.kind() == SourceKind::Kafka;
+        if follows_source {
+            self.follow_settings(pair, run.applied_settings.entry(copy_id).or_default()).await?;
+        }
 
+        let name = &pair.source.name;
         let mut lagging = Vec::new();
         for mut status in pair.partitions() {
+            if follows_source {
+                self.follow_trim(pair, &mut status).await?;
+            }
             let goal = match &run.goals {
                 Some(goals) if self.options.ends_at_end => goals.end(pair.source.id, status.partition),
                 _ => status.source.end,
@@ -285,112 +298,5 @@ impl Mirror {
             self.store_clean_end(pair, status).await?;
         }
         Ok(lagging)
-    }
-
-    /// Creates the copy, or takes it over from another source, and adds the missing partitions.
-    async fn claim(&self, pair: &mut TopicPair) -> Result<(), MirrorError> {
-        let partitions = pair.source.partitions.len();
-        let is_takeover = pair.foreign_copy().is_some();
-        if !is_takeover && pair.copy.as_ref().is_some_and(|copy| copy.partitions.len() == partitions) {
-            return Ok(());
-        }
-
-        let topic = self.destination.topic(&pair.source.name);
-        let mut change = TopicChange {
-            partitions: Some(partitions as u32),
-            mirror_of: Some(pair.mirror_of.clone()),
-            ..TopicChange::default()
-        };
-        if pair.is_new_copy() {
-            change.cleanup_policy = pair.source.is_compacted().then(|| pair.source.cleanup_policy.clone());
-            change.configs = self.settings_to_copy(&pair.source).await?;
-        }
-
-        let claimed = match &pair.copy {
-            None => topic.create_topic(change).await,
-            Some(copy) => {
-                let mut conditions = self.conditions(copy);
-                if is_takeover {
-                    // The previous owner may still write, and this round has checked the copy only up to these ends.
-                    let ends = copy.partitions.iter().map(|partition| partition.next_offset);
-                    conditions.end_offset_sum = Some(ends.fold(0, u64::wrapping_add));
-                }
-                change.mirror_conditions = Some(conditions);
-                topic.topic_id(copy.id).set_topic(change).await
-            }
-        };
-        pair.copy = Some(claimed.map_err(MirrorError::from_call(Side::Destination))?);
-        Ok(())
-    }
-
-    async fn settings_to_copy(&self, source: &Topic) -> Result<Vec<ConfigChange>, MirrorError> {
-        let topic = self.source.topic(&source.name).topic_id(source.id);
-        let described = topic.describe().await.map_err(MirrorError::from_call(Side::Source))?;
-
-        let setting = |name: &str| {
-            let config = described.configs.iter().find(|config| config.name == name);
-            ConfigChange { name: name.to_owned(), value: config.map(|config| config.value.clone()) }
-        };
-        // Producers need the size limit when they switch to the copy.
-        let mut settings = vec![setting(MAX_MESSAGE_BYTES)];
-        if source.is_compacted() {
-            settings.extend(COMPACTION_SETTINGS.map(setting));
-        }
-        Ok(settings)
-    }
-
-    /// Stores the source's clean end in a partition of the copy that has no records: see
-    /// [`TopicPair::has_missed_deletions`].
-    async fn store_clean_end(&self, pair: &mut TopicPair, status: &PartitionStatus) -> Result<(), MirrorError> {
-        let index = status.partition as usize;
-        let source = &pair.source.partitions[index];
-        let clean_end = source.clean_end.max(source.tombstones_end);
-        if clean_end == pair.source_clean_end(status.partition) {
-            return Ok(());
-        }
-
-        let (_, copy) = self.partition_clients(pair, status.partition);
-        let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
-        let position = status.destination.end;
-        let stored = copy.continue_at(position, Some(position), fencing_token, claim, Some(clean_end)).await;
-        stored.map_err(MirrorError::from_call(Side::Destination))?;
-
-        if let Some(partition) = pair.copy.as_mut().and_then(|copy| copy.partitions.get_mut(index)) {
-            partition.source_clean_end = clean_end;
-        }
-        Ok(())
-    }
-
-    /// With these conditions, the destination refuses a write if `copy` has a new owner or has fenced this mirror.
-    pub(super) fn conditions(&self, copy: &Topic) -> MirrorConditions {
-        MirrorConditions { claim: copy.mirror_claim, fencing_token: self.options.fencing_token, end_offset_sum: None }
-    }
-
-    /// Moves the copy to the first offset of the source, if the copy ends before it.
-    async fn skip_trimmed(
-        &self,
-        pair: &TopicPair,
-        status: &mut PartitionStatus,
-        is_new_copy: bool,
-        report: EventCallback<'_>,
-    ) -> Result<(), MirrorError> {
-        let Some(trimmed) = status.trimmed() else { return Ok(()) };
-        let topic = status.topic.clone();
-        let partition = status.partition;
-
-        // A new copy begins where the source begins, and has no record to lose, unless another mirror has filled it.
-        let loses_nothing = is_new_copy && status.destination.is_empty();
-        if !loses_nothing && !self.options.skips_trimmed(&topic) {
-            return Err(MirrorError::Trimmed { topic, partition, trimmed });
-        }
-
-        // The event comes first, because a call that fails may have had its effect.
-        report(MirrorEvent::Skipped { topic, partition, trimmed: trimmed.clone() });
-        status.destination = trimmed.end..trimmed.end;
-
-        let (_, copy) = self.partition_clients(pair, partition);
-        let MirrorConditions { claim, fencing_token, .. } = self.conditions(pair.existing_copy());
-        let continued = copy.continue_at(trimmed.end, Some(trimmed.start), fencing_token, claim, None).await;
-        continued.map_err(MirrorError::from_call(Side::Destination))
     }
 }

@@ -4,12 +4,10 @@
 use super::failures::{FailedTopics, RoundFailures};
 use super::goals::CopyGoals;
 use super::pair::{PartitionStatus, TopicPair, was_written};
-use super::{Mirror, MirrorError, Side};
+use super::source::{SourceKind, SourceTopic, SourceTopics};
+use super::{Mirror, MirrorError};
 use crate::cluster::Cluster;
-use crate::error::Error;
 use futures_util::TryFutureExt as _;
-use seedlog_api::ApiError;
-use seedlog_api::v1::Topic;
 use std::collections::BTreeMap;
 use std::future::ready;
 
@@ -22,6 +20,8 @@ pub struct MirrorStatus {
     pub partitions: Vec<PartitionStatus>,
     /// The topics whose copies cannot continue, as far as this shows without a write.
     pub failed_topics: FailedTopics,
+    /// The topics that need no copying, because their copies are writable and have all records of the source.
+    pub released_topics: Vec<String>,
 }
 
 impl MirrorStatus {
@@ -40,7 +40,7 @@ impl Mirror {
     /// # Errors
     /// If a cluster does not respond, or if the mirror could continue no topic: see [`MirrorError`].
     pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
-        self.check_named_topics().await?;
+        self.selected_topics().await?;
         let (status, _) = self.list_pairs(&ClaimedCopies::new(), true, &RoundFailures::default()).await?;
         Ok(status)
     }
@@ -48,32 +48,35 @@ impl Mirror {
     /// Determines how far a mirror with `ends_at_end` must copy. The goals depend only on the source, because the
     /// destination may become reachable much later.
     pub(super) async fn read_goals(&self) -> Result<CopyGoals, MirrorError> {
-        let mut topics = BTreeMap::new();
-        if self.options.ends_at_end {
-            topics = list_topics_by_name(&self.source, Side::Source).await?.1;
-        }
-        self.check_named_topics().await?;
-        let is_wanted = |topic: &Topic| was_written(topic) && self.options.selects(&topic.name);
-        Ok(CopyGoals::of(topics.into_values().filter(is_wanted)))
+        let mut topics = self.selected_topics().await?;
+        topics.retain(|topic| self.options.ends_at_end && was_written(&topic.partitions));
+        Ok(CopyGoals::of(topics))
     }
 
-    /// Checks that the source has the topics that the options name. A mirror that keeps running accepts a topic that
-    /// the source has deleted since it was copied.
-    async fn check_named_topics(&self) -> Result<(), MirrorError> {
+    /// Lists the selected topics of the source, and checks that it has those that the options name. A mirror that keeps
+    /// running accepts a topic that the source has deleted since it was copied.
+    pub(super) async fn selected_topics(&self) -> Result<Vec<SourceTopic>, MirrorError> {
+        let mut topics = self.source.topics(&self.options).await?.topics;
+        topics.retain(|topic| self.options.selects(&topic.name));
+        topics.sort_by(|first, second| first.name.cmp(&second.name));
+
         for name in self.options.topics.iter().filter(|name| self.options.selects(name)) {
-            let Err(error) = self.source.topic(name).info().await else { continue };
-            if matches!(error, Error::Server(ApiError::UnknownTopic { .. })) && !self.options.ends_at_end {
-                let (_, copies) = list_topics_by_name(&self.destination, Side::Destination).await?;
-                if copies.get(name).is_some_and(|copy| !copy.mirror_of.is_empty()) {
+            if topics.binary_search_by(|topic| topic.name.cmp(name)).is_ok() {
+                continue;
+            }
+            if !self.options.ends_at_end {
+                let copies = self.destination.list_topics().await?.topics;
+                if copies.iter().any(|copy| copy.name == *name && copy.mirror_claim > 0) {
                     continue;
                 }
             }
-            return Err(MirrorError::from_call(Side::Source)(error));
+            return Err(MirrorError::UnknownTopic { topic: name.clone() });
         }
-        Ok(())
+        Ok(topics)
     }
 
-    /// Lists and checks the topics to copy. The result includes those that fail the checks.
+    /// Lists and checks the topics to copy. The result includes those that fail the checks, and is sorted by
+    /// name.
     ///
     /// With `compares_all`, the last records of all copies are compared with the source. Otherwise this is done only
     /// for copies that have failed before or were made from another source.
@@ -84,20 +87,23 @@ impl Mirror {
         failures: &RoundFailures,
     ) -> Result<(MirrorStatus, Vec<TopicPair>), MirrorError> {
         // The destination must be asked first. Otherwise it could seem to have more records than the source.
-        let (destination_id, mut copies) = list_topics_by_name(&self.destination, Side::Destination).await?;
-        let (source_id, topics) = list_topics_by_name(&self.source, Side::Source).await?;
+        let destination = self.destination.list_topics().await?;
+        let destination_id = destination.cluster_id;
+        let SourceTopics { cluster_id: source_id, topics } = self.source.topics(&self.options).await?;
         if source_id == destination_id {
             return Err(MirrorError::SameCluster { cluster_id: source_id });
         }
 
+        let mut copies: BTreeMap<_, _> = destination.topics.into_iter().map(|it| (it.name.clone(), it)).collect();
         let mut pairs = Vec::new();
-        for (name, topic) in topics {
-            let pair = TopicPair::new(&source_id, topic, copies.remove(&name));
-            let is_unused = self.options.topics.is_empty() && pair.is_unused_default();
-            if self.options.selects(&name) && !is_unused {
+        for topic in topics.into_iter().filter(|topic| self.options.selects(&topic.name)) {
+            let copy = copies.remove(&topic.name);
+            let pair = TopicPair::new(&source_id, topic, copy, &self.closing_suffix);
+            if !self.options.topics.is_empty() || !pair.is_unused_default() {
                 pairs.push(pair);
             }
         }
+        pairs.sort_by(|first, second| first.source.name.cmp(&second.source.name));
 
         // If nothing was ever copied from this source, a conflict suggests a wrong address. It then stops the whole
         // mirror before it changes the destination.
@@ -106,50 +112,63 @@ impl Mirror {
         let mut comparisons = Vec::new();
         for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             let name = &pair.source.name;
-            if let Err(error) = pair.check(&destination_id, claimed.get(name).copied()) {
+            if pair.is_released() {
+                if !self.comparisons.lock().is_contained(&pair.source) {
+                    comparisons.extend(pair.partitions().map(|status| (pair, status)));
+                }
+            } else if let Err(error) = pair.check(self.source.kind(), &destination_id, claimed.get(name).copied()) {
                 fail(pair, error)?;
             } else if compares_all
                 || pair.foreign_copy().is_some()
-                || self.lock_progress().failed_topics.contains_key(name)
+                || self.progress.lock().failed_topics.contains_key(name)
             {
                 comparisons.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
         self.for_each_concurrent(&comparisons, |(pair, status)| {
-            self.check_not_diverged(pair, status).or_else(move |error| ready(fail(pair, error)))
+            self.compare(pair, status).or_else(move |error| ready(fail(pair, error)))
         })
         .await?;
+
+        let mut released_topics = Vec::new();
+        for pair in pairs.extract_if(.., |pair| pair.is_released() && !failures.contains(&pair.source.name)) {
+            self.comparisons.lock().note_contained(&pair.source);
+            released_topics.push(pair.source.name);
+        }
 
         // Report trimmed records only in the status. A running mirror checks them later, because only it knows which
         // copies it has just started.
         let mut failed_topics = failures.topics().clone();
-        let must_be_complete =
-            |pair: &&TopicPair| !pair.is_new_copy() && !self.options.skips_trimmed(&pair.source.name);
-        for status in pairs.iter().filter(must_be_complete).flat_map(TopicPair::partitions) {
-            let Some(trimmed) = status.trimmed() else { continue };
-            let PartitionStatus { topic, partition, .. } = status;
-            failed_topics.entry(topic.clone()).or_insert(MirrorError::Trimmed { topic, partition, trimmed });
+        for pair in pairs.iter().filter(|pair| !pair.is_new_copy() && !self.options.skips_trimmed(&pair.source.name)) {
+            for status in pair.partitions().filter(|status| !self.may_skip_routinely(pair, status)) {
+                let Some(trimmed) = status.trimmed() else { continue };
+                let PartitionStatus { topic, partition, .. } = status;
+                failed_topics.entry(topic.clone()).or_insert(MirrorError::Trimmed { topic, partition, trimmed });
+            }
         }
 
         let partitions = pairs.iter().flat_map(TopicPair::partitions).collect();
-        Ok((MirrorStatus { source_id, destination_id, partitions, failed_topics }, pairs))
+        Ok((MirrorStatus { source_id, destination_id, partitions, failed_topics, released_topics }, pairs))
     }
 
-    /// The clients of one partition at the source and at the destination. The copy must exist.
-    pub(super) fn partition_clients(&self, pair: &TopicPair, partition: u32) -> (Cluster, Cluster) {
-        let bound =
-            |cluster: &Cluster, topic: &Topic| cluster.topic(&topic.name).topic_id(topic.id).partition(partition);
-        (bound(&self.source, &pair.source), bound(&self.destination, pair.existing_copy()))
+    async fn compare(&self, pair: &TopicPair, status: &PartitionStatus) -> Result<(), MirrorError> {
+        if pair.is_released() {
+            self.check_contains_source(pair, status).await
+        } else {
+            self.check_not_diverged(pair, status).await
+        }
     }
-}
 
-/// The cluster id, and its topics by name.
-async fn list_topics_by_name(cluster: &Cluster, side: Side) -> Result<(String, BTreeMap<String, Topic>), MirrorError> {
-    let failed = |error: Error| match (cluster.id(), cluster.replaced_by()) {
-        (Some(was), Some(is)) => MirrorError::ClusterChanged { side, was, is },
-        _ => MirrorError::Call { side, error },
-    };
-    let topics = cluster.list_topics().await.map_err(failed)?.topics;
-    let id = cluster.id().ok_or(MirrorError::NoClusterId { side })?;
-    Ok((id, topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect()))
+    /// Whether records that the source trims before they are copied are no loss. A partition from Kafka whose copy has
+    /// not begun starts where its source starts, even if an interrupted mirror has already created the topic.
+    pub(super) fn may_skip_routinely(&self, pair: &TopicPair, status: &PartitionStatus) -> bool {
+        let has_not_begun = status.destination.end == 0 && self.source.kind() == SourceKind::Kafka;
+        has_not_begun || pair.source.is_trimmed_by_its_consumer
+    }
+
+    /// The client of the copy, which must exist.
+    pub(super) fn copy_client(&self, pair: &TopicPair) -> Cluster {
+        let copy = pair.existing_copy();
+        self.destination.cluster.topic(&copy.name).topic_id(copy.id)
+    }
 }

@@ -25,6 +25,14 @@ impl Login {
         Login { user: user.as_ref().into(), password: password.as_ref().into() }
     }
 
+    pub fn user(&self) -> &str {
+        &self.user
+    }
+
+    pub fn password(&self) -> &str {
+        &self.password
+    }
+
     /// The value of the header `authorization` for Basic authentication (RFC 7617). Its `Debug` hides it, too.
     pub fn basic_header(&self) -> AsciiMetadataValue {
         let encoded = STANDARD.encode(format!("{}:{}", self.user, self.password));

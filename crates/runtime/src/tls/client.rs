@@ -6,6 +6,7 @@ use super::explain::{client_error_message, own_fault};
 use super::files::{self, BadTlsFile, FileContents, TlsFiles, provider};
 use crate::{Mutex, clock};
 use rustls::pki_types::ServerName;
+use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig};
 use std::future::poll_fn;
 use std::path::PathBuf;
@@ -44,10 +45,17 @@ pub type Accepts = Arc<dyn Fn(&[u8]) -> Result<(), String> + Send + Sync>;
 /// example because only one of two files is replaced yet, the connection uses the previous content.
 pub struct ClientTls {
     files: ClientFiles,
+    server_kind: ServerKind,
     accepts: Option<Accepts>,
     current: Mutex<LoadedClientConfig>,
     /// One thread at a time reads the files. The value says why the last read was rejected.
     reload_lock: Arc<tokio::sync::Mutex<Option<String>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ServerKind {
+    Seedlog,
+    Kafka,
 }
 
 /// The contents of the files, and the configuration that was built from them.
@@ -65,10 +73,22 @@ impl ClientTls {
     /// # Errors
     /// If a file cannot be used.
     pub fn load(files: ClientFiles) -> Result<ClientTls, BadTlsFile> {
+        ClientTls::load_for(files, ServerKind::Seedlog)
+    }
+
+    /// As [`ClientTls::load`], for the brokers of Apache Kafka: also allows TLS 1.2, and does not offer HTTP/2.
+    ///
+    /// # Errors
+    /// If a file cannot be used.
+    pub fn load_for_kafka(files: ClientFiles) -> Result<ClientTls, BadTlsFile> {
+        ClientTls::load_for(files, ServerKind::Kafka)
+    }
+
+    fn load_for(files: ClientFiles, server_kind: ServerKind) -> Result<ClientTls, BadTlsFile> {
         let contents = files.read()?;
-        let config = files.config(&contents)?;
+        let config = files.config(&contents, server_kind)?;
         let current = Mutex::new(LoadedClientConfig { contents, config });
-        Ok(ClientTls { files, accepts: None, current, reload_lock: Arc::default() })
+        Ok(ClientTls { files, server_kind, accepts: None, current, reload_lock: Arc::default() })
     }
 
     /// Only connects to servers that `accepts` accepts.
@@ -140,7 +160,7 @@ impl ClientTls {
         let mut current = self.current.lock();
         if contents != current.contents {
             self.check_replacement(&current.contents, &contents)?;
-            let config = self.files.config(&contents)?;
+            let config = self.files.config(&contents, self.server_kind)?;
             self.record_peer_expiry(&contents);
             *current = LoadedClientConfig { contents, config };
         }
@@ -207,11 +227,15 @@ impl ClientFiles {
         }
     }
 
-    fn config(&self, contents: &FileContents) -> Result<Arc<ClientConfig>, BadTlsFile> {
+    fn config(&self, contents: &FileContents, server_kind: ServerKind) -> Result<Arc<ClientConfig>, BadTlsFile> {
         let unusable = |error: rustls::Error| BadTlsFile::Unusable { path: self.ca.clone(), why: error.to_string() };
         let roots = files::parse_roots(&self.ca, &contents[CA])?;
+        let versions: &[_] = match server_kind {
+            ServerKind::Seedlog => &[&TLS13],
+            ServerKind::Kafka => &[&TLS13, &TLS12],
+        };
         let builder = ClientConfig::builder_with_provider(provider())
-            .with_protocol_versions(&[&rustls::version::TLS13])
+            .with_protocol_versions(versions)
             .map_err(unusable)?
             .with_root_certificates(roots);
 
@@ -223,7 +247,9 @@ impl ClientFiles {
             }
         };
 
-        config.alpn_protocols = vec![b"h2".to_vec()];
+        if server_kind == ServerKind::Seedlog {
+            config.alpn_protocols = vec![b"h2".to_vec()];
+        }
         Ok(Arc::new(config))
     }
 }
@@ -260,6 +286,9 @@ impl ClientTlsStream {
     /// Waits until the server has accepted or refused the client's certificate. With TLS 1.3, the client's handshake
     /// ends before that. A server that accepts the client sends tickets for later handshakes, or begins to speak.
     async fn wait_for_verdict(&mut self) -> io::Result<()> {
+        if self.stream.get_ref().1.protocol_version() == Some(TLS12.version) {
+            return Ok(());
+        }
         let mut first = [0];
         poll_fn(|context| {
             let mut buffer = ReadBuf::new(&mut first);

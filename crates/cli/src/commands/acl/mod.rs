@@ -2,6 +2,7 @@
 
 pub mod calls;
 pub mod change;
+pub mod commands;
 mod notation;
 mod selection;
 pub mod show;

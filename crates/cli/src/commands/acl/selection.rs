@@ -52,14 +52,14 @@ pub struct AclSelection {
     cluster: bool,
 }
 
-fn parse_pattern(given: &str) -> Result<String, String> {
+pub fn parse_pattern(given: &str) -> Result<String, String> {
     if given.strip_suffix('*').unwrap_or(given).contains('*') {
         return Err("`*` is allowed only at the end, as in 'shop.*'".to_owned());
     }
     Ok(given.to_owned())
 }
 
-fn parse_topic_pattern(given: &str) -> Result<String, String> {
+pub fn parse_topic_pattern(given: &str) -> Result<String, String> {
     let pattern = parse_pattern(given)?;
     if given != "*" {
         check_topic_name(given.trim_end_matches('*')).map_err(|why| why.to_string())?;
@@ -102,7 +102,7 @@ impl ClientRole {
 }
 
 /// The operations that have a meaning for this type.
-fn operations_on(resource_type: ResourceType) -> &'static [Operation] {
+pub fn operations_on(resource_type: ResourceType) -> &'static [Operation] {
     match resource_type {
         Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
         Group => &[Read, Delete, Describe],

@@ -1,0 +1,159 @@
+//! `seedlog mirror --check`: what would not work in a migration from Kafka.
+
+use super::hints::{to_failure, with_hint};
+use crate::commands::acl::commands::{add_user_command, allow_commands, has_allow_command};
+use crate::connect::{self, Connection};
+use crate::failure::{Exit, Failure};
+use crate::output::{self, Output, counted};
+use crate::size::Size;
+use indicatif::HumanBytes;
+use seedlog_client::mirror::{Mirror, MirrorOptions};
+use seedlog_client::{Cluster, DiagnoseResponse, Error};
+use seedlog_migrate::KafkaSource;
+use seedlog_migrate::preflight::{self, AclTranslation, Capacity, Finding, Inventory, Report, Severity, WithheldAcl};
+use serde_json::{Value, json};
+
+/// `mirror` and `source` read the same Kafka cluster.
+pub async fn run(
+    source: &KafkaSource,
+    mirror: &Mirror,
+    to: &Connection,
+    options: &MirrorOptions,
+    format: Output,
+) -> Exit {
+    let mut unknown = Vec::new();
+    let capacity = read_capacity(to, &mut unknown).await?;
+    let mut report = preflight::check(source, options, &capacity).await.map_err(to_failure)?;
+    for text in unknown {
+        report.add(Severity::Unknown, text);
+    }
+
+    // Only the mirror knows its conflicts with the destination's topics. Other obstacles would make it fail too.
+    if report.obstacle_count() == 0 {
+        let errors =
+            mirror.status().await.map_or_else(|error| vec![error], |it| it.failed_topics.into_values().collect());
+        errors.iter().for_each(|error| report.add(Severity::Obstacle, with_hint(error)));
+    }
+    report.findings.sort_by_key(|finding| finding.severity);
+
+    let commands = acl_commands(&mut report.acls);
+    let exit_code =
+        output::result(format, &as_json(&report, &capacity, &commands), &as_text(&report, &capacity, &commands))?;
+    match report.obstacle_count() {
+        0 => Ok(exit_code),
+        count => Err(Failure::new(format!("the check has found {}", counted(count as u64, "obstacle")))),
+    }
+}
+
+/// Adds to `unknown` what the nodes do not tell.
+async fn read_capacity(to: &Connection, unknown: &mut Vec<String>) -> Result<Capacity, Failure> {
+    let node = connect::node(to).await?;
+    let failed = |error| Failure::call(&node.addr, error);
+    let cluster: Cluster = super::cluster_client(to, "--addr")?;
+    let mut capacity = Capacity {
+        existing_topics: cluster.list_topics().await.map_err(failed)?.topics,
+        existing_groups: cluster.list_groups().await.map_err(failed)?.into_iter().map(|group| group.name).collect(),
+        ..Capacity::default()
+    };
+
+    let dialer = to.credentials.dialer()?;
+    for server in &node.members.servers {
+        let diagnosed: Result<_, Error> = match connect::client(&server.rpc_addr, &dialer) {
+            Ok(client) if !connect::is_own(server) => client.diagnose(true).await,
+            _ => node.client.diagnose(true).await,
+        };
+        match diagnosed {
+            Ok(diagnosis) => limit_to_node(&mut capacity, &diagnosis),
+            Err(error) => unknown.push(format!("the free space and the limits of {}: {error}", server.rpc_addr)),
+        }
+    }
+    Ok(capacity)
+}
+
+fn limit_to_node(capacity: &mut Capacity, diagnosis: &DiagnoseResponse) {
+    let metric = |series: &str| {
+        let value = diagnosis.metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '))?;
+        value.parse::<f64>().ok().map(|value| value as u64)
+    };
+    let room = |limit: &str| {
+        let max = metric(&format!("seedlog_limit_max{{limit=\"{limit}\"}}"))?;
+        Some(max.saturating_sub(metric(&format!("seedlog_limit_used{{limit=\"{limit}\"}}"))?))
+    };
+    let setting = diagnosis.settings.iter().find(|setting| setting.name == "batch-bytes-max");
+    // The value is in TOML.
+    let size = setting.and_then(|setting| setting.value.trim_matches('"').parse().ok());
+    let batch_bytes_max = size.map(|Size(bytes)| bytes);
+
+    let lower = |lowest: &mut Option<u64>, value: Option<u64>| *lowest = lowest.iter().copied().chain(value).min();
+    lower(&mut capacity.disk_bytes, metric("seedlog_disk_free_bytes"));
+    lower(&mut capacity.topics, room("topics"));
+    lower(&mut capacity.partitions, room("partitions"));
+    lower(&mut capacity.groups, room("groups"));
+    lower(&mut capacity.group_bytes, room("group_bytes"));
+    lower(&mut capacity.batch_bytes_max, batch_bytes_max);
+}
+
+/// Adds the ACLs that no command can express to the withheld ones.
+fn acl_commands(acls: &mut AclTranslation) -> Vec<String> {
+    for acl in acls.allowed.extract_if(.., |acl| !has_allow_command(acl)) {
+        let reason = "`seedlog acl allow` cannot express it".to_owned();
+        acls.withheld.push(WithheldAcl { description: acl.to_string(), reason });
+    }
+    allow_commands(&acls.allowed)
+}
+
+fn severity_name(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Obstacle => "obstacle",
+        Severity::Warning => "warning",
+        Severity::Unknown => "unknown",
+    }
+}
+
+fn as_text(report: &Report, capacity: &Capacity, commands: &[String]) -> String {
+    let Inventory { topics, partitions, groups, group_offsets, bytes } = report.inventory;
+    let size = |bytes: Option<u64>| bytes.map_or("unknown".to_owned(), |bytes| HumanBytes(bytes).to_string());
+    let mut rows = vec![
+        ("topics", format!("{topics}, with {}", counted(partitions, "partition"))),
+        ("groups", format!("{groups}, with {}", counted(group_offsets, "offset"))),
+        ("size", size(bytes)),
+        ("disk", format!("needed on each node: {}, free: {}", size(report.required_bytes), size(capacity.disk_bytes))),
+    ];
+    rows.extend(report.findings.iter().map(|Finding { severity, text }| (severity_name(*severity), text.clone())));
+    for WithheldAcl { description, reason } in &report.acls.withheld {
+        rows.push(("withheld", format!("the ACL {description}: {reason}")));
+    }
+    let mut text: String = rows.iter().map(|(name, value)| format!("{name:8}  {value}\n")).collect();
+
+    if !report.users.is_empty() {
+        text += "\nKafka cannot export passwords. These commands add the users with new ones:\n";
+        text.extend(report.users.iter().map(|user| format!("  {}\n", add_user_command(user))));
+    }
+    if !commands.is_empty() {
+        text += "\nThese commands recreate the ACLs. Review them first:\n";
+        text.extend(commands.iter().map(|command| format!("  {command}\n")));
+    }
+    if report.obstacle_count() == 0 {
+        text += "\nno obstacles found\n";
+    }
+    text
+}
+
+fn as_json(report: &Report, capacity: &Capacity, commands: &[String]) -> Value {
+    let Inventory { topics, partitions, groups, group_offsets, bytes } = report.inventory;
+    let findings = report.findings.iter().map(|it| json!({ "severity": severity_name(it.severity), "text": it.text }));
+    let withheld = report.acls.withheld.iter().map(|it| json!({ "acl": it.description, "reason": it.reason }));
+    json!({
+        "topics": topics,
+        "partitions": partitions,
+        "groups": groups,
+        "group_offsets": group_offsets,
+        "bytes": bytes,
+        "required_bytes": report.required_bytes,
+        "free_bytes": capacity.disk_bytes,
+        "findings": Value::from_iter(findings),
+        "users": report.users,
+        "acl_commands": commands,
+        "withheld_acls": Value::from_iter(withheld),
+    })
+}

@@ -1,0 +1,72 @@
+//! Adds to the errors of a mirror what the operator can do about them.
+
+use crate::failure::Failure;
+use seedlog_client::Error;
+use seedlog_client::mirror::{CutoverObstacle, MirrorError, Side};
+
+pub fn to_failure(error: MirrorError) -> Failure {
+    Failure::new(with_hint(&error))
+}
+
+/// The error, and the flag that helps, if there is one.
+pub fn with_hint(error: &MirrorError) -> String {
+    let hint = match error {
+        MirrorError::Trimmed { .. } => "; see --skip-trimmed and --exclude",
+        MirrorError::SourceIsShorter { .. }
+        | MirrorError::Diverged { .. }
+        | MirrorError::TopicReplaced { .. }
+        | MirrorError::OtherSource { .. }
+        | MirrorError::Writable { .. }
+        | MirrorError::MorePartitions { .. } => {
+            "; leave the topic out with --exclude, or use a destination without this topic's records"
+        }
+        MirrorError::MissedDeletions { .. } => {
+            "; run `seedlog topic delete` for it at the destination. A higher \
+             delete.retention.ms at the source allows longer pauses"
+        }
+        MirrorError::OnlyCopyCompacted { .. } => {
+            "; run `seedlog topic set NAME --cleanup-policy delete` at the destination"
+        }
+        MirrorError::SourceRolledBack => {
+            "; compare the topics of both clusters before you start the mirror again, because it checks only the last \
+             copied records"
+        }
+        MirrorError::MirroredBack { .. } => "; leave the topic out with --exclude",
+        MirrorError::NotInReleasedCopy { .. } => {
+            "; a producer may still use the source. Stop it, move its records by hand, and leave the topic out with \
+             --exclude"
+        }
+        MirrorError::Closing { .. } => "; if that process has died, run --cut-over again",
+        MirrorError::CutoverRefused(obstacle) => cutover_hint(obstacle),
+        MirrorError::Unreadable { .. } => "; see --exclude",
+        MirrorError::SourceLoginFailed { .. } => "; see --from-user",
+        MirrorError::Call { side: Side::Source, error } if error.is_login_refused() => "; see --from-user",
+        MirrorError::Call { error, .. } if error.is_login_refused() => "; see --user",
+        MirrorError::Fenced { .. } => "; see --fencing-token",
+        MirrorError::Refused { error: Error::Server(refusal), .. } if refusal.is_caused_by_the_records() => {
+            "; check the setting batch-bytes-max of its nodes"
+        }
+        _ => "",
+    };
+    format!("{error}{hint}")
+}
+
+fn cutover_hint(obstacle: &CutoverObstacle) -> &'static str {
+    use CutoverObstacle::*;
+    match obstacle {
+        NoTopics => "",
+        OpenTransaction { .. } => "; stop its producer, and try again when the transaction has ended or timed out",
+        TopicChanged { .. } | Behind { .. } => "; stop its producers, and try again",
+        GroupHasMembers { .. } => "; stop them, and try again when their sessions have expired",
+        GroupChanged { .. } => "; stop its consumers, and try again",
+        GroupUnreadable { .. } => "; allow Describe on all groups",
+        DeletedInCopy { .. } => "; run `seedlog topic delete` for it at the destination, so that it is copied again",
+        KeysDiffer { .. } => {
+            "; raise the topic's delete.retention.ms at the source, and run `seedlog topic delete` for it at the \
+             destination, so that it is copied again"
+        }
+        OffsetDiffers { .. } => {
+            "; stop the group at the destination, and delete it on the side whose offsets you do not need"
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! What a mirror needs from the cluster that it copies. A source only reads.
+
+use super::{MirrorError, MirrorOptions};
+use futures_util::future::BoxFuture;
+use seedlog_api::v1::{ConfigChange, Partition, PartitionOffset, StoredBatch};
+use std::fmt;
+
+pub type SourceFuture<'a, T> = BoxFuture<'a, Result<T, MirrorError>>;
+
+/// A cluster from which a [`Mirror`](super::Mirror) can copy. The crate `seedlog-migrate` implements it for Kafka.
+///
+/// Each method has a timeout. After a [transient](MirrorError::is_transient) error, the mirror lists the topics again.
+pub trait Source: fmt::Debug + Send + Sync {
+    fn kind(&self) -> SourceKind;
+
+    /// Lists at least the topics that `options` select.
+    fn topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, SourceTopics>;
+
+    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings>;
+
+    /// Lists the consumer groups, with at least their offsets in the topics that `options` select. With
+    /// [`MirrorOptions::ends_at_end`], no offset may lack the commit of a transaction that has ended.
+    fn groups<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, Vec<SourceGroup>>;
+
+    /// Reads committed records. The offset must be before the stable end that [`Source::topics`] has returned.
+    fn read<'a>(&'a self, request: ReadRequest<'a>) -> SourceFuture<'a, SourceBatches>;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SourceKind {
+    /// The copy may serve for disaster recovery, so its operator chooses its retention. All partitions share one log,
+    /// so one that has lost records casts doubt on all.
+    Seedlog,
+    /// The copy will replace the source, so it follows its trims and settings. Each partition has a log of its own.
+    Kafka,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SourceTopics {
+    /// Together with a topic's id in decimal, it must fit into 54 bytes. It has neither `/` nor `#`.
+    pub cluster_id: String,
+    pub topics: Vec<SourceTopic>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SourceTopic {
+    pub name: String,
+    /// Tells the topic from all others of the cluster and, if the source can, from earlier ones with its name.
+    pub id: u128,
+    /// By number. The fields that a source does not know are 0.
+    pub partitions: Vec<Partition>,
+    /// By partition: a number that changes whenever its records may have been rewritten. Empty if there is none.
+    pub leader_epochs: Vec<i32>,
+    pub is_compacted: bool,
+    /// The topic's only consumer deletes the records that it has processed, so the mirror may skip them.
+    pub is_trimmed_by_its_consumer: bool,
+    /// As [`Topic::mirror_of`](crate::Topic::mirror_of).
+    pub mirror_of: String,
+    /// Why the topic cannot be copied.
+    pub error: Option<MirrorError>,
+}
+
+impl SourceTopic {
+    pub fn leader_epoch(&self, partition: u32) -> Option<i32> {
+        self.leader_epochs.get(partition as usize).copied()
+    }
+
+    /// The offset after the last record of each partition.
+    pub fn ends(&self) -> Vec<u64> {
+        self.partitions.iter().map(|partition| partition.next_offset).collect()
+    }
+}
+
+/// The settings that the copy of a topic gets, by their names in Kafka.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SourceSettings {
+    pub configs: Vec<ConfigChange>,
+    /// These apply from the cutover on. Before it, they could delete records that the source still has.
+    pub retention: Vec<ConfigChange>,
+}
+
+/// The settings that matter only in a compacted topic.
+pub const COMPACTION_SETTINGS: [&str; 6] = [
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "min.cleanable.dirty.ratio",
+    "min.compaction.lag.ms",
+    "segment.bytes",
+    "segment.ms",
+];
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SourceGroup {
+    pub name: String,
+    pub has_members: bool,
+    /// The caller may not read the group's offsets, so `topics` is empty.
+    pub is_unreadable: bool,
+    pub topics: Vec<SourceGroupTopic>,
+}
+
+/// The committed offsets of a group in one topic.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SourceGroupTopic {
+    pub name: String,
+    /// `None` if the source does not say.
+    pub id: Option<u128>,
+    pub offsets: Vec<PartitionOffset>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct ReadRequest<'a> {
+    pub topic: &'a SourceTopic,
+    pub partition: u32,
+    pub offset: u64,
+    /// These two limits are hints. A response can always have one batch.
+    pub records_max: u32,
+    pub bytes_max: u32,
+    /// A replica that has not compacted the partition up to this offset must not respond.
+    pub clean_end_min: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SourceBatches {
+    /// In order. Empty if the read has covered only a gap.
+    pub batches: Vec<StoredBatch>,
+    /// Where the next read starts. It is greater than the offset of the request.
+    pub next_offset: u64,
+    /// This field and the next two describe the partition at the time of the read: see [`Partition`].
+    pub end_offset: u64,
+    pub clean_end: u64,
+    pub tombstones_end: u64,
+}

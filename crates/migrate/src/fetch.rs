@@ -1,0 +1,91 @@
+//! Reads the committed records of one Kafka partition.
+
+use crate::brokers::{Brokers, check_code, unavailable};
+use seedlog_api::v1::StoredBatch;
+use seedlog_client::mirror::source::{ReadRequest, SourceBatches};
+use seedlog_client::mirror::{BATCH_BYTES_MAX, MirrorError};
+use seedlog_kafka::messages::{FetchPartition, FetchRequest, FetchTopic, READ_COMMITTED, RawFetchRequest};
+use seedlog_records::{AbortedTransaction, CommittedRead, PlacedBatch, read_committed};
+use seedlog_runtime::clock;
+use std::time::Duration;
+
+/// A broker waits only if it has no batch at hand, for example while it reads from tiered storage.
+const WAIT_MS: i32 = 500;
+const EMPTY_RESPONSES_MAX: u32 = 4;
+
+/// Reads from the leader at `address`, and waits while it throttles the client. A response without a complete batch
+/// says nothing about the offsets, so it never counts as a gap.
+pub(crate) async fn read(
+    brokers: &Brokers,
+    address: &str,
+    wanted: ReadRequest<'_>,
+) -> Result<SourceBatches, MirrorError> {
+    let ReadRequest { topic, partition, offset, .. } = wanted;
+    let action = || format!("read offset {offset} of {:?}, partition {partition}", topic.name);
+    let request = fetch_request(wanted);
+
+    let mut empty_responses = 0;
+    while empty_responses < EMPTY_RESPONSES_MAX {
+        let response = brokers.call(address, &request).await?;
+        check_code(response.error, action)?;
+        let throttle_time = Duration::from_millis(response.throttle_time_ms.max(0) as u64);
+
+        if let Some(fetched) = response.topics.into_iter().flat_map(|topic| topic.partitions).next() {
+            check_code(fetched.error, action)?;
+            if fetched.last_stable_offset <= offset as i64 {
+                return Err(unavailable(format!("cannot {}: its leader has fallen behind", action())));
+            }
+
+            let listed = fetched.aborted_transactions.unwrap_or_default().into_iter();
+            let aborted: Vec<_> = listed
+                .map(|it| AbortedTransaction { producer_id: it.producer_id, first_offset: it.first_offset })
+                .collect();
+            let read = read_committed(fetched.batches, offset, &aborted, BATCH_BYTES_MAX);
+            let read = read.map_err(|error| MirrorError::unreadable(&topic.name, partition, offset, error.why))?;
+            if read.next_offset > offset {
+                return Ok(source_batches(read, offset, fetched.high_watermark as u64));
+            }
+        }
+
+        if throttle_time.is_zero() {
+            empty_responses += 1;
+        }
+        clock::sleep(throttle_time).await;
+    }
+
+    // Before KAFKA-17076, compaction could remove the last batch of a partition.
+    let why = "Kafka returns no batch although the partition ends later; this ends when it gets another record";
+    Err(MirrorError::unreadable(&topic.name, partition, offset, why))
+}
+
+/// Names the leader epoch of the listing, so that the records cannot come from a log that was truncated since.
+fn fetch_request(ReadRequest { topic, partition, offset, bytes_max, .. }: ReadRequest<'_>) -> RawFetchRequest {
+    let max_bytes = bytes_max.cast_signed();
+    let partitions = vec![FetchPartition {
+        partition: partition as i32,
+        current_leader_epoch: topic.leader_epoch(partition).unwrap_or(-1),
+        offset: offset as i64,
+        max_bytes,
+        ..FetchPartition::default()
+    }];
+    let request = FetchRequest {
+        max_wait_ms: WAIT_MS,
+        min_bytes: 1,
+        max_bytes,
+        isolation_level: READ_COMMITTED,
+        topics: vec![FetchTopic { name: topic.name.clone(), id: topic.id, partitions }],
+        ..FetchRequest::default()
+    };
+    RawFetchRequest { request }
+}
+
+fn source_batches(read: CommittedRead, offset: u64, end_offset: u64) -> SourceBatches {
+    let stored = |PlacedBatch { first_offset, batch }| StoredBatch {
+        batch: batch.bytes().clone(),
+        first_offset,
+        skip: offset.saturating_sub(first_offset) as u32,
+        ..StoredBatch::default()
+    };
+    let batches = read.batches.into_iter().map(stored).collect();
+    SourceBatches { batches, next_offset: read.next_offset, end_offset, ..SourceBatches::default() }
+}

@@ -1,0 +1,101 @@
+//! Logs in at a Kafka broker with SASL.
+
+use rand::RngExt as _;
+use seedlog_auth::scram::{self, ClientExchange, ITERATIONS_MAX, ITERATIONS_MIN};
+use seedlog_client::kafka::Connection;
+use seedlog_client::{Dialer, Login};
+use seedlog_kafka::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use seedlog_kafka::{Api, ErrorCode};
+use seedlog_state::access::Mechanism;
+use std::io;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SaslMechanism {
+    Scram(Mechanism),
+    Plain,
+}
+
+impl SaslMechanism {
+    /// The mechanisms that do not expose the password on the connections of `dialer`, the best one first.
+    pub fn safe_for(dialer: &Dialer) -> Vec<SaslMechanism> {
+        let mut mechanisms = vec![SaslMechanism::Scram(Mechanism::Sha512), SaslMechanism::Scram(Mechanism::Sha256)];
+        mechanisms.extend(dialer.has_tls().then_some(SaslMechanism::Plain));
+        mechanisms
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            SaslMechanism::Scram(mechanism) => mechanism.name(),
+            SaslMechanism::Plain => "PLAIN",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LoginRefusal {
+    /// The listener does not use SASL.
+    NoSasl,
+    /// The broker does not have SaslAuthenticate.
+    TooOld,
+    OtherMechanisms {
+        offered: Vec<String>,
+    },
+    WrongPassword,
+    /// The broker has not proved that it knows the password.
+    UntrustedBroker,
+}
+
+/// The outer error is a failure of the connection.
+pub(crate) async fn log_in(
+    connection: &mut Connection,
+    login: &Login,
+    mechanism: SaslMechanism,
+) -> io::Result<Result<(), LoginRefusal>> {
+    if connection.version(Api::SaslAuthenticate).is_err() {
+        return Ok(Err(LoginRefusal::TooOld));
+    }
+    let handshake = connection.call(&SaslHandshakeRequest { mechanism: mechanism.name().to_owned() }).await?;
+    match handshake.error {
+        ErrorCode::NONE => {}
+        ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
+            return Ok(Err(LoginRefusal::OtherMechanisms { offered: handshake.mechanisms }));
+        }
+        _ => return Ok(Err(LoginRefusal::NoSasl)),
+    }
+
+    let SaslMechanism::Scram(mechanism) = mechanism else {
+        let response = connection.call(&SaslAuthenticateRequest { auth_bytes: login.plain_message() }).await?;
+        return Ok(if response.error == ErrorCode::NONE { Ok(()) } else { Err(LoginRefusal::WrongPassword) });
+    };
+
+    let nonce = scram::random_text(&seedlog_runtime::rng("scram nonce").random());
+    let exchange = ClientExchange::new(mechanism, login.user(), &nonce);
+    let challenge = connection.call(&SaslAuthenticateRequest { auth_bytes: exchange.first_message().into() }).await?;
+    if challenge.error != ErrorCode::NONE {
+        return Ok(Err(LoginRefusal::WrongPassword));
+    }
+    let Ok(proof) = exchange.prove(login.password(), &challenge.auth_bytes, ITERATIONS_MIN..=ITERATIONS_MAX) else {
+        return Ok(Err(LoginRefusal::UntrustedBroker));
+    };
+
+    let response = connection.call(&SaslAuthenticateRequest { auth_bytes: proof.message.into() }).await?;
+    Ok(match response.error {
+        ErrorCode::NONE if response.auth_bytes == proof.expected_response => Ok(()),
+        ErrorCode::NONE => Err(LoginRefusal::UntrustedBroker),
+        _ => Err(LoginRefusal::WrongPassword),
+    })
+}
+
+/// Describes the most telling of the `refusals`, as the rest of a sentence about the broker.
+pub(crate) fn explain(refusals: &[LoginRefusal], login: &Login) -> String {
+    let specific = refusals.iter().find(|refusal| !matches!(refusal, LoginRefusal::OtherMechanisms { .. }));
+    match specific.or(refusals.first()) {
+        Some(LoginRefusal::NoSasl) => "does not accept logins on this port".to_owned(),
+        Some(LoginRefusal::TooOld) => "is older than Kafka 1.0, which a login requires".to_owned(),
+        Some(LoginRefusal::OtherMechanisms { offered }) => {
+            format!("offers only {}; the mirror supports SCRAM, and PLAIN over TLS", offered.join(", "))
+        }
+        Some(LoginRefusal::UntrustedBroker) => "has sent an invalid SCRAM message".to_owned(),
+        Some(LoginRefusal::WrongPassword) | None => format!("rejects the user {:?} or its password", login.user()),
+    }
+}

@@ -1,0 +1,138 @@
+//! [`KafkaSource`] combines the other modules into the [`Source`] of a mirror.
+
+use crate::brokers::{Brokers, KafkaOptions, check_code, unavailable};
+use crate::metadata::{ClusterMetadata, MetadataFetcher};
+use crate::settings::{self, TopicSettings};
+use crate::topics::{add_offsets, source_topic, topic_id};
+use crate::{fetch, groups};
+use seedlog_client::mirror::source::*;
+use seedlog_client::mirror::{MirrorError, MirrorOptions};
+use seedlog_runtime::Mutex;
+use seedlog_runtime::clock::{self, Instant};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const REFRESH_SETTINGS_EVERY: Duration = Duration::from_secs(10);
+
+/// A Kafka cluster of version 0.11 or later, as the source of a [`Mirror`](seedlog_client::mirror::Mirror). It leaves
+/// out Kafka's internal topics.
+///
+/// The client needs the permissions Read and DescribeConfigs on the topics, and Describe on the groups and the cluster.
+#[derive(Debug)]
+pub struct KafkaSource {
+    pub(crate) brokers: Brokers,
+    metadata_fetcher: MetadataFetcher,
+    /// From the last listing of the topics.
+    metadata: Mutex<Arc<ClusterMetadata>>,
+    /// By topic id.
+    settings: Mutex<BTreeMap<u128, CachedSettings>>,
+}
+
+#[derive(Debug)]
+struct CachedSettings {
+    settings: Result<TopicSettings, MirrorError>,
+    read_at: Instant,
+}
+
+impl KafkaSource {
+    /// Does not connect yet.
+    pub fn new(options: KafkaOptions) -> KafkaSource {
+        KafkaSource {
+            brokers: Brokers::new(options),
+            metadata_fetcher: MetadataFetcher::default(),
+            metadata: Mutex::default(),
+            settings: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn last_metadata(&self) -> Arc<ClusterMetadata> {
+        self.metadata.lock().clone()
+    }
+
+    /// The topic must be from the last listing.
+    pub(crate) fn topic_settings(&self, topic: &SourceTopic) -> Result<TopicSettings, MirrorError> {
+        let cached = self.settings.lock().get(&topic.id).map(|cached| cached.settings.clone());
+        cached.unwrap_or_else(|| Err(unavailable(format!("the topic {:?} has been deleted", topic.name))))
+    }
+
+    async fn list_topics(&self, options: &MirrorOptions) -> Result<SourceTopics, MirrorError> {
+        let metadata = Arc::new(self.metadata_fetcher.fetch(&self.brokers).await?);
+        let mut ids = BTreeMap::new();
+        for (name, topic) in metadata.topics.iter().filter(|(name, topic)| !topic.is_internal && options.selects(name))
+        {
+            check_code(topic.error, || format!("describe the topic {name:?}"))?;
+            ids.insert(topic_id(name, topic), name.as_str());
+        }
+
+        self.refresh_settings(&metadata, &ids).await?;
+        let mut topics = Vec::new();
+        for (id, cached) in self.settings.lock().iter() {
+            topics.extend(ids.get(id).map(|name| source_topic(name, &metadata.topics[*name], &cached.settings)));
+        }
+        add_offsets(&self.brokers, &metadata, &mut topics).await?;
+
+        // Kafka's own id can be too long for `mirror_of`.
+        let cluster_id = format!("kafka-{:08x}", crc_fast::crc32_iscsi(metadata.cluster_id.as_bytes()));
+        *self.metadata.lock() = metadata;
+        Ok(SourceTopics { cluster_id, topics })
+    }
+
+    /// `names` has the current topics, by id.
+    async fn refresh_settings(
+        &self,
+        metadata: &ClusterMetadata,
+        names: &BTreeMap<u128, &str>,
+    ) -> Result<(), MirrorError> {
+        let mut outdated = names.clone();
+        self.settings.lock().retain(|id, cached| {
+            if cached.read_at.elapsed() < REFRESH_SETTINGS_EVERY {
+                outdated.remove(id);
+            }
+            names.contains_key(id)
+        });
+        let Some(first) = outdated.values().next() else { return Ok(()) };
+
+        let address = metadata.leader(first, 0)?;
+        let mut described =
+            settings::describe(&self.brokers, address, &Vec::from_iter(outdated.values().copied())).await?;
+        let read_at = clock::now();
+        for (id, name) in outdated {
+            self.settings
+                .lock()
+                .extend(described.remove(name).map(|settings| (id, CachedSettings { settings, read_at })));
+        }
+        Ok(())
+    }
+
+    async fn list_groups(&self, options: &MirrorOptions) -> Result<Vec<SourceGroup>, MirrorError> {
+        let metadata = self.metadata_fetcher.fetch(&self.brokers).await?;
+        groups::check_sees_all(&self.brokers, metadata.any_address()).await?;
+        groups::list_with_offsets(&self.brokers, &metadata, options).await
+    }
+}
+
+impl Source for KafkaSource {
+    fn kind(&self) -> SourceKind {
+        SourceKind::Kafka
+    }
+
+    fn topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, SourceTopics> {
+        Box::pin(self.list_topics(options))
+    }
+
+    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings> {
+        Box::pin(async { Ok(self.topic_settings(topic)?.for_copy()) })
+    }
+
+    fn groups<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, Vec<SourceGroup>> {
+        Box::pin(self.list_groups(options))
+    }
+
+    fn read<'a>(&'a self, request: ReadRequest<'a>) -> SourceFuture<'a, SourceBatches> {
+        Box::pin(async move {
+            let metadata = self.last_metadata();
+            fetch::read(&self.brokers, metadata.leader(&request.topic.name, request.partition)?, request).await
+        })
+    }
+}

@@ -1,0 +1,138 @@
+//! Describes Kafka's topics as a mirror needs them, with the offsets of their partitions.
+
+use crate::brokers::{Brokers, check_code, unavailable};
+use crate::metadata::ClusterMetadata;
+use crate::settings::TopicSettings;
+use futures_util::future::try_join_all;
+use seedlog_api::v1::Partition;
+use seedlog_client::mirror::MirrorError;
+use seedlog_client::mirror::source::SourceTopic;
+use seedlog_kafka::NO_UUID;
+use seedlog_kafka::messages::{
+    ByTopic, EARLIEST, LATEST, ListOffsetsRequest, OffsetQuery, READ_COMMITTED, TopicMetadata,
+};
+use std::collections::BTreeMap;
+use wildmatch::WildMatch;
+
+/// The repartition topics of Kafka Streams, which deletes their records once it has processed them.
+const REPARTITION_TOPICS: [&str; 4] = [
+    "*-repartition",
+    "*-subscription-registration-topic",
+    "*-subscription-response-topic",
+    "*-KTABLE-FK-JOIN-SUBSCRIPTION-*-topic",
+];
+const READ_UNCOMMITTED: i8 = 0;
+
+/// Before Kafka 2.8, a topic has no id. A hash of its name then stands in.
+pub(crate) fn topic_id(name: &str, topic: &TopicMetadata) -> u128 {
+    if topic.id == NO_UUID { crc_fast::crc64_nvme(name.as_bytes()).into() } else { topic.id }
+}
+
+/// The topic without its offsets.
+pub(crate) fn source_topic(
+    name: &str,
+    topic: &TopicMetadata,
+    settings: &Result<TopicSettings, MirrorError>,
+) -> SourceTopic {
+    let mut leader_epochs: Vec<i32> = topic.partitions.iter().map(|partition| partition.leader_epoch).collect();
+    if leader_epochs.iter().any(|epoch| *epoch < 0) {
+        leader_epochs.clear();
+    }
+    SourceTopic {
+        name: name.to_owned(),
+        id: topic_id(name, topic),
+        partitions: vec![Partition::default(); topic.partitions.len()],
+        leader_epochs,
+        is_compacted: settings.as_ref().is_ok_and(|settings| settings.has_policy("compact")),
+        is_trimmed_by_its_consumer: REPARTITION_TOPICS.iter().any(|pattern| WildMatch::new(pattern).matches(name)),
+        mirror_of: String::new(),
+        error: settings.as_ref().err().cloned(),
+    }
+}
+
+/// One partition among the topics of [`add_offsets`].
+#[derive(Clone, Copy)]
+struct PartitionIndex {
+    topic: usize,
+    partition: u32,
+}
+
+/// Asks the leaders for the offsets of all partitions.
+pub(crate) async fn add_offsets(
+    brokers: &Brokers,
+    metadata: &ClusterMetadata,
+    topics: &mut [SourceTopic],
+) -> Result<(), MirrorError> {
+    let mut by_leader: BTreeMap<&str, Vec<PartitionIndex>> = BTreeMap::new();
+    for (index, topic) in topics.iter().enumerate() {
+        for partition in 0..topic.partitions.len() as u32 {
+            let leader = metadata.leader(&topic.name, partition)?;
+            by_leader.entry(leader).or_default().push(PartitionIndex { topic: index, partition });
+        }
+    }
+
+    let listings = by_leader.iter().map(|(address, indexes)| list_partitions(brokers, address, topics, indexes));
+    let listed = try_join_all(listings).await?;
+    for (index, partition) in by_leader.values().flatten().zip(listed.into_iter().flatten()) {
+        topics[index.topic].partitions[index.partition as usize] = partition;
+    }
+    Ok(())
+}
+
+async fn list_partitions(
+    brokers: &Brokers,
+    address: &str,
+    topics: &[SourceTopic],
+    indexes: &[PartitionIndex],
+) -> Result<Vec<Partition>, MirrorError> {
+    let list = |timestamp, isolation_level| list_offsets(brokers, address, topics, indexes, timestamp, isolation_level);
+    // In this order, new records never look like an open transaction.
+    let starts = list(EARLIEST, READ_UNCOMMITTED).await?;
+    let ends = list(LATEST, READ_UNCOMMITTED).await?;
+    let stable_ends = list(LATEST, READ_COMMITTED).await?;
+
+    let partition = |index: usize| Partition {
+        first_offset: starts[index],
+        next_offset: ends[index].max(starts[index]),
+        first_open_offset: Some(stable_ends[index].max(starts[index])).filter(|stable_end| *stable_end < ends[index]),
+        ..Partition::default()
+    };
+    Ok((0..indexes.len()).map(partition).collect())
+}
+
+/// Returns one offset for each of the `indexes`.
+async fn list_offsets(
+    brokers: &Brokers,
+    address: &str,
+    topics: &[SourceTopic],
+    indexes: &[PartitionIndex],
+    timestamp: i64,
+    isolation_level: i8,
+) -> Result<Vec<u64>, MirrorError> {
+    let query = |index: &PartitionIndex| OffsetQuery {
+        partition: index.partition as i32,
+        current_leader_epoch: topics[index.topic].leader_epoch(index.partition).unwrap_or(-1),
+        timestamp,
+        ..OffsetQuery::default()
+    };
+    let queries = indexes.chunk_by(|first, second| first.topic == second.topic).map(|indexes| ByTopic {
+        name: topics[indexes[0].topic].name.clone(),
+        partitions: indexes.iter().map(query).collect(),
+    });
+    let request = ListOffsetsRequest { isolation_level, topics: queries.collect(), ..ListOffsetsRequest::default() };
+    let response = brokers.call(address, &request).await?;
+
+    let mut found = BTreeMap::new();
+    for ByTopic { name, partitions } in &response.topics {
+        for listed in partitions {
+            check_code(listed.error, || format!("list the offsets of {name:?}, partition {}", listed.partition))?;
+            found.insert((name, listed.partition), listed.offset);
+        }
+    }
+    let offset = |&PartitionIndex { topic, partition }: &PartitionIndex| {
+        let name = &topics[topic].name;
+        let offset = found.get(&(name, partition as i32)).and_then(|offset| u64::try_from(*offset).ok());
+        offset.ok_or_else(|| unavailable(format!("{address} has listed no offset for {name:?}, partition {partition}")))
+    };
+    indexes.iter().map(offset).collect()
+}
