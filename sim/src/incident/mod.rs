@@ -3,6 +3,7 @@
 
 mod busy_table;
 mod full_disk;
+mod migration;
 mod mirror_gap;
 mod paused_node;
 mod slow_nodes;
@@ -73,6 +74,7 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
     plan.network.message_bytes_max = 64 << 10;
     match incident.kind {
         IncidentKind::PausedNode => {}
+        IncidentKind::Migration => plan.nodes = if rng.random_bool(0.5) { 1 } else { 3 },
         IncidentKind::FullDisk => {
             plan.nodes = if rng.random_bool(0.3) { 1 } else { 3 };
             // As with the product's defaults.
@@ -102,6 +104,7 @@ async fn play(kind: IncidentKind, context: IncidentContext) -> ScriptResult {
         IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(context).boxed(),
         IncidentKind::BusyTable => busy_table::play(context).boxed(),
         IncidentKind::MirrorGap => mirror_gap::play(context).boxed(),
+        IncidentKind::Migration => migration::play(context).boxed(),
     };
     script.await
 }

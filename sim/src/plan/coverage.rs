@@ -99,6 +99,14 @@ pub const MIRROR_STATES: &[&str] = &[
     "mirror_skipped_trimmed",
     "mirror_out_of_step",
     "mirror_in_trouble",
+    "migrated",
+    "kafka_throttled",
+    "kafka_truncated",
+    "cutover_killed",
+    "cutover_met_a_busy_source",
+    "cutover_met_an_open_transaction",
+    "cutover_met_a_missed_deletion",
+    "cutover_met_a_diverged_copy",
 ];
 
 /// States that no sweep needs. `mixed_versions` happens only while the current protobuf files have a field or a method

@@ -1,7 +1,7 @@
 //! Expands a seed into a plan. Each plan has only some workloads and some kinds of fault, because features that are
 //! always present hide each other's bugs (Groce et al., "Swarm Testing", 2012).
 
-use super::{Fault, Incident, Plan, Rollback, Topics, cluster};
+use super::{Fault, Incident, IncidentKind, Plan, Rollback, Topics, cluster};
 use crate::workload::native::Native;
 use crate::workload::{self, Registration};
 use rand::RngExt as _;
@@ -84,6 +84,9 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
         PlanStyle::Focused { turn } => plan.apply_fault_script(turn),
         PlanStyle::WithIncident { turn } => plan.incident = Some(Incident::draw(seed, turn)),
         PlanStyle::WithRollback => plan.rollback = Some(Rollback::draw(seed, plan.nodes)),
+    }
+    if mirror && seed.is_multiple_of(2) && workload::custom().is_empty() {
+        plan.incident = Some(Incident { kind: IncidentKind::Migration, seed: seed as u32 });
     }
     plan.faults.sort_by_key(|planned| planned.at_ms);
     plan.align_destination();

@@ -28,6 +28,8 @@ pub enum IncidentKind {
     BusyTable,
     /// The source trims a topic while its mirror is stopped.
     MirrorGap,
+    /// A Kafka cluster is copied and cut over. Only plans with a mirror draw this.
+    Migration,
 }
 
 impl Incident {

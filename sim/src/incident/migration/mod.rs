@@ -1,0 +1,232 @@
+//! A migration from a simulated Kafka cluster, while mirrors crash and overlap and nodes restart.
+//!
+//! Kafka's applications are busy at first. Then they trickle, and perhaps leave a transaction open for a while. An
+//! impatient operator tries cutovers all along. The first that succeeds must leave an exact copy (`check.rs`), and each
+//! refusal must have a cause.
+
+mod broker;
+mod check;
+mod kafka;
+mod log;
+
+use super::{IncidentContext, ScriptResult, connect};
+use crate::plan::Plan;
+use crate::side_cluster::{Node, wait_until_ready};
+use crate::world::World;
+use futures_util::future::join3;
+use kafka::{EMPTY, Kafka, ORDERS, TABLE, VISITS};
+use madsim::runtime::Handle;
+use madsim::task::NodeId;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha12Rng;
+use seedlog_client::mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorEvent, MirrorOptions};
+use seedlog_migrate::{KafkaOptions, KafkaSource};
+use seedlog_runtime::{Mutex, clock};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// A cutover that takes longer hangs.
+const CUTOVER_TIME_MAX: Duration = Duration::from_secs(90);
+
+struct Migration {
+    plan: Arc<Plan>,
+    world: World,
+    kafka: Arc<Mutex<Kafka>>,
+    buffer_bytes_max: usize,
+    /// The applications have stopped, and no transaction is open.
+    is_idle: AtomicBool,
+}
+
+pub async fn play(IncidentContext { plan, world, nodes, mut rng }: IncidentContext) -> ScriptResult {
+    let kafka = Arc::new(Mutex::new(Kafka::new(ChaCha12Rng::from_rng(&mut rng), world.clone())));
+    let buffer_bytes_max = 1 << rng.random_range(10..=25);
+    let migration = Arc::new(Migration { plan, world, kafka, buffer_bytes_max, is_idle: AtomicBool::new(false) });
+
+    let mut machines = broker::start_all(&migration.kafka);
+    let mirror = migration.start_mirror(false);
+    machines.push(mirror);
+    machines.extend(rng.random_bool(0.6).then(|| migration.start_mirror(true)));
+
+    let moved = migration.move_and_compare(mirror, &nodes).await;
+    machines.into_iter().for_each(|machine| Handle::current().kill(machine));
+    moved
+}
+
+impl Migration {
+    async fn move_and_compare(&self, mirror: NodeId, nodes: &[Node]) -> ScriptResult {
+        let operating = async {
+            self.pause(0..6_000).await;
+            self.cut_over_eventually(&[EMPTY]).await?;
+            self.cut_over_eventually(&[]).await
+        };
+        let ((), (), moved) = join3(self.run_applications(), self.inject_faults(mirror, nodes), operating).await;
+        moved?;
+
+        // Neither a new mirror nor the delayed requests of an old one may change anything.
+        Handle::current().restart(mirror);
+        self.pause(2_000..3_000).await;
+        wait_until_ready(nodes).await?;
+        check::compare(&self.kafka, &connect(&self.plan)).await?;
+        self.world.count("migrated");
+        Ok(())
+    }
+
+    fn random(&self, range: Range<u64>) -> u64 {
+        self.kafka.lock().rng.random_range(range)
+    }
+
+    async fn pause(&self, range_ms: Range<u64>) {
+        clock::sleep(Duration::from_millis(self.random(range_ms))).await;
+    }
+
+    /// Kafka is never idle for ten seconds before the end, unless a transaction is open.
+    async fn run_applications(&self) {
+        for _ in 0..self.random(100..600) {
+            self.kafka.lock().step();
+            self.pause(0..80).await;
+        }
+
+        self.kafka.lock().group_has_members = false;
+        let leaves_transactions_open = self.random(0..3) == 0;
+        if !leaves_transactions_open {
+            self.kafka.lock().end_transactions();
+        }
+        for _ in 0..self.random(0..4) {
+            self.pause(0..4_000).await;
+            self.kafka.lock().produce(ORDERS, None);
+            self.kafka.lock().commit_offsets();
+        }
+        if leaves_transactions_open {
+            self.kafka.lock().produce(ORDERS, Some(1));
+            self.pause(0..25_000).await;
+            self.kafka.lock().end_transactions();
+        }
+        self.world.event("the applications of Kafka have stopped");
+        self.is_idle.store(true, Ordering::Relaxed);
+    }
+
+    async fn inject_faults(&self, mirror: NodeId, nodes: &[Node]) {
+        for _ in 0..self.random(0..10) {
+            self.pause(0..5_000).await;
+            if self.random(0..3) == 0 {
+                let node = &nodes[self.random(0..nodes.len() as u64) as usize];
+                node.kill();
+                self.pause(0..2_000).await;
+                node.start();
+            } else {
+                self.world.event("the mirror is killed");
+                Handle::current().kill(mirror);
+                self.pause(0..3_000).await;
+                Handle::current().restart(mirror);
+            }
+        }
+    }
+
+    fn mirror(&self, topics: &[&str], is_slow: bool) -> Mirror {
+        let options = MirrorOptions {
+            topics: topics.iter().map(|name| (*name).to_owned()).collect(),
+            skip_trimmed: vec![VISITS.to_owned()],
+            buffer_bytes_max: self.buffer_bytes_max,
+            ..MirrorOptions::default()
+        };
+        let source = KafkaSource::new(KafkaOptions {
+            bootstrap: vec![broker::bootstrap_address(is_slow)],
+            ..Default::default()
+        });
+        Mirror::from_source(source, connect(&self.plan), options)
+    }
+
+    fn start_mirror(self: &Arc<Self>, is_slow: bool) -> NodeId {
+        let migration = self.clone();
+        let ip = [10, 50, 0, 1 + u8::from(is_slow)].into();
+        let handle = Handle::current();
+        let machine = handle.create_node().name(format!("mirror {ip}")).ip(ip);
+        machine.init(move || migration.clone().run_mirror(is_slow)).build().id()
+    }
+
+    async fn run_mirror(self: Arc<Self>, is_slow: bool) {
+        let ended = self.mirror(&[], is_slow).run(|event| self.observe(event)).await;
+        self.world.fail("mirror", format!("the mirror gave up: {ended:?}"));
+    }
+
+    fn observe(&self, event: MirrorEvent) {
+        self.world.event(format!("mirror: {event:?}"));
+        let is_expected = match &event {
+            MirrorEvent::TopicFailed { error, .. } => {
+                matches!(error, MirrorError::Closing { .. }) || self.is_due_to_truncation(error)
+            }
+            MirrorEvent::OffsetsFailed { error } => error.is_transient(),
+            MirrorEvent::OffsetsRefused { .. } | MirrorEvent::SourceDeleted { .. } => false,
+            _ => true,
+        };
+        if !is_expected {
+            self.world.fail("mirror", format!("the mirror says {event:?}"));
+        }
+    }
+
+    fn is_due_to_truncation(&self, error: &MirrorError) -> bool {
+        use MirrorError::*;
+        let (Diverged { topic, .. } | SourceIsShorter { topic, .. } | SourceWentBack { topic, .. }) = error else {
+            return false;
+        };
+        topic == ORDERS && self.kafka.lock().has_truncated
+    }
+
+    /// Repeats the cutover of `topics`, or of all, and does what its errors ask for.
+    async fn cut_over_eventually(&self, topics: &[&str]) -> ScriptResult {
+        loop {
+            let was_idle = self.is_idle.load(Ordering::Relaxed) || topics == [EMPTY];
+            let cutover = Cutover::new(self.mirror(topics, false));
+            let is_killed = self.random(0..5) == 0;
+            let time_max = if is_killed { Duration::from_millis(self.random(0..11_000)) } else { CUTOVER_TIME_MAX };
+            let attempt = async { cutover.release(&cutover.verify(|event| self.observe(event)).await?).await };
+            let ended = clock::timeout(time_max, attempt).await;
+            self.world.event(format!("the cutover of {topics:?} ends with {ended:?}"));
+
+            match ended {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(error)) => {
+                    cutover.abort().await?;
+                    self.remedy(error, was_idle).await?;
+                }
+                Err(_) if is_killed => self.world.count("cutover_killed"),
+                Err(late) => return Err(format!("the cutover has {late}").into()),
+            }
+            self.pause(0..2_000).await;
+        }
+    }
+
+    async fn remedy(&self, error: MirrorError, was_idle: bool) -> ScriptResult {
+        use CutoverObstacle::*;
+        let has_expired_tombstones = self.kafka.lock().has_expired_tombstones;
+        match &error {
+            MirrorError::CutoverRefused(KeysDiffer { .. }) if has_expired_tombstones => {
+                self.world.count("cutover_met_a_missed_deletion");
+                self.delete_copy(TABLE).await;
+            }
+            MirrorError::CutoverRefused(OpenTransaction { .. }) if !was_idle => {
+                self.world.count("cutover_met_an_open_transaction")
+            }
+            MirrorError::CutoverRefused(TopicChanged { .. } | GroupHasMembers { .. } | GroupChanged { .. })
+                if !was_idle =>
+            {
+                self.world.count("cutover_met_a_busy_source");
+            }
+            _ if self.is_due_to_truncation(&error) => {
+                self.world.count("cutover_met_a_diverged_copy");
+                self.delete_copy(ORDERS).await;
+            }
+            _ => return Err(format!("the cutover has failed without a cause: {error}").into()),
+        }
+        Ok(())
+    }
+
+    /// If this fails, the next cutover asks for it again.
+    async fn delete_copy(&self, topic: &str) {
+        let Ok(copy) = connect(&self.plan).topic(topic).info().await else { return };
+        let deleted = connect(&self.plan).topic(topic).topic_id(copy.id).delete_topic().await.map(drop);
+        self.world.event(format!("the operator deletes the copy of {topic}: {deleted:?}"));
+    }
+}
