@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -11,7 +12,7 @@ from pathlib import Path
 from applications.waiting import PATIENCE
 from fixtures import ROOT, KafkaCluster, SeedlogCluster, need, run, running, until
 from fixtures.java import class_path, java_command
-from fixtures.pages import Block
+from fixtures.pages import Block, section
 
 
 class Terminal:
@@ -19,7 +20,7 @@ class Terminal:
         need("jq")
         self.kafka = kafka
         self.directory = directory
-        (directory / "migration.py").symlink_to(ROOT / "docs/getting-started/migration.py")
+        (directory / "migration.py").symlink_to(ROOT / "docs/guides/migration.py")
         self.programs = self.directory / "bin"
         self.programs.mkdir()
         (self.programs / "seedlog").symlink_to(Path(seedlog.program).resolve())
@@ -62,6 +63,11 @@ class Terminal:
                 yield
             finally:
                 os.killpg(shell.pid, signal.SIGKILL)
+
+    def use_one_replica(self) -> None:
+        """Applies the special case of the MirrorMaker page for a cluster with fewer than three nodes."""
+        factors = re.findall(r"`([\w.-]*replication\.factor)`", section("guides/mirror-maker.md", "Special cases"))
+        self.run("cat >> common.properties", input="".join(f"{name}=1\n" for name in factors))
 
     def login(self, user: str) -> dict[str, str]:
         """The librdkafka settings of a user that the page has created."""

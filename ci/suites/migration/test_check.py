@@ -1,4 +1,4 @@
-"""The page's script must notice an incomplete copy. These tests write to both clusters themselves."""
+"""The script of the MirrorMaker page must notice an incomplete copy. These tests write to both clusters themselves."""
 
 import uuid
 
@@ -108,6 +108,23 @@ def test_a_compacted_topic_needs_only_the_latest_values(copy):
     copy.fails("check", "differs in 1 of 1 keys")
     write(copy.seedlog, copy.topic, None)
     copy.succeeds("check")
+
+
+def test_a_key_that_only_the_target_has_is_a_missed_deletion(copy):
+    for client in (copy.kafka, copy.seedlog):
+        client.change_setting(copy.topic, "cleanup.policy", "compact")
+    # As if the source had removed the key, and then its tombstone.
+    copy.seedlog.send(copy.topic, "deleted", "value")
+    copy.seedlog.flush()
+    copy.fails("check", "differs in 1 of 2 keys")
+
+
+def test_a_rollback_refuses_a_topic_that_has_not_been_cut_over(copy):
+    copy.succeeds("cut-over")
+    for client in (copy.kafka, copy.seedlog):
+        client.create_topic(f"{copy.topic}.later", 1)
+    copy.configure(f"topics={copy.topic}.*")
+    copy.fails("prepare-rollback --accept-late", "have not been cut over")
 
 
 def test_records_that_the_target_has_deleted_must_be_accepted(copy):

@@ -116,6 +116,11 @@ class Bank:
         assert len(receipts) == sum(self.client.committed_offsets("bank", "transfers").values())
 
     def check_each_transfer_is_booked_once(self) -> None:
+        self.check_receipts_and_entries()
+        for topic in OUTPUTS:
+            self.client.check_aborted_records_are_hidden(topic)
+
+    def check_receipts_and_entries(self) -> None:
         self.client.flush()
         self.wait_for_earlier_transfers()
         receipts = [receipt.key for receipt in self.client.records_so_far("receipts")]
@@ -126,9 +131,6 @@ class Bank:
         eventually("all entries arrive", lambda: len(self.client.records_so_far("entries")) >= 2 * len(receipts))
         entries = [(entry.key, entry.value) for entry in self.client.records_so_far("entries")]
         assert_same_lines(sorted(entries), sorted(debits + credits))
-
-        for topic in OUTPUTS:
-            self.client.check_aborted_records_are_hidden(topic)
 
     def check_balances(self) -> None:
         balances = Counter()

@@ -1,4 +1,6 @@
 import java.nio.charset.StandardCharsets;
+import java.util.Scanner;
+import org.apache.flink.api.common.JobExecutionResult;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
@@ -8,11 +10,14 @@ import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.sink.TransactionNamingStrategy;
 import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
  * For each value in the topic `events`, writes a record to `copies` with this value as its key and NAME as its value.
  * Arguments: BROKERS NAMING_STRATEGY CHECKPOINT_DIRECTORY NAME [CHECKPOINT_TO_RESTORE].
+ *
+ * <p>A line on stdin stops the job with a savepoint in that directory. The program then prints the savepoint's path.
  */
 public class FlinkJob {
     public static void main(String[] arguments) throws Exception {
@@ -38,7 +43,18 @@ public class FlinkJob {
         environment
                 .fromSource(source, WatermarkStrategy.noWatermarks(), "events")
                 .sinkTo(sink(brokers, TransactionNamingStrategy.valueOf(arguments[1]), arguments[3]));
-        environment.execute();
+        var job = environment.executeAsync();
+        job.getJobExecutionResult().exceptionally(FlinkJob::exitAfterFailure);
+
+        var directory = new Scanner(System.in).nextLine();
+        var savepoint = job.stopWithSavepoint(false, "file://" + directory, SavepointFormatType.CANONICAL).get();
+        System.out.println(savepoint.replaceFirst("^file:", ""));
+    }
+
+    private static JobExecutionResult exitAfterFailure(Throwable error) {
+        error.printStackTrace();
+        System.exit(1);
+        return null;
     }
 
     private static KafkaSink<String> sink(String brokers, TransactionNamingStrategy naming, String name) {

@@ -24,7 +24,9 @@ public class Teller {
                 .withLoggingEnabled(Map.of("max.compaction.lag.ms", "1"));
         builder.<String, String>stream("entries").groupByKey().aggregate(() -> "0", Teller::add, store);
 
-        new KafkaStreams(builder.build(), settings(arguments[0], arguments[2])).start();
+        var streams = new KafkaStreams(builder.build(), settings(arguments[0], arguments[2]));
+        Runtime.getRuntime().addShutdownHook(new Thread(streams::close));
+        streams.start();
     }
 
     private static Properties settings(String brokers, String stateDirectory) {

@@ -1,4 +1,4 @@
-"""Checks a MirrorMaker 2 copy between Kafka and seedlog, as described in "Migrating from Kafka".
+"""Checks a MirrorMaker 2 copy between Kafka and seedlog, as described in mirror-maker.md.
 
 Needs the package confluent-kafka. Reads common.properties, kafka.conf and seedlog.conf in the current directory.
 """
@@ -44,12 +44,13 @@ CONSUMER_SETTINGS = {
 @dataclass
 class Partition:
     topic: str
-    topic_id: str
+    topic_id: int
     number: int
     start: int
     end: int
     has_open_transaction: bool
     is_compacted: bool
+    has_retention: bool
     keeps_timestamps: bool
 
     @property
@@ -60,6 +61,30 @@ class Partition:
     def id(self):
         """Offsets are saved under this key, so they never apply to a recreated topic."""
         return f"{self.topic}:{self.topic_id}:{self.number}"
+
+    @property
+    def seedlog_topic_id(self):
+        """In seedlog, the last four bytes of a topic's UUID are its id."""
+        return self.topic_id & 0xFFFF_FFFF
+
+
+class Cutover:
+    """The ends of the partitions at the cutover. `seedlog mirror --cut-over` writes the same file."""
+
+    def __init__(self):
+        self.topics = json.loads(CUTOVER.read_text())
+
+    def kafka_end(self, partition):
+        return self._end(partition, "source_ends") or 0
+
+    def seedlog_end(self, partition):
+        """None for a partition that has been added or recreated since."""
+        is_same_topic = self.topics.get(partition.topic, {}).get("topic_id") == partition.seedlog_topic_id
+        return self._end(partition, "ends") if is_same_topic else None
+
+    def _end(self, partition, side):
+        ends = self.topics.get(partition.topic, {}).get(side, [])
+        return ends[partition.number] if partition.number < len(ends) else None
 
 
 @dataclass
@@ -108,7 +133,7 @@ class Cluster:
         topics = [response.result() for response in self.admin.describe_topics(TopicCollection(names)).values()]
         responses = self.admin.describe_configs([ConfigResource("topic", name) for name in names])
         settings = {resource.name: response.result() for resource, response in responses.items()}
-        ids = {topic.name: str(topic.topic_id) for topic in topics}
+        ids = {topic.name: topic.topic_id.get_least_significant_bits() for topic in topics}
         keys = [TopicPartition(topic.name, partition.id) for topic in topics for partition in topic.partitions]
 
         def offsets(which, isolation):
@@ -127,6 +152,7 @@ class Cluster:
                 end=ends[key],
                 has_open_transaction=stable_ends[key] < ends[key],
                 is_compacted="compact" in settings[key.topic]["cleanup.policy"].value,
+                has_retention="delete" in settings[key.topic]["cleanup.policy"].value,
                 keeps_timestamps=settings[key.topic]["message.timestamp.type"].value == "CreateTime",
             )
             for key in keys
@@ -187,7 +213,7 @@ class Comparison:
         self.copies = target.partitions()
         self.progress = json.loads(PROGRESS.read_text()) if PROGRESS.exists() else {}
         # A rollback copies only the records since the cutover.
-        self.starts = json.loads(CUTOVER.read_text()) if source.name == "seedlog" else {}
+        self.cutover = Cutover() if source.name == "seedlog" else None
 
     def run(self):
         """Exits with status 1 unless the copy is complete."""
@@ -222,16 +248,24 @@ class Comparison:
             return self.compare_keys(original, copy)
         return self.compare_records(original, copy)
 
+    def first_position(self, original, copy):
+        if not self.cutover:
+            return Position()
+        return Position(self.cutover.seedlog_end(original) or 0, self.cutover.kafka_end(copy))
+
     def compare_keys(self, original, copy):
         """The clusters compact at different times, so only the latest values have to agree."""
-        wanted = latest_values(self.source.records(original, self.starts.get(original.id, 0)))
+        wanted = latest_values(self.source.records(original, 0))
         found = latest_values(self.target.records(copy, 0))
-        count = sum(found.get(key) != value for key, value in wanted.items())
-        return f"differs in {count} of {len(wanted)} keys" if count else None
+        # A key that only the target has is a missed deletion, unless the source's retention has removed it.
+        has_lost_keys = original.has_retention and original.start > 0
+        keys = wanted.keys() if has_lost_keys else wanted.keys() | found.keys()
+        count = sum(found.get(key) != wanted.get(key) for key in keys)
+        return f"differs in {count} of {len(keys)} keys" if count else None
 
     def compare_records(self, original, copy):
         key = f"{original.id} {copy.id}"
-        position = Position(self.starts.get(original.id, 0), self.starts.get(copy.id, 0))
+        position = self.first_position(original, copy)
         if key in self.progress:
             position = Position(**self.progress[key])
 
@@ -256,19 +290,23 @@ def cut_over(kafka, seedlog, accept_deleted):
     comparison = Comparison(kafka, seedlog, accept_deleted)
     comparison.run()
 
-    ends = {}
-    for name, original in comparison.originals.items():
+    topics = {}
+    for name, original in sorted(comparison.originals.items(), key=lambda item: item[1].number):
         copy = comparison.copies[name]
-        ends[original.id] = original.end
-        ends[copy.id] = copy.end
-    CUTOVER.write_text(json.dumps(ends, indent=2))
+        topic = topics.setdefault(copy.topic, {"topic_id": copy.seedlog_topic_id, "ends": [], "source_ends": []})
+        topic["ends"].append(copy.end)
+        topic["source_ends"].append(original.end)
+    CUTOVER.write_text(json.dumps(topics))
 
 
 def prepare_rollback(kafka, seedlog, accept_late):
-    ends = json.loads(CUTOVER.read_text())
-    late = [partition for partition in kafka.partitions().values() if partition.end != ends.get(partition.id, 0)]
+    cutover = Cutover()
+    if unmoved := (kafka.selected_topics() & seedlog.selected_topics()) - cutover.topics.keys():
+        sys.exit(f"common.properties selects topics that have not been cut over: {', '.join(sorted(unmoved))}")
+
+    late = [partition for partition in kafka.partitions().values() if partition.end != cutover.kafka_end(partition)]
     for partition in late:
-        print(f"{partition.name}: written to in kafka after the cutover, from offset {ends.get(partition.id, 0)}")
+        print(f"{partition.name}: written to in kafka after the cutover, from offset {cutover.kafka_end(partition)}")
     if late and not accept_late:
         sys.exit(1)
 
@@ -277,12 +315,13 @@ def prepare_rollback(kafka, seedlog, accept_late):
     errors = []
     producer = Producer(kafka.settings | {"on_delivery": lambda error, _record: errors.append(error)})
     for partition in seedlog.partitions().values():
-        if partition.id not in ends:
+        end = cutover.seedlog_end(partition)
+        if end is None:
             print(f"{partition.name}: new or recreated, will be copied from its beginning")
             continue
         # MirrorMaker looks up exactly these bytes.
         key = ["MirrorSourceConnector", {"cluster": "seedlog", "partition": partition.number, "topic": partition.topic}]
-        value = {"offset": ends[partition.id] - 1}
+        value = {"offset": end - 1}
         producer.produce(POSITIONS_TOPIC, key=json.dumps(key, separators=(",", ":")), value=json.dumps(value))
     if producer.flush(TIMEOUT_SECONDS) or any(errors):
         sys.exit(f"could not write to {POSITIONS_TOPIC}: delete that topic, and try again")

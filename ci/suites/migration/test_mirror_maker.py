@@ -1,20 +1,16 @@
-"""Runs the commands of the migration page: from Apache Kafka to a secured cluster, and back."""
-
-import re
-import urllib.request
+"""Runs the commands of the MirrorMaker page: from Apache Kafka to a secured cluster, and back."""
 
 import pytest
 from confluent_kafka import OFFSET_END, TopicPartition
 
 from applications.reference_client import ReferenceClient
 from applications.waiting import eventually, eventually_equal
-from fixtures import ROOT, STABLE_LEADER, KafkaCluster, SeedlogCluster
+from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster
 from fixtures.pages import Page
 from migration.shop import PARTITIONS, TOPIC, Group, Shop, abort_a_transaction, recreate_topic, write
 from migration.terminal import Terminal
 
-PAGE = "getting-started/migrating-from-kafka.md"
-TEXT = (ROOT / "docs" / PAGE).read_text()
+PAGE = "guides/mirror-maker.md"
 # This topic has no records at the cutover.
 QUIET_TOPIC = "shop.refunds"
 RECREATED_TOPIC = "shop.carts"
@@ -47,11 +43,14 @@ class Migration:
         for block in self.page.take(heading):
             self.terminal.run(block.code)
 
-    def create_users(self) -> None:
-        [create] = self.page.take("1. Create users and ACLs")
-        self.terminal.run(create.code)
-        # Repeating the step must keep the passwords.
-        self.terminal.run(create.code)
+    def set_up(self) -> None:
+        create_user, *configure = self.page.take("Set up")
+        # Repeating the step must keep the password.
+        for block in [create_user, create_user, *configure]:
+            self.terminal.run(block.code)
+        for user, role in [("shop", "--produce"), ("billing", "--consume --group billing")]:
+            self.terminal.run(f"seedlog user add {user} --output json | jq -r .password > {user}.password")
+            self.terminal.run(f"seedlog acl allow {user} {role} --topic 'shop.*'")
 
     def log_in(self, user: str) -> ReferenceClient:
         return ReferenceClient(self.seedlog, self.terminal.login(user))
@@ -94,16 +93,14 @@ class Migration:
         assert min(self.billing.read(target, self.shop.count)) >= old_count
 
     def move_to_seedlog(self) -> None:
-        configure, copy = self.page.take("2. Start MirrorMaker")
-        create_check, check = self.page.take("3. Check that the copy has caught up")
-        [describe] = self.page.take("4. Move the consumer groups")
-        final_check, save_offsets = self.page.take("5. Move the producers")
+        [copy] = self.page.take("1. Start MirrorMaker")
+        [check] = self.page.take("2. Check that the copy has caught up")
+        [describe] = self.page.take("3. Move the consumer groups")
+        final_check, save_offsets = self.page.take("4. Move the producers")
 
         topics = set(self.kafka.admin.list_topics().topics)
-        self.terminal.run(configure.code)
         with self.terminal.running("to-seedlog", copy.code):
             with self.shop.writing(self.kafka):
-                self.terminal.run(create_check.code)
                 self.move_billing(self.kafka, self.log_in("billing"), describe.code)
                 self.terminal.repeat(check)
                 self.audit.read(self.log_in("mirrormaker"), 600)
@@ -118,19 +115,8 @@ class Migration:
     def set_retention(self) -> None:
         admin = self.log_in("mirrormaker")
         assert admin.settings(TOPIC)["retention.ms"] == "-1"
-        self.run_section("6. Set the retention")
+        self.run_section("5. Set the retention")
         assert admin.settings(TOPIC)["retention.ms"] == "604800000"
-
-    def monitor_lag(self) -> None:
-        self.run_section("Monitor consumer lag")
-        self.billing.read(self.log_in("billing"), self.shop.count)
-        self.shop.write(self.log_in("shop"), 42)
-
-        monitor = self.log_in("lag-monitor")
-        committed = monitor.committed_offsets("billing", TOPIC)
-        assert sum(monitor.end_offsets(TOPIC).values()) - sum(committed.values()) == 42
-        with urllib.request.urlopen(f"http://{self.seedlog.leader().http_address}/metrics", timeout=30) as metrics:
-            assert f'seedlog_group_lag_records{{group="billing",topic="{TOPIC}"}} 42\n' in metrics.read().decode()
 
     def complicate_the_rollback(self) -> None:
         admin = self.log_in("mirrormaker")
@@ -146,8 +132,7 @@ class Migration:
         describe, final_check = self.page.take("Move the applications back")
 
         # Kafka has one broker, so one of the page's special cases applies.
-        factors = re.findall(r"`([\w.-]*replication\.factor)`", section("Special cases"))
-        self.terminal.run("cat >> common.properties", input="".join(f"{name}=1\n" for name in factors))
+        self.terminal.use_one_replica()
 
         assert self.terminal.try_run(prepare.code).returncode == 1
         prepare.check_output(self.terminal.run(accept_late_records.code))
@@ -177,34 +162,12 @@ def values(client: ReferenceClient, topic: str, partition: int) -> list[str]:
     return [record.value for record in client.records_so_far(topic) if record.partition == partition]
 
 
-def section(heading: str) -> str:
-    return TEXT.split(f"\n## {heading}\n")[1].split("\n## ")[0]
-
-
-def code_in_column(heading: str, column: int) -> list[str]:
-    cells = [line.split("|")[column] for line in section(heading).splitlines() if line.startswith("|")]
-    code = re.findall("`(.+?)`", " ".join(cells))
-    assert code
-    return code
-
-
-def test_the_commands_of_the_table_work(terminal):
-    for command in code_in_column("Commands", 3):
-        terminal.run(command, input="a record\n")
-
-
-def test_the_settings_of_the_table_exist(terminal):
-    flags = re.findall(r"--([\w-]+)", terminal.run("seedlog agent --help"))
-    assert set(code_in_column("Broker settings", 2)) <= set(flags)
-
-
 def test_no_group_misses_a_record_on_the_way_to_seedlog_or_back(kafka, seedlog, terminal):
     migration = Migration(kafka, seedlog, terminal)
     migration.fill_kafka()
-    migration.create_users()
+    migration.set_up()
     migration.move_to_seedlog()
     migration.set_retention()
-    migration.monitor_lag()
     migration.complicate_the_rollback()
     migration.move_back()
     migration.page.assert_all_taken()
