@@ -50,7 +50,7 @@ class Mirror:
             self.log_file.open("a") as log,
             running(*self.command, *flags, stdout=log, stderr=log, **self.options) as process,
         ):
-            yield
+            yield process
             assert process.poll() is None, self.log()
 
     def log(self) -> str:

@@ -3,14 +3,17 @@
 import contextlib
 import json
 import os
+import re
+import signal
 import time
+import urllib.request
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from applications.reference_client import ReferenceClient
 from applications.waiting import PATIENCE, eventually, eventually_equal
-from fixtures import KafkaCluster, SeedlogCluster
+from fixtures import KafkaCluster, SeedlogCluster, free_port, until
 from fixtures.background import repeating
 from fixtures.topics import unique_name
 from migration.mirror import Mirror, assert_same_topic, read_committed
@@ -90,6 +93,45 @@ def test_a_group_that_has_continued_in_kafka_after_a_rehearsal_prevents_the_cuto
     copy.seedlog.commit(copy.topic, copy.topic, {0: 1})
     copy.kafka.commit(copy.topic, copy.topic, {0: 2})
     copy.mirror.fails("--cut-over", "at the source, but at 1 at the destination")
+
+
+def test_a_group_that_has_continued_in_a_released_topic_prevents_the_next_cutover(copy):
+    copy.kafka.commit(copy.topic, copy.topic, {0: 1})
+    copy.seedlog.commit(copy.topic, copy.topic, {0: 2})
+    assert "continues from the later offsets" in copy.mirror.succeeds("--cut-over")
+    copy.kafka.commit(f"{copy.topic}-late", copy.topic, {0: 1})
+    copy.mirror.fails("--cut-over", "but has no offset at the destination")
+
+
+def test_a_lagging_mirror_does_not_rewind_a_group_that_has_moved(copy):
+    copy.kafka.commit(copy.topic, copy.topic, {0: 1})
+    copy.write(*[os.urandom(5000).hex() for _ in range(20)])
+    metrics = f"127.0.0.1:{free_port()}"
+
+    def offsets_age() -> int:
+        with urllib.request.urlopen(f"http://{metrics}/metrics", timeout=10) as page:
+            return int(re.search(r"^seedlog_mirror_group_offsets_age_seconds (\d+)", page.read().decode(), re.M)[1])
+
+    with copy.mirror.running("--rate=20kB", f"--metrics-addr={metrics}") as process:
+        eventually("the mirror has read the offsets", lambda: metrics in copy.mirror.log() and offsets_age() >= 2)
+        process.send_signal(signal.SIGSTOP)
+        copy.kafka.commit(copy.topic, copy.topic, {0: 2})
+        copy.mirror.succeeds("--once")
+        process.send_signal(signal.SIGCONT)
+
+        def has_caught_up() -> bool:
+            assert copy.seedlog.committed_offsets(copy.topic, copy.topic) == {0: 2}
+            return offsets_age() < 2
+
+        until("the mirror copies current offsets", has_caught_up, PATIENCE)
+
+
+def test_a_topic_that_existed_before_the_copy_loses_its_retention(copy, kafka, seedlog):
+    seedlog.seedlog("topic", "delete", copy.topic, "--yes")
+    seedlog.seedlog("topic", "create", copy.topic, "--max-age=1s")
+    copy.mirror.succeeds("--cut-over")
+    assert_same_topic(kafka, seedlog, copy.topic)
+    assert copy.seedlog.settings(copy.topic)["retention.ms"] == "604800000"
 
 
 def test_records_that_are_missing_from_the_copy_prevent_the_cutover(copy):

@@ -29,6 +29,7 @@ READ_ONLY = [
     (ResourceType.TOPIC, "*", AclOperation.DESCRIBE_CONFIGS),
     (ResourceType.GROUP, "*", AclOperation.DESCRIBE),
     (ResourceType.BROKER, "kafka-cluster", AclOperation.DESCRIBE),
+    (ResourceType.BROKER, "kafka-cluster", AclOperation.DESCRIBE_CONFIGS),
 ]
 
 
@@ -104,6 +105,17 @@ def test_groups_that_kafka_hides_prevent_the_cutover(kafka, seedlog):
         mirror.fails(flag, '"hidden"')
 
 
+def test_topics_that_the_client_may_not_read_or_see_are_obstacles(kafka, seedlog):
+    client = ReferenceClient(kafka)
+    add_user(client, "blind")
+    add_acls(client, "blind", READ_ONLY[2:])
+    mirror = Mirror(kafka.listeners["unencrypted"], seedlog, *login_flags("blind"))
+    mirror.fails("--check", "Kafka hides topics")
+    mirror.fails("--cut-over", 'the source hides the topic "visits"')
+    add_acls(client, "blind", [(ResourceType.TOPIC, "*", AclOperation.DESCRIBE), READ_ONLY[1]])
+    mirror.fails("--check", 'needs the permission Read on: "visits"')
+
+
 def test_the_page_moves_a_shop_in_stages_and_back(kafka, seedlog):
     page = Page("getting-started/migrating-from-kafka.md")
     terminal = Terminal(kafka, seedlog, seedlog.directory)
@@ -133,6 +145,7 @@ def test_the_page_moves_a_shop_in_stages_and_back(kafka, seedlog):
     [check] = page.take("1. Check")
     report = terminal.run(code_of(check))
     check.check_output(report)
+    assert "unknown" not in report
     assert re.search(r'withheld .* prefix "hr\."', report)
     for user in "shop", "billing":
         assert f"seedlog user add {user}\n" in report

@@ -1,9 +1,11 @@
 //! Reads the committed records of one Kafka partition.
 
 use crate::brokers::{Brokers, check_code, unavailable};
+use crate::metadata::ClusterMetadata;
 use seedlog_api::v1::StoredBatch;
-use seedlog_client::mirror::source::{ReadRequest, SourceBatches};
+use seedlog_client::mirror::source::{ReadRequest, SourceBatches, SourceTopic};
 use seedlog_client::mirror::{BATCH_BYTES_MAX, MirrorError};
+use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{FetchPartition, FetchRequest, FetchTopic, READ_COMMITTED, RawFetchRequest};
 use seedlog_records::{AbortedTransaction, CommittedRead, PlacedBatch, read_committed};
 use seedlog_runtime::clock;
@@ -56,6 +58,19 @@ pub(crate) async fn read(
     // Before KAFKA-17076, compaction could remove the last batch of a partition.
     let why = "Kafka returns no batch although the partition ends later; this ends when it gets another record";
     Err(MirrorError::unreadable(&topic.name, partition, offset, why))
+}
+
+/// Whether Kafka denies this client the records of the topic. The request is for the end of a partition, so it reads
+/// none.
+pub(crate) async fn is_denied(brokers: &Brokers, metadata: &ClusterMetadata, topic: &SourceTopic) -> bool {
+    let Ok(address) = metadata.leader(&topic.name, 0) else { return false };
+    let offset = topic.partitions[0].next_offset;
+    let mut probe =
+        fetch_request(ReadRequest { topic, partition: 0, offset, records_max: 1, bytes_max: 1, clean_end_min: 0 });
+    probe.request.max_wait_ms = 0;
+
+    let topics = brokers.call(address, &probe).await.map(|response| response.topics).unwrap_or_default();
+    topics.iter().flat_map(|topic| &topic.partitions).any(|it| it.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED)
 }
 
 /// Names the leader epoch of the listing, so that the records cannot come from a log that was truncated since.

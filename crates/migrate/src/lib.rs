@@ -10,6 +10,7 @@ mod login;
 mod metadata;
 pub mod preflight;
 mod settings;
+mod sizes;
 mod source;
 mod topics;
 

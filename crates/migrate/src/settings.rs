@@ -60,6 +60,8 @@ impl TopicSettings {
         let mut configs = Vec::from(EFFECTIVE_SETTINGS.map(|name| change(name, true)));
         configs.extend(COMPACTION_SETTINGS.map(|name| change(name, self.has_policy("compact"))));
         configs.extend(OWN_SETTINGS.map(|name| change(name, self.0.get(name).is_some_and(|it| it.is_own))));
+        // A topic that existed before the copy may have a retention of its own.
+        configs.extend(RETENTION_SETTINGS.map(|name| change(name, false)));
         SourceSettings { configs, retention: RETENTION_SETTINGS.map(|name| change(name, true)).into() }
     }
 

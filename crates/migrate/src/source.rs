@@ -3,6 +3,7 @@
 use crate::brokers::{Brokers, KafkaOptions, check_code, unavailable};
 use crate::metadata::{ClusterMetadata, MetadataFetcher};
 use crate::settings::{self, TopicSettings};
+use crate::sizes::PartitionSizes;
 use crate::topics::{add_offsets, source_topic, topic_id};
 use crate::{fetch, groups};
 use seedlog_client::mirror::source::*;
@@ -119,6 +120,17 @@ impl Source for KafkaSource {
 
     fn topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, SourceTopics> {
         Box::pin(self.list_topics(options))
+    }
+
+    fn hidden_topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, Vec<String>> {
+        Box::pin(async {
+            let metadata = self.last_metadata();
+            match PartitionSizes::read(&self.brokers, &metadata).await {
+                Ok(sizes) => Ok(sizes.hidden_topics(&metadata, options).into_iter().map(str::to_owned).collect()),
+                Err(error) if error.is_transient() => Err(error),
+                Err(_) => Ok(Vec::new()),
+            }
+        })
     }
 
     fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings> {

@@ -114,6 +114,8 @@ pub enum MirrorError {
 pub enum CutoverObstacle {
     #[error("no topic is selected")]
     NoTopics,
+    #[error("the source hides the topic {topic:?} from this client")]
+    HiddenTopic { topic: String },
     #[error("{topic:?}, partition {partition}, has an open transaction from offset {offset} at the source")]
     OpenTransaction { topic: String, partition: u32, offset: u64 },
     #[error("the topic {topic:?} is still being written or changed at the source")]

@@ -4,6 +4,9 @@
 //! An application often commits an offset after it has written its results to other topics. So offsets are copied only
 //! after all records that the source had when the offsets were read. Otherwise an application that moves to the
 //! destination could skip inputs whose results were never copied.
+//!
+//! This wait can be long, and a one-shot mirror may copy newer offsets meanwhile. So a continuous mirror replaces only
+//! offsets that have not changed at the destination since it read the source.
 
 use super::pair::TopicPair;
 use super::source::{SourceGroup, SourceGroupTopic};
@@ -20,6 +23,8 @@ use std::sync::Mutex;
 pub(super) struct SourceOffsets {
     groups: Vec<SourceGroup>,
     pub read_at: Instant,
+    /// The groups of the destination just before that moment. `None` in a one-shot mirror.
+    earlier_copies: Option<BTreeMap<String, Group>>,
     /// The ends of the partitions by topic id, from the first list of topics after that moment.
     ends: Option<BTreeMap<u128, Vec<u64>>>,
 }
@@ -38,8 +43,9 @@ impl SourceOffsets {
 
 impl Mirror {
     pub(super) async fn source_offsets(&self) -> Result<SourceOffsets, MirrorError> {
+        let earlier_copies = if self.options.ends_at_end { None } else { Some(self.destination_groups().await?) };
         let groups = self.source.groups(&self.options).await?;
-        Ok(SourceOffsets { groups, read_at: clock::now(), ends: None })
+        Ok(SourceOffsets { groups, read_at: clock::now(), earlier_copies, ends: None })
     }
 
     /// By name.
@@ -52,7 +58,7 @@ impl Mirror {
     /// groups. `refused` remembers such groups between calls, so that each is reported only once.
     pub(super) async fn copy_offsets(
         &self,
-        SourceOffsets { groups, .. }: &SourceOffsets,
+        SourceOffsets { groups, earlier_copies, .. }: &SourceOffsets,
         pairs: &[TopicPair],
         refused: &mut BTreeSet<String>,
         report: &mut (dyn FnMut(MirrorEvent) + Send),
@@ -72,7 +78,8 @@ impl Mirror {
                 let what = "the source does not allow this client to describe the group".to_owned();
                 refusals.push((name.clone(), Error::Server(ApiError::PermissionDenied { what })));
             }
-            let Some(commit) = commit_request(group, copy, pairs, self.options.fencing_token) else { continue };
+            let copied = CopiedGroup { now: copy, earlier: earlier_copies.as_ref().map_or(copy, |all| all.get(name)) };
+            let Some(commit) = commit_request(group, copied, pairs, self.options.fencing_token) else { continue };
 
             if let Err(invalid) = check_group_name(name) {
                 refusals.push((name.clone(), refusal(invalid.to_string())));
@@ -108,11 +115,18 @@ impl Mirror {
     }
 }
 
+/// A group at the destination, now and before the source's offsets were read.
+#[derive(Clone, Copy)]
+struct CopiedGroup<'a> {
+    now: Option<&'a Group>,
+    earlier: Option<&'a Group>,
+}
+
 /// Builds the request for the group's offsets that the destination lacks, if any. It leaves out the partitions for
 /// which a consumer has committed at the destination.
 fn commit_request(
     group: &SourceGroup,
-    copy: Option<&Group>,
+    copy: CopiedGroup<'_>,
     pairs: &[TopicPair],
     fencing_token: Option<u64>,
 ) -> Option<CommitOffsetsRequest> {
@@ -124,7 +138,7 @@ fn commit_request(
 }
 
 /// The pair to whose source the offsets in `topic` refer. `pairs` are sorted by name.
-pub(super) fn pair_of<'a>(topic: &SourceGroupTopic, pairs: &'a [TopicPair]) -> Option<&'a TopicPair> {
+fn pair_of<'a>(topic: &SourceGroupTopic, pairs: &'a [TopicPair]) -> Option<&'a TopicPair> {
     let index = pairs.binary_search_by(|pair| pair.source.name.cmp(&topic.name)).ok()?;
     Some(&pairs[index]).filter(|pair| topic.id.is_none_or(|id| id == pair.source.id))
 }
@@ -139,8 +153,8 @@ pub(super) fn find_partition<'a>(
     Some(&partitions[partitions.binary_search_by_key(&partition, |it| it.partition).ok()?])
 }
 
-/// The offsets of one topic that the destination lacks. `copy` is the group at the destination.
-fn missing_offsets(topic: &SourceGroupTopic, copy: Option<&Group>, pairs: &[TopicPair]) -> Option<TopicOffsets> {
+/// The offsets of one topic that the destination lacks.
+fn missing_offsets(topic: &SourceGroupTopic, copy: CopiedGroup<'_>, pairs: &[TopicPair]) -> Option<TopicOffsets> {
     let destination = pair_of(topic, pairs)?.copy.as_ref()?;
 
     let mut partitions = Vec::new();
@@ -149,10 +163,12 @@ fn missing_offsets(topic: &SourceGroupTopic, copy: Option<&Group>, pairs: &[Topi
         // The records after the end of the copy may never arrive, and others would get their offsets.
         let offset = copied_partition.next_offset.min(*offset);
 
-        if let Some(old) = find_partition(copy, destination, *partition) {
+        if let Some(old) = find_partition(copy.now, destination, *partition) {
             let is_from_consumer = old.offset.is_some() && !old.is_copied;
             let is_unchanged = old.offset == Some(offset) && old.metadata == *metadata;
-            if is_from_consumer || is_unchanged {
+            let earlier_offset = find_partition(copy.earlier, destination, *partition).and_then(|it| it.offset);
+            let may_be_newer = old.offset != earlier_offset;
+            if is_from_consumer || is_unchanged || may_be_newer {
                 continue;
             }
         }

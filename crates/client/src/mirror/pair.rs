@@ -212,7 +212,7 @@ pub(super) fn origin_of(mirror_of: &str) -> &str {
 }
 
 /// The cluster id in a `mirror_of`.
-fn cluster_of(mirror_of: &str) -> &str {
+pub(super) fn cluster_of(mirror_of: &str) -> &str {
     mirror_of.split_once('/').map_or(mirror_of, |(cluster_id, _)| cluster_id)
 }
 

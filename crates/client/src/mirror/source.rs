@@ -16,6 +16,11 @@ pub trait Source: fmt::Debug + Send + Sync {
     /// Lists at least the topics that `options` select.
     fn topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, SourceTopics>;
 
+    /// The selected topics that exist, but that this client may not see, as far as the source reveals them.
+    fn hidden_topics<'a>(&'a self, _: &'a MirrorOptions) -> SourceFuture<'a, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings>;
 
     /// Lists the consumer groups, with at least their offsets in the topics that `options` select. With

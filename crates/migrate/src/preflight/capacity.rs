@@ -1,7 +1,7 @@
 //! Compares what a migration needs with the room that the destination has.
 
-use super::topics::PartitionSizes;
 use super::{Inventory, Report, Severity};
+use crate::sizes::PartitionSizes;
 use seedlog_api::v1::Topic;
 use seedlog_client::mirror::source::{SourceGroup, SourceTopic};
 use seedlog_state::groups::OFFSET_BYTES;

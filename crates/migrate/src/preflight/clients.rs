@@ -58,7 +58,8 @@ pub(super) async fn check_groups(
 pub(super) async fn check_access(source: &KafkaSource, report: &mut Report) {
     match read_acls(source).await {
         Ok(bindings) => report.acls = acls::translate(&bindings),
-        Err(error) => report.add(Severity::Unknown, format!("the ACLs: {error}")),
+        // The users need the same permission, and without it, a broker may never respond.
+        Err(error) => return report.add(Severity::Unknown, format!("the users and ACLs: {error}")),
     }
 
     let mut users = BTreeSet::new();

@@ -83,6 +83,7 @@ pub async fn check(source: &KafkaSource, options: &MirrorOptions, capacity: &Cap
 
     let sizes = topics::read_sizes(source, options, &mut report).await;
     topics::check(source, &topics, sizes.as_ref(), capacity, &mut report);
+    topics::check_readable(source, &topics, &mut report).await;
     let groups = clients::check_groups(source, options, &mut report).await;
     clients::check_access(source, &mut report).await;
     clients::check_quotas(source, &mut report).await;

@@ -1,60 +1,41 @@
 //! Checks the sizes and settings of Kafka's topics.
 
 use super::{Capacity, Report, Severity};
+use crate::fetch;
 use crate::settings::TopicSettings;
+use crate::sizes::PartitionSizes;
 use crate::source::KafkaSource;
 use seedlog_api::MAX_MESSAGE_BYTES;
 use seedlog_client::mirror::MirrorOptions;
 use seedlog_client::mirror::source::SourceTopic;
 use seedlog_kafka::NO_UUID;
-use seedlog_kafka::messages::DescribeLogDirsRequest;
 use seedlog_records::DEFAULT_TOPIC;
 use seedlog_state::settings::ConfigKey;
 use seedlog_state::topics::TOPIC_PARTITIONS_MAX;
-use std::collections::BTreeMap;
 
-/// The bytes of the largest replica, by topic and partition.
-#[derive(Default)]
-pub(super) struct PartitionSizes(BTreeMap<String, BTreeMap<i32, u64>>);
-
-impl PartitionSizes {
-    pub fn of(&self, topic: &str) -> impl Iterator<Item = u64> {
-        self.0.get(topic).into_iter().flat_map(|sizes| sizes.values().copied())
-    }
-}
-
-/// The brokers' disks also reveal the topics that Kafka hides from this client.
 pub(super) async fn read_sizes(
     source: &KafkaSource,
     options: &MirrorOptions,
     report: &mut Report,
 ) -> Option<PartitionSizes> {
     let metadata = source.last_metadata();
-    let mut sizes = PartitionSizes::default();
-    for address in metadata.addresses.values() {
-        let response = source.brokers.call(address, &DescribeLogDirsRequest { topics: None }).await;
-        let directories = response.map(|response| response.directories).unwrap_or_default();
-        if directories.is_empty() {
-            report.add(Severity::Unknown, format!("the size of the topics: {address} does not describe its disks"));
-            return None;
-        }
-        for topic in directories.into_iter().flat_map(|directory| directory.topics) {
-            for replica in topic.partitions {
-                let largest = sizes.0.entry(topic.name.clone()).or_default().entry(replica.partition).or_default();
-                *largest = (replica.bytes.max(0) as u64).max(*largest);
-            }
+    let sizes = PartitionSizes::read(&source.brokers, &metadata).await;
+    let sizes =
+        sizes.inspect_err(|error| report.add(Severity::Unknown, format!("the size of the topics: {error}"))).ok()?;
+    let text = "Kafka hides topics from this client; allow Read on them, or exclude them";
+    report.add_for(Severity::Obstacle, text, &sizes.hidden_topics(&metadata, options));
+    Some(sizes)
+}
+
+pub(super) async fn check_readable(source: &KafkaSource, topics: &[SourceTopic], report: &mut Report) {
+    let metadata = source.last_metadata();
+    let mut unreadable = Vec::new();
+    for topic in topics {
+        if fetch::is_denied(&source.brokers, &metadata, topic).await {
+            unreadable.push(topic.name.as_str());
         }
     }
-
-    let is_hidden =
-        |name: &&str| !metadata.topics.contains_key(*name) && !name.starts_with("__") && options.selects(name);
-    let hidden: Vec<&str> = sizes.0.keys().map(String::as_str).filter(is_hidden).collect();
-    report.add_for(
-        Severity::Obstacle,
-        "Kafka hides topics from this client; allow Read on them, or exclude them",
-        &hidden,
-    );
-    Some(sizes)
+    report.add_for(Severity::Obstacle, "this client needs the permission Read on", &unreadable);
 }
 
 pub(super) fn check(

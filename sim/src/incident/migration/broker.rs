@@ -99,6 +99,7 @@ impl KafkaBroker {
             Api::Metadata => handle!(|request| self.metadata(kafka, request)),
             Api::DescribeConfigs => handle!(describe_configs),
             Api::DescribeAcls => handle!(|_: AclFilter| DescribeAclsResponse::default()),
+            Api::DescribeLogDirs => handle!(|_: DescribeLogDirsRequest| DescribeLogDirsResponse::default()),
             Api::ListOffsets => handle!(|request| self.list_offsets(kafka, request)),
             Api::Fetch => handle!(|request| self.fetch(kafka, request)),
             Api::ListGroups => handle!(|_: ListGroupsRequest| self.list_groups(kafka)),

@@ -16,11 +16,14 @@ use tempfile::NamedTempFile;
 const ENDS_FILE: &str = "cutover.json";
 
 pub async fn run(cutover: Cutover, saves_ends: bool, format: Output) -> Exit {
-    let ends_file = saves_ends.then(EndsFile::open).transpose().map_err(ends_file_failure)?;
+    if saves_ends {
+        // Fail before the applications have waited for the verification.
+        read_ends().and_then(|_| NamedTempFile::new_in(".")).map_err(ends_file_failure)?;
+    }
     let mut signals = Signals::install()?;
     let ended = seedlog_runtime::select! {
         () = signals.next() => Err(Failure::with_exit_code(INTERRUPTED, "interrupted: run --cut-over again")),
-        ended = verify_and_release(&cutover, ends_file) => ended,
+        ended = verify_and_release(&cutover, saves_ends) => ended,
         never = progress::show(|| cutover.progress()) => never,
     };
 
@@ -38,37 +41,27 @@ pub async fn run(cutover: Cutover, saves_ends: bool, format: Output) -> Exit {
     }
 }
 
-async fn verify_and_release(cutover: &Cutover, ends_file: Option<EndsFile>) -> Result<CutoverReport, Failure> {
+async fn verify_and_release(cutover: &Cutover, saves_ends: bool) -> Result<CutoverReport, Failure> {
     let mut events = EventLog::default();
     let report = cutover.verify(|event| events.log(event)).await.map_err(to_failure)?;
-    if let Some(file) = ends_file {
-        file.save(&report).map_err(ends_file_failure)?;
+    if saves_ends {
+        save_ends(&report).map_err(ends_file_failure)?;
     }
     let released = cutover.release(&report).await;
     released.map_err(|error| Failure::new(format!("{error}; some topics may be writable, so run --cut-over again")))?;
     Ok(report)
 }
 
-/// The next version of [`ENDS_FILE`]. It is created first, so that a read-only directory fails early.
-struct EndsFile(NamedTempFile);
-
-impl EndsFile {
-    fn open() -> io::Result<EndsFile> {
-        read_ends()?;
-        NamedTempFile::with_prefix_in(ENDS_FILE, ".").map(EndsFile)
+/// Keeps the topics of earlier cutovers.
+fn save_ends(report: &CutoverReport) -> io::Result<()> {
+    let mut topics = read_ends()?;
+    for copy in report.topics.iter().map(|topic| &topic.copy) {
+        topics.insert(copy.name.clone(), json!({ "topic_id": copy.id, "ends": ends(copy), "source_ends": ends(copy) }));
     }
-
-    /// Keeps the topics of earlier cutovers.
-    fn save(mut self, report: &CutoverReport) -> io::Result<()> {
-        let mut topics = read_ends()?;
-        for copy in report.topics.iter().map(|topic| &topic.copy) {
-            let entry = json!({ "topic_id": copy.id, "ends": ends(copy), "source_ends": ends(copy) });
-            topics.insert(copy.name.clone(), entry);
-        }
-        writeln!(self.0, "{}", Value::Object(topics))?;
-        self.0.as_file().sync_all()?;
-        self.0.persist(ENDS_FILE).map(drop).map_err(|failed| failed.error)
-    }
+    let mut file = NamedTempFile::new_in(".")?;
+    writeln!(file, "{}", Value::Object(topics))?;
+    file.as_file().sync_all()?;
+    file.persist(ENDS_FILE).map(drop).map_err(|failed| failed.error)
 }
 
 #[allow(clippy::disallowed_methods, reason = "not a file of the log")]
@@ -89,7 +82,13 @@ fn ends(topic: &Topic) -> Vec<u64> {
 
 fn report_json(report: &CutoverReport) -> Value {
     let topics = report.topics.iter().map(|topic| json!({ "name": topic.copy.name, "ends": ends(&topic.copy) }));
-    json!({ "topics": Value::from_iter(topics), "released_earlier": report.released_earlier, "groups": report.groups })
+    json!({
+        "topics": Value::from_iter(topics),
+        "released_earlier": report.released_earlier,
+        "deleted_at_source": report.deleted_at_source,
+        "groups": report.groups,
+        "groups_ahead": report.groups_ahead,
+    })
 }
 
 fn report_text(report: &CutoverReport, saves_ends: bool) -> String {
@@ -104,6 +103,12 @@ fn report_text(report: &CutoverReport, saves_ends: bool) -> String {
     }
     if !report.released_earlier.is_empty() {
         text += &format!("cut over earlier: {}\n", counted(report.released_earlier.len() as u64, "topic"));
+    }
+    for group in &report.groups_ahead {
+        text += &format!("the group {group:?} continues from the later offsets that it has committed in seedlog\n");
+    }
+    for topic in &report.deleted_at_source {
+        text += &format!("the source has deleted {topic:?}, so its copy stays read-only; see `seedlog topic delete`\n");
     }
     text
 }

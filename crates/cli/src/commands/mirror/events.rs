@@ -60,8 +60,8 @@ impl EventLog {
                     tracing::warn!("cannot copy the group offsets: {error}");
                 }
             }
-            MirrorEvent::TopicFailed { topic, error: error @ MirrorError::Closing { .. } } => {
-                tracing::info!(topic, "{}", with_hint(&error));
+            MirrorEvent::TopicFailed { topic, error: MirrorError::Closing { .. } } => {
+                tracing::info!(topic, "pausing this topic during its cutover");
                 self.closing_topics.insert(topic);
             }
             MirrorEvent::TopicFailed { topic, error } => {

@@ -1,8 +1,9 @@
 //! Adds to the errors of a mirror what the operator can do about them.
 
 use crate::failure::Failure;
-use seedlog_client::Error;
+use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_client::mirror::{CutoverObstacle, MirrorError, Side};
+use seedlog_client::{ApiError, Error};
 
 pub fn to_failure(error: MirrorError) -> Failure {
     Failure::new(with_hint(&error))
@@ -18,7 +19,8 @@ pub fn with_hint(error: &MirrorError) -> String {
         | MirrorError::OtherSource { .. }
         | MirrorError::Writable { .. }
         | MirrorError::MorePartitions { .. } => {
-            "; leave the topic out with --exclude, or use a destination without this topic's records"
+            "; leave the topic out with --exclude, or run `seedlog topic delete` for it at the destination if you do not \
+             need the records there"
         }
         MirrorError::MissedDeletions { .. } => {
             "; run `seedlog topic delete` for it at the destination. A higher \
@@ -43,9 +45,12 @@ pub fn with_hint(error: &MirrorError) -> String {
         MirrorError::Call { side: Side::Source, error } if error.is_login_refused() => "; see --from-user",
         MirrorError::Call { error, .. } if error.is_login_refused() => "; see --user",
         MirrorError::Fenced { .. } => "; see --fencing-token",
-        MirrorError::Refused { error: Error::Server(refusal), .. } if refusal.is_caused_by_the_records() => {
+        MirrorError::Refused { error: Error::Server(ApiError::BatchTooLarge { bytes, .. }), .. }
+            if *bytes <= DECOMPRESSED_BYTES_MAX =>
+        {
             "; check the setting batch-bytes-max of its nodes"
         }
+        MirrorError::Refused { .. } => "; see --exclude",
         _ => "",
     };
     format!("{error}{hint}")
@@ -55,6 +60,7 @@ fn cutover_hint(obstacle: &CutoverObstacle) -> &'static str {
     use CutoverObstacle::*;
     match obstacle {
         NoTopics => "",
+        HiddenTopic { .. } => "; allow Read on it, or leave it out with --exclude",
         OpenTransaction { .. } => "; stop its producer, and try again when the transaction has ended or timed out",
         TopicChanged { .. } | Behind { .. } => "; stop its producers, and try again",
         GroupHasMembers { .. } => "; stop them, and try again when their sessions have expired",
@@ -66,7 +72,8 @@ fn cutover_hint(obstacle: &CutoverObstacle) -> &'static str {
              destination, so that it is copied again"
         }
         OffsetDiffers { .. } => {
-            "; stop the group at the destination, and delete it on the side whose offsets you do not need"
+            "; stop the group at the destination, and set its offset there with `seedlog group seek`, or delete it at the \
+             source"
         }
     }
 }

@@ -181,7 +181,7 @@ async fn run_between(from: &SourceConnection, to: &Connection, args: MirrorArgs,
 
     if args.check {
         let SourceConnection::Kafka(from) = from else {
-            return Err(Failure::usage("--check needs a Kafka source; for a seedlog source, see --status"));
+            return Err(Failure::usage("--check needs --from kafka://HOST:PORT; for a seedlog source, see --status"));
         };
         return check::run(&KafkaSource::new(from.clone()), &mirror, to, &options, format).await;
     }

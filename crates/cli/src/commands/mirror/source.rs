@@ -63,6 +63,10 @@ impl SourceFlags {
 
     /// May prompt for the password. `shared` has the TLS files of the destination.
     pub fn connection(&self, shared: &Credentials) -> Result<SourceConnection, Failure> {
+        // This message must not repeat the value, which may have a password.
+        if self.from.iter().any(|address| address.contains('@')) {
+            return Err(Failure::usage("--from takes no login; see --from-user and --from-password-file"));
+        }
         let parse = if self.is_kafka() { broker_addr } else { server_addr };
         let parse = |given: &String| parse(given).map_err(|why| Failure::usage(format!("--from {given:?}: {why}")));
         let addr = self.from.iter().map(parse).collect::<Result<_, _>>()?;

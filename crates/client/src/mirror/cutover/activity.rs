@@ -26,6 +26,10 @@ impl Mirror {
             topics.insert(topic.name.clone(), TopicEnds { id: topic.id, ends: topic.ends() });
         }
 
+        if let Some(topic) = self.source.hidden_topics(&self.options).await?.into_iter().next() {
+            return Err(CutoverObstacle::HiddenTopic { topic }.into());
+        }
+
         let mut groups = BTreeMap::new();
         for mut group in self.source.groups(&self.options).await? {
             if group.is_unreadable {
@@ -54,6 +58,10 @@ fn check_no_open_transaction(topic: &SourceTopic) -> Result<(), CutoverObstacle>
 }
 
 impl IdleSource {
+    pub fn has_topic(&self, name: &str) -> bool {
+        self.topics.contains_key(name)
+    }
+
     pub fn check_unchanged(&self, later: &IdleSource) -> Result<(), CutoverObstacle> {
         if let Some(topic) = first_difference(&self.topics, &later.topics) {
             return Err(CutoverObstacle::TopicChanged { topic });

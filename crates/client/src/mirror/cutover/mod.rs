@@ -37,13 +37,17 @@ pub struct Cutover {
 }
 
 /// The result of a successful verification.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct CutoverReport {
     pub topics: Vec<VerifiedTopic>,
     /// The topics that an earlier cutover has released, and to which the source has added nothing since.
     pub released_earlier: Vec<String>,
-    /// The groups that have offsets in `topics`.
+    /// The copies of topics that the source has deleted. They stay read-only.
+    pub deleted_at_source: Vec<String>,
+    /// The groups that have offsets in the selected topics.
     pub groups: Vec<String>,
+    /// Those that keep the later offsets which their consumers have committed at the destination.
+    pub groups_ahead: Vec<String>,
 }
 
 /// A complete copy.

@@ -4,12 +4,13 @@ use super::activity::IdleSource;
 use super::{CutoverReport, VerifiedTopic};
 use crate::mirror::compare::Comparisons;
 use crate::mirror::failures::RoundFailures;
-use crate::mirror::offsets::{find_partition, pair_of};
-use crate::mirror::pair::{PartitionStatus, TopicPair};
-use crate::mirror::source::SourceGroup;
+use crate::mirror::offsets::find_partition;
+use crate::mirror::pair::{PartitionStatus, TopicPair, cluster_of};
+use crate::mirror::source::{SourceGroup, SourceKind};
 use crate::mirror::status::ClaimedCopies;
 use crate::mirror::{CutoverObstacle, Mirror, MirrorError, for_each_limited};
-use seedlog_api::v1::{ConfigChange, Group, PartitionOffset};
+use seedlog_api::v1::{Group, PartitionOffset, Topic};
+use std::collections::BTreeMap;
 
 /// Each comparison holds all keys of its partition in memory.
 const CONCURRENT_KEY_COMPARISONS: usize = 4;
@@ -25,46 +26,41 @@ impl Mirror {
             return Err(CutoverObstacle::NoTopics.into());
         }
 
-        let mut topics = Vec::new();
+        let mut report = CutoverReport { released_earlier: status.released_topics, ..CutoverReport::default() };
         let mut compacted = Vec::new();
         for pair in &pairs {
-            check_complete(pair)?;
-            topics
-                .push(VerifiedTopic { copy: pair.existing_copy().clone(), retention: self.retention_for(pair).await? });
+            check_complete(pair, self.source.kind())?;
+            let retention = self.source.settings(&pair.source).await?.retention;
+            report.topics.push(VerifiedTopic { copy: pair.existing_copy().clone(), retention });
             if pair.source.is_compacted {
                 compacted.extend(pair.partitions().map(|status| (pair, status)));
             }
         }
 
-        let copied_groups = self.destination_groups().await?;
-        let mut groups = Vec::new();
-        for (name, group) in &source.groups {
-            check_offsets(group, copied_groups.get(name), &pairs)?;
-            if group.topics.iter().any(|topic| pair_of(topic, &pairs).is_some()) {
-                groups.push(name.clone());
+        let copies = self.destination.list_topics().await?.topics;
+        let copies: BTreeMap<String, Topic> = copies.into_iter().map(|copy| (copy.name.clone(), copy)).collect();
+        for (name, copy) in copies.iter().filter(|(name, _)| self.options.selects(name)) {
+            if cluster_of(&copy.mirror_of) == status.source_id && !source.has_topic(name) {
+                report.deleted_at_source.push(name.clone());
             }
+        }
+
+        // A group may have continued at the source in a topic that was released earlier.
+        let copied_groups = self.destination_groups().await?;
+        for (name, group) in &source.groups {
+            let position = compare_offsets(group, copied_groups.get(name), &copies)?;
+            report.groups.push(name.clone());
+            report.groups_ahead.extend((position == GroupPosition::Ahead).then(|| name.clone()));
         }
 
         for_each_limited(&compacted, CONCURRENT_KEY_COMPARISONS, |(pair, status)| self.compare_keys(pair, status))
             .await?;
-        Ok(CutoverReport { topics, released_earlier: status.released_topics, groups })
-    }
-
-    /// The source's retention, except for the limits that an operator has set on the copy.
-    async fn retention_for(&self, pair: &TopicPair) -> Result<Vec<ConfigChange>, MirrorError> {
-        let copy = pair.existing_copy();
-        let mut retention = self.source.settings(&pair.source).await?.retention;
-        retention.retain(|limit| match &*limit.name {
-            "retention.ms" => !copy.has_own_age_ms_max,
-            "retention.bytes" => !copy.has_own_bytes_max,
-            _ => true,
-        });
-        Ok(retention)
+        Ok(report)
     }
 }
 
 /// Checks that this cutover owns the copy, and that it has all offsets of the source.
-fn check_complete(pair: &TopicPair) -> Result<(), MirrorError> {
+fn check_complete(pair: &TopicPair, source_kind: SourceKind) -> Result<(), MirrorError> {
     let topic = pair.source.name.clone();
     let Some(copy) = pair.copy.as_ref().filter(|copy| copy.partitions.len() == pair.source.partitions.len()) else {
         return Err(CutoverObstacle::TopicChanged { topic }.into());
@@ -73,8 +69,9 @@ fn check_complete(pair: &TopicPair) -> Result<(), MirrorError> {
         return Err(MirrorError::Closing { topic });
     }
 
-    // An operator who has limited the copy accepts that it lacks old records.
-    let has_own_limit = copy.retention.is_some_and(|limits| limits.bytes_max > 0 || limits.age_ms_max > 0);
+    // An operator who has chosen the retention of a standby accepts that it lacks old records.
+    let is_limited = copy.retention.is_some_and(|limits| limits.bytes_max > 0 || limits.age_ms_max > 0);
+    let has_own_limit = is_limited && source_kind == SourceKind::Seedlog;
     for PartitionStatus { topic, partition, source, held_back, destination } in pair.partitions() {
         let source_end = source.end + held_back;
         if destination.end != source_end {
@@ -88,22 +85,36 @@ fn check_complete(pair: &TopicPair) -> Result<(), MirrorError> {
     Ok(())
 }
 
-/// Checks that the group continues where it stopped. If it has moved earlier, its consumers may be ahead.
-fn check_offsets(group: &SourceGroup, copy: Option<&Group>, pairs: &[TopicPair]) -> Result<(), CutoverObstacle> {
+/// Where a group is at the destination, compared with the source.
+#[derive(PartialEq, Eq)]
+enum GroupPosition {
+    Same,
+    /// Its consumers have moved earlier, and have committed later offsets.
+    Ahead,
+}
+
+/// Fails if the group would repeat records, or skip some that it has not read at the destination.
+fn compare_offsets(
+    group: &SourceGroup,
+    copy: Option<&Group>,
+    copied_topics: &BTreeMap<String, Topic>,
+) -> Result<GroupPosition, CutoverObstacle> {
+    let mut position = GroupPosition::Same;
     for topic in &group.topics {
-        let Some(copied_topic) = pair_of(topic, pairs).map(TopicPair::existing_copy) else { continue };
+        let Some(copied_topic) = copied_topics.get(&topic.name).filter(|copy| copy.mirror_claim > 0) else { continue };
         for &PartitionOffset { partition, offset: at_source, .. } in &topic.offsets {
             let Some(copied_partition) = copied_topic.partitions.get(partition as usize) else { continue };
-            let expected = at_source.min(copied_partition.next_offset);
+            let expected = Some(at_source.min(copied_partition.next_offset));
             let found = find_partition(copy, copied_topic, partition);
             let at_destination = found.and_then(|found| found.offset);
-            let has_moved = found.is_some_and(|found| !found.is_copied) && at_destination > Some(expected);
-            if at_destination != Some(expected) && !has_moved {
+            if at_destination > expected && found.is_some_and(|found| !found.is_copied) {
+                position = GroupPosition::Ahead;
+            } else if at_destination != expected {
                 let group = group.name.clone();
                 let topic = topic.name.clone();
                 return Err(CutoverObstacle::OffsetDiffers { group, topic, partition, at_source, at_destination });
             }
         }
     }
-    Ok(())
+    Ok(position)
 }
