@@ -36,6 +36,7 @@ mod peers;
 pub mod ping;
 mod serve_forward;
 mod service;
+mod snapshot_transfers;
 mod stream_guard;
 pub mod stuck;
 pub(crate) mod traffic;

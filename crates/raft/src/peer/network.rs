@@ -15,13 +15,14 @@ use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
+use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::node_wire as as_encoded;
-use seedlog_runtime::{clock, select};
+use seedlog_runtime::select;
 use seedlog_state::checkpoint::LazyCheckpoint;
 use std::future::Future;
 use std::sync::Arc;
@@ -196,13 +197,13 @@ impl PeerLink {
             };
 
             let sent = in_flight.note_response();
-            let response = self.receive_appended(response);
+            let sent_at = sent.map_or_else(clock::now, |request| request.at);
+            let response = self.receive_appended(response).and_then(|result| self.unless_outdated(result, sent_at));
             if let Ok(Ok(Some(last))) = &response {
                 if let Some(with_entries) = sent.filter(|request| request.first_index.is_some()) {
                     self.peers.contact().note_copied(self.target, with_entries.bytes);
                 }
-                let began = sent.map_or_else(clock::now, |request| request.at);
-                let replicate = (TraceEventKind::Replicate { peer: self.target }, began, clock::now());
+                let replicate = (TraceEventKind::Replicate { peer: self.target }, sent_at, clock::now());
                 self.log.trace_events.note(Some(entry_id(last)), [replicate]);
                 self.peers.acknowledged.note(self.target, &leader, *last);
             }
@@ -211,6 +212,19 @@ impl PeerLink {
             Some((response, open))
         });
         results.boxed()
+    }
+
+    /// Turns a conflict that a snapshot may have resolved into a failed call: see [`super::snapshot_transfers`].
+    fn unless_outdated(
+        &self,
+        result: AppendResult<TypeConfig>,
+        sent_at: Instant,
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        let is_conflict = matches!(result, Err(AppendError::Conflict { .. }));
+        if is_conflict && self.peers.snapshot_transfers.has_run_since(self.target, sent_at) {
+            return Err(self.unreachable_error(&Status::aborted("the node is receiving a snapshot")));
+        }
+        Ok(result)
     }
 
     /// Returns when the stream holds up a purge: see [`Peers::stop_sending_before`].
@@ -368,6 +382,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let _transfer = self.peers.snapshot_transfers.begin(self.target);
         let response = select! {
             closed = cancel => return Err(closed.into()),
             response = self.send_snapshot(&vote, snapshot.snapshot, option.hard_ttl()) => response?,

@@ -7,6 +7,7 @@ use super::clocks::PeerClocks;
 use super::connection::Connection;
 use super::contact::ContactTracker;
 use super::entries::EntryQuery;
+use super::snapshot_transfers::SnapshotTransfers;
 use crate::error::{ChangeError, LeaderHint};
 use crate::peer::addresses::Addresses;
 use crate::peer::wire;
@@ -49,6 +50,7 @@ pub struct Peers {
     group_call_bytes: Arc<Semaphore>,
     pub(super) call_limit: CallLimit,
     pub(super) acknowledged: FollowerAcks,
+    pub(super) snapshot_transfers: SnapshotTransfers,
     /// See [`Peers::stop_sending_before`].
     pub(super) first_sent_index: Arc<watch::Sender<u64>>,
     clocks: PeerClocks,
@@ -69,6 +71,7 @@ impl Peers {
             group_call_bytes: Arc::new(Semaphore::new(Budget::current().per_gib(GROUP_CALL_BYTES_MAX))),
             call_limit: CallLimit::default(),
             acknowledged: FollowerAcks::default(),
+            snapshot_transfers: SnapshotTransfers::default(),
             first_sent_index: Arc::new(watch::channel(0).0),
             clocks: PeerClocks::default(),
             contact: ContactTracker::new(),

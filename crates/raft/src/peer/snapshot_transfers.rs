@@ -1,0 +1,48 @@
+//! Remembers when the leader has been sending a snapshot to each follower.
+//!
+//! During a transfer, openraft keeps announcing the commit index with the entry that it last knew to match. A follower
+//! that has lost this entry reports a conflict each time. If such a response is processed after the snapshot's, openraft
+//! takes it for another loss. So a conflict that overlaps a transfer is discarded.
+
+use seedlog_runtime::Mutex;
+use seedlog_runtime::clock::{self, Instant};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Default)]
+pub struct SnapshotTransfers {
+    by_follower: Arc<Mutex<BTreeMap<u64, FollowerTransfers>>>,
+}
+
+#[derive(Default)]
+struct FollowerTransfers {
+    running: u32,
+    last_ended_at: Option<Instant>,
+}
+
+/// The transfer ends when this is dropped.
+pub struct RunningTransfer {
+    transfers: SnapshotTransfers,
+    follower: u64,
+}
+
+impl SnapshotTransfers {
+    pub fn begin(&self, follower: u64) -> RunningTransfer {
+        self.by_follower.lock().entry(follower).or_default().running += 1;
+        RunningTransfer { transfers: self.clone(), follower }
+    }
+
+    /// Whether a transfer to `follower` has been running at any time since `at`.
+    pub fn has_run_since(&self, follower: u64, at: Instant) -> bool {
+        self.by_follower.lock().get(&follower).is_some_and(|it| it.running > 0 || it.last_ended_at > Some(at))
+    }
+}
+
+impl Drop for RunningTransfer {
+    fn drop(&mut self) {
+        if let Some(transfers) = self.transfers.by_follower.lock().get_mut(&self.follower) {
+            transfers.running -= 1;
+            transfers.last_ended_at = Some(clock::now());
+        }
+    }
+}
