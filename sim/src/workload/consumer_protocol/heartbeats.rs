@@ -204,7 +204,8 @@ impl Process<'_> {
                 self.world().count("deleted_partition_revoked");
             }
         }
-        state.must_report |= !self.positions.keys().eq(&partitions);
+        // It also confirms a new assignment that changes nothing, because it may have missed one in between.
+        state.must_report |= previous_epoch != self.epoch || !self.positions.keys().eq(&partitions);
         self.hold(&partitions);
     }
 

@@ -118,6 +118,11 @@ impl Consumer {
             self.check_wait(called_ns, &fetched);
         }
 
+        // A node whose disk is stalled serves only the partitions whose next records it has already written.
+        if !self.context.world.is_healthy_since(called_ns) {
+            self.positions.iter_mut().for_each(|position| position.passed_over = 0);
+        }
+
         let has_records = fetched.iter().any(|it| !it.batches.0.is_empty());
         for (nth, fetched) in fetched.into_iter().enumerate() {
             self.context.place = self.positions[nth].place;

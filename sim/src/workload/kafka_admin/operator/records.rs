@@ -141,7 +141,10 @@ impl Operator {
             copies.iter().map(|it| it.offset.cast_signed()).collect(),
         );
         // The node leaves out the append time if it would have to wait for it, or to read a repeated batch.
-        let may_lack_time = !before.is_empty() || !self.context.world.is_healthy_since(self.called_ns);
+        // After a damaged message, it also lags for a moment, and may not know yet that the topic shows append times.
+        let may_lag = !self.context.world.is_healthy_since(self.called_ns)
+            || self.context.plan.network.bits_flipped_per_mille > 0;
+        let may_lack_time = !before.is_empty() || may_lag;
         if produced.log_append_time_ms != -1 || !may_lack_time {
             let written = copies.first()?;
             let time_ms = if time_of(written) == written.append_time_ms { written.append_time_ms } else { -1 };
