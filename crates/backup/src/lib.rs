@@ -14,6 +14,8 @@
 
 mod chunk;
 mod error;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 mod gaps;
 mod manifest;
 mod offsets;

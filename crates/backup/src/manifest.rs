@@ -8,7 +8,7 @@ use seedlog_log::atomic_file;
 use seedlog_state::checkpoint::Checkpoint;
 use serde::{Deserialize, Serialize};
 
-const MAGIC: [u8; 8] = *b"SLBACKU8";
+pub const MAGIC: [u8; 8] = *b"SLBACKU8";
 pub const CHUNK_SUFFIX: &str = ".chunk";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -67,7 +67,29 @@ impl Manifest {
             return Err(damaged("it has the format of another version of seedlog; use that version".to_owned()));
         }
         let body = atomic_file::decode(Some(MAGIC), &bytes).map_err(|what| damaged(what.to_owned()))?;
-        serde_json::from_slice(body).map(Some).map_err(|error| damaged(error.to_string()))
+        let manifest: Manifest = serde_json::from_slice(body).map_err(|error| damaged(error.to_string()))?;
+        manifest.check().map_err(damaged)?;
+        Ok(Some(manifest))
+    }
+
+    /// Checks what readers rely on before they have read the chunks.
+    fn check(&self) -> Result<(), String> {
+        if let Some(finished) = self.finished.filter(|finished| finished.chunks > self.chunks.len()) {
+            return Err(format!("it has {} chunks, but says that {} are finished", self.chunks.len(), finished.chunks));
+        }
+        let mut previous = LogPosition::default();
+        for ChunkInfo { file, before, after, .. } in &self.chunks {
+            if file.contains('/') {
+                return Err(format!("the chunk {file:?} is in another directory"));
+            }
+            for position in [*before, *after] {
+                if position.index < previous.index || position.records < previous.records {
+                    return Err(format!("the chunk {file:?} is out of order"));
+                }
+                previous = position;
+            }
+        }
+        Ok(())
     }
 
     /// The chunks of the last finished backup, and when it was taken.

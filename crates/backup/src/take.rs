@@ -112,7 +112,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
 }
 
 /// Finds the gaps that an interrupted backup left, so that this run can report them.
-async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<GapTracker, Error> {
+pub(crate) async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<GapTracker, Error> {
     let last_finished = manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1));
     let chunks = &manifest.chunks[last_finished..];
     let before_first_gap = chunks.windows(2).position(|pair| pair[0].after.index != pair[1].before.index);

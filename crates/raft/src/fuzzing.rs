@@ -1,5 +1,8 @@
 //! Feeds arbitrary bytes to the readers of the files `vote` and `identity`, and panics if they misbehave. The fuzz
-//! target in `crates/fuzz` and a property test call the same functions.
+//! target in `crates/fuzz` and a property test call the same functions. [`peer_messages`] does so for the messages
+//! between nodes.
+
+pub use crate::peer::fuzzing::peer_messages;
 
 use crate::storage::vote::VoteFile;
 use crate::types::Vote;

@@ -227,7 +227,7 @@ async fn exchange(
     }
 }
 
-fn from_response(response: Option<Response>) -> ProposeResult {
+pub(super) fn from_response(response: Option<Response>) -> ProposeResult {
     let unknown = |reason: &str| ProposeError::Unknown { reason: reason.to_owned() };
     match response {
         Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {

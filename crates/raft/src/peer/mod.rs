@@ -30,6 +30,8 @@ pub mod contact;
 pub(crate) mod coordinate;
 mod entries;
 mod forward;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod history;
 mod network;
 mod peers;

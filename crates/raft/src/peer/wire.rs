@@ -97,7 +97,7 @@ pub fn entry_from_log(entry: Entry) -> v1::Entry {
 }
 
 /// The checksum of everything in an entry. The payload counts with its own checksum.
-fn head_crc(entry: &Entry) -> u32 {
+pub(super) fn head_crc(entry: &Entry) -> u32 {
     let mut head = [0; 29];
     head[..8].copy_from_slice(&entry.id.term.to_le_bytes());
     head[8..16].copy_from_slice(&entry.id.index.to_le_bytes());
