@@ -18,9 +18,11 @@ SHORT_TIMEOUTS = {"request.timeout.ms": 3000, "socket.timeout.ms": 3000, "socket
 class Client(ReferenceClient):
     """Reads committed records. `uncommitted` also reads those of open and aborted transactions."""
 
-    def __init__(self, cluster: SeedlogCluster):
-        super().__init__(cluster, SHORT_TIMEOUTS | {"isolation.level": "read_committed"})
-        self.uncommitted = ReferenceClient(cluster, SHORT_TIMEOUTS | {"isolation.level": "read_uncommitted"})
+    def __init__(self, cluster: SeedlogCluster, login: dict | None = None):
+        self.login = login or {}
+        settings = SHORT_TIMEOUTS | self.login
+        super().__init__(cluster, settings | {"isolation.level": "read_committed"})
+        self.uncommitted = ReferenceClient(cluster, settings | {"isolation.level": "read_uncommitted"})
         self.cluster = cluster
 
     def close(self) -> None:
@@ -41,7 +43,7 @@ class Client(ReferenceClient):
 
     def committed_offsets(self, group: str, topic: str) -> dict[int, int]:
         """Uses a new client, because an old one may wait for a former coordinator (librdkafka#5511)."""
-        return ReferenceClient(self.cluster).committed_offsets(group, topic)
+        return ReferenceClient(self.cluster, self.login).committed_offsets(group, topic)
 
     def has_open_transaction(self, topic: str) -> bool:
         ends = self.end_offsets(topic)

@@ -1,3 +1,5 @@
+import java.io.FileReader;
+import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
@@ -12,7 +14,7 @@ import org.apache.kafka.streams.state.Stores;
 
 /** A worker of the money pipeline with Kafka Streams. ../bank.py describes its task and its arguments. */
 public class Teller {
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         var name = arguments[1];
         var builder = new StreamsBuilder();
 
@@ -29,7 +31,7 @@ public class Teller {
         streams.start();
     }
 
-    private static Properties settings(String brokers, String stateDirectory) {
+    private static Properties settings(String brokers, String stateDirectory) throws IOException {
         var settings = new Properties();
         settings.put(StreamsConfig.APPLICATION_ID_CONFIG, "bank");
         settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, brokers);
@@ -43,6 +45,14 @@ public class Teller {
         settings.put(StreamsConfig.producerPrefix("transaction.timeout.ms"), 5000);
         settings.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6000);
         settings.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 1000);
+
+        // The file has further settings, such as a login.
+        var file = System.getProperty("settings");
+        if (file != null) {
+            try (var reader = new FileReader(file)) {
+                settings.load(reader);
+            }
+        }
         return settings;
     }
 

@@ -1,0 +1,177 @@
+"""Follows docs/guides/upgrade.md from the previous release, which SEEDLOG_PREVIOUS names, with applications running."""
+
+import contextlib
+import json
+import os
+import threading
+
+import pytest
+
+from applications.conftest import start  # noqa: F401 (a fixture)
+from applications.waiting import PATIENCE, eventually, eventually_equal, wait_for_growth
+from fixtures import STABLE_LEADER, Node, SeedlogCluster, run, running
+from fixtures.background import repeating
+from fixtures.compaction import read_updates, table_of
+from fixtures.lines import assert_same_lines
+from fixtures.seedlog_cluster import SECURITY_FILES
+from transactions.bank import BALANCES, OUTPUTS, STREAMS, Bank
+from transactions.client import Client
+from transactions.events import Events
+from upgrade.workers import GROUP, Workers
+
+CURRENT = os.environ["SEEDLOG"]
+PREVIOUS = os.environ["SEEDLOG_PREVIOUS"]
+PASSWORD = "the password of the bank"
+# Small segments make the nodes purge, relocate and write checkpoints during the test.
+FLAGS = [STABLE_LEADER, "--passwords", "--segment-bytes-max=1MiB"]
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv("SEEDLOG", PREVIOUS)
+        cluster = SeedlogCluster(3, FLAGS, policy="")
+    with cluster:
+        cluster.seedlog("user", "add", "bank", "--password-stdin", input=PASSWORD.encode())
+        resources = ["--topic=*", "--group=*", "--transactional-id=*"]
+        cluster.seedlog("acl", "allow", "bank", "--operation=all", *resources)
+        yield cluster
+
+
+def single_node_beside(cluster: SeedlogCluster) -> SeedlogCluster:
+    """It runs the current version, with the same certificates."""
+    single = SeedlogCluster(1, [*FLAGS, *(f"--{flag}={cluster.certs / name}" for flag, name in SECURITY_FILES.items())])
+    single.certs = cluster.certs
+    return single
+
+
+def login(cluster: SeedlogCluster) -> dict[str, str]:
+    return {
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(cluster.certs / "ca.pem"),
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "bank",
+        "sasl.password": PASSWORD,
+    }
+
+
+def streams_command(cluster: SeedlogCluster) -> list:
+    module = "org.apache.kafka.common.security.scram.ScramLoginModule"
+    file = cluster.directory / "streams.properties"
+    file.write_text(
+        f"security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={cluster.certs / 'ca.pem'}\n"
+        f'sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={module} required username="bank" password="{PASSWORD}";\n'
+    )
+    java, *arguments = STREAMS.build()
+    return [java, f"-Dsettings={file}", *arguments, cluster.brokers, "streams", cluster.directory / "state"]
+
+
+class Operator:
+    """Runs the mirror and the backups with the version that was installed last."""
+
+    def __init__(self, cluster: SeedlogCluster, standby: SeedlogCluster):
+        self.cluster = cluster
+        self.standby = standby
+        self.backup = cluster.directory / "backup"
+        self.backup_count = 0
+        # A backup that is interrupted by a restart fails, and says so.
+        self.no_restart = threading.Lock()
+
+    def take_backup(self) -> None:
+        with self.no_restart:
+            taken = json.loads(self.cluster.seedlog("backup", "create", self.backup, "--output=json"))
+        assert taken["confirmed"]
+        self.backup_count += 1
+
+    def mirror_arguments(self) -> list[str]:
+        return ["mirror", f"--from={self.cluster.brokers}", f"--addr={self.standby.brokers}"]
+
+    @contextlib.contextmanager
+    def mirroring(self):
+        command = [self.cluster.program, *self.mirror_arguments()]
+        with (
+            (self.cluster.directory / "mirror.log").open("a") as log,
+            running(*command, env=self.cluster.client_environment(), stdout=log, stderr=log) as mirror,
+        ):
+            yield
+            assert mirror.poll() is None, "the mirror has stopped"
+
+    def restart(self, node: Node, program: str) -> None:
+        with self.no_restart:
+            node.process.terminate()
+            assert node.process.wait(PATIENCE) == 0
+            node.command[0] = program
+            self.cluster.start()
+            eventually("the cluster is healthy", lambda: self.cluster.try_seedlog("status").returncode == 0)
+
+
+def describe_group(cluster: SeedlogCluster) -> dict:
+    return json.loads(cluster.seedlog("group", "describe", GROUP, "--output=json"))
+
+
+def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, start):  # noqa: F811
+    with contextlib.ExitStack() as stack:
+        standby = stack.enter_context(single_node_beside(cluster))
+        client = stack.enter_context(contextlib.closing(Client(cluster, login(cluster))))
+        operator = Operator(cluster, standby)
+        bank, events, workers = Bank(client), Events(client), Workers(client.connection)
+        streams = start("streams", streams_command(cluster))
+        members = [stack.enter_context(contextlib.ExitStack()) for _ in range(2)]
+        for member in members:
+            member.enter_context(workers.member("classic"))
+
+        def wait_for_progress() -> None:
+            bank.wait_for_new_receipt("streams")
+            wait_for_growth("the group reads", lambda: len(workers.processed))
+            count = operator.backup_count
+            eventually("another backup is taken", lambda: operator.backup_count > count or backups.done())
+
+        with bank.open_for_business(), events.flowing(), repeating(operator.take_backup, pause_seconds=1) as backups:
+            for program in CURRENT, PREVIOUS, CURRENT:
+                with operator.mirroring():
+                    wait_for_progress()
+                    for node in cluster.nodes:
+                        operator.restart(node, program)
+                        wait_for_progress()
+                cluster.program = program
+
+            with operator.mirroring():
+                assert "5 of 6" in cluster.seedlog("status").decode()
+                cluster.seedlog("cluster", "raise-level")
+                wait_for_progress()
+                for member in members:
+                    member.close()
+                    own = member.enter_context(workers.member("consumer"))
+                    eventually("the new member reads", lambda: own)
+                assert describe_group(cluster)["protocol"] == "consumer"
+                wait_for_progress()
+
+        bank.check_receipts_and_entries()
+        bank.check_balances()
+        eventually("the group has all events", lambda: set(workers.processed) >= set(events.sent))
+        assert_same_lines(sorted(workers.processed), sorted(events.sent))
+        streams.stop()
+        for member in members:
+            member.close()
+        assert " ERROR " not in streams.log_file.read_text()
+
+        eventually("no transaction is open", lambda: not any(map(client.has_open_transaction, [*OUTPUTS, BALANCES])))
+        cluster.seedlog(*operator.mirror_arguments(), "--once")
+        assert_same_contents(cluster, standby)
+
+        operator.take_backup()
+        restored = single_node_beside(cluster)
+        run(CURRENT, "backup", "verify", operator.backup)
+        run(CURRENT, "backup", "restore", operator.backup, restored.nodes[0].data_directory)
+        with restored:
+            assert_same_contents(cluster, restored)
+            with contextlib.closing(Client(restored, login(cluster))) as reader:
+                eventually_equal(
+                    "the offsets", lambda: reader.committed_offsets(GROUP, "events"), client.end_offsets("events")
+                )
+
+
+def assert_same_contents(original: SeedlogCluster, copy: SeedlogCluster) -> None:
+    for topic in "events", "transfers", *OUTPUTS:
+        assert_same_lines(read_updates(copy, topic), read_updates(original, topic))
+    assert table_of(read_updates(copy, BALANCES)) == table_of(read_updates(original, BALANCES))
