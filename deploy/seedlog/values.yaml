@@ -70,6 +70,25 @@ acl:
     [matchers]
     m = r.sub == p.sub && keyMatch(r.obj, p.obj) && r.act == p.act
 
+# A CronJob that takes incremental backups. See docs/guides/kubernetes.md#backups.
+backup:
+  # A bucket such as s3://my-bucket/seedlog/{month}, or a directory of `existingClaim` such as /backup/{month}. Without a
+  # target, there is no CronJob.
+  target: ""
+  schedule: "*/10 * * * *"
+  # The alert SeedlogBackupTooOld fires if no backup has succeeded for this long.
+  alertAfter: 1h
+  # For a bucket: a Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
+  existingSecret: ""
+  # For a bucket: a ConfigMap with ca.crt, the CAs to trust. The image has none.
+  caConfigMap: ""
+  # For a directory: a PersistentVolumeClaim, which is mounted at /backup.
+  existingClaim: ""
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+
 # The service for clients in the Kubernetes cluster.
 service:
   type: ClusterIP

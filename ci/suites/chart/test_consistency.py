@@ -47,6 +47,15 @@ def test_load_balancers_have_one_creator(creator, services_from_helm):
     assert ("annotations" in stateful_set["metadata"]) == (creator == "Metacontroller")
 
 
+def test_backup_pods_may_connect_but_are_not_taken_for_nodes():
+    rendered = render("seedlog", "backups to a volume")
+    labels = rendered.spec("CronJob")["jobTemplate"]["spec"]["template"]["metadata"]["labels"]
+
+    assert not rendered.spec("StatefulSet")["selector"]["matchLabels"].items() <= labels.items()
+    rule = {"from": [{"podSelector": {"matchLabels": labels}}], "ports": [{"port": "grpc"}]}
+    assert rule in rendered.spec("NetworkPolicy")["ingress"]
+
+
 def test_alerts_equal_those_of_deploy_observability():
     assert render("seedlog", "monitoring").spec("PrometheusRule") == yaml.safe_load(RULES)
 

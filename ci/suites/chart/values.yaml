@@ -30,6 +30,12 @@ seedlog:
     one IP address: { <<: *cert-manager, service: { type: NodePort, address: "192.0.2.1:30400" } }
     a node port: { service: { type: NodePort, insecure: true, annotations: { example.org/a: b } } }
     monitoring: { serviceMonitor: { enabled: true, labels: { release: prometheus } }, prometheusRule: { enabled: true } }
+    backups to a volume: { backup: { target: "/backup/{month}", existingClaim: backups } }
+    backups to a bucket:
+      <<: *tls
+      fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-cron-job
+      backup: { target: "s3://bucket/{month}", existingSecret: aws, caConfigMap: cas, schedule: "@daily", alertAfter: 26h }
+    the values of version 0.1: { backup: null }
     placement:
       spread: { nodes: DoNotSchedule, zones: DoNotSchedule }
       nodeSelector: { disk: ssd }
@@ -61,6 +67,9 @@ seedlog:
     - [{ service: { lb: true } }, "enable TLS, or set service.insecure"]
     - [{ service: { type: NodePort } }, "enable TLS, or set service.insecure"]
     - [{ service: { address: "a.org:1", lb: true, lbDomain: b.org } }, "Set service.address or service.lbDomain"]
+    - [{ backup: { target: /backup/a } }, "set backup.existingClaim"]
+    - [{ backup: { target: /tmp/a, existingClaim: a } }, "backup.target: Does not match pattern"]
+    - [{ backup: { target: "s3://a/b" } }, "needs backup.caConfigMap"]
     - [{ passwords: true }, "Passwords need TLS"]
     - [{ tls: { existingSecret: a } }, "set gossip.existingSecret to a Secret with gossip.key"]
     - [{ tls: { existingSecret: a, issuerRef: { name: b } }, gossip: { existingSecret: c } }, "not both"]

@@ -77,7 +77,7 @@ class Release:
         """Waits until exactly the expected pods exist, are ready and vote. No container may have restarted."""
 
         def readiness() -> list[bool]:
-            pods = get("pods", "--selector=app.kubernetes.io/instance=log")["items"]
+            pods = get("pods", "--selector=app.kubernetes.io/instance=log,app.kubernetes.io/name=seedlog")["items"]
             containers = [container for pod in pods for container in pod["status"].get("containerStatuses", [])]
             assert not any(container["restartCount"] for container in containers), f"a node has exited: {containers}"
             return [container["ready"] for container in containers]

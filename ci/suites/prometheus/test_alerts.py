@@ -22,6 +22,8 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
 
     consume_without_commits(cluster, prometheus)
     stall_group(cluster, prometheus)
+    cluster.seedlog("backup", "create", cluster.directory / "backup", "--alert-after=5s")
+    prometheus.wait_for_alert("SeedlogBackupTooOld", "seedlog")
     fill_partitions(cluster, prometheus)
     overload_compaction(cluster, prometheus)
     leave_transaction_open(cluster, prometheus)

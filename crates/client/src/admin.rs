@@ -5,7 +5,7 @@ use crate::error::Error;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
     BackupRequest, BackupResponse, DiagnoseRequest, DiagnoseResponse, RaiseFeatureLevelRequest, RemoveServerRequest,
-    ReplaceServerRequest, ScrubRequest, ScrubResponse, SetLogLevelsRequest, TransferLeaderRequest,
+    ReplaceServerRequest, ReportBackupRequest, ScrubRequest, ScrubResponse, SetLogLevelsRequest, TransferLeaderRequest,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
 
@@ -42,6 +42,16 @@ impl Client {
         let responses = self.admin.clone().backup(request).await.map_err(|status| self.error(status))?.into_inner();
         let client = self.clone();
         Ok(wire_stream(responses).map_err(move |status| client.error(status)))
+    }
+
+    /// Tells the node how a scheduled backup has ended, and how old the last successful one may become. The node shows
+    /// both in its metrics.
+    ///
+    /// # Errors
+    /// If the caller may not take backups, or if the node has version 0.1. It is safe to retry the call.
+    pub async fn report_backup(&self, has_succeeded: bool, age_ms_max: u64) -> Result<(), Error> {
+        let call = |request| async { self.admin.clone().report_backup(request).await };
+        self.unary(ReportBackupRequest { has_succeeded, age_ms_max }, call).await.map(drop)
     }
 
     /// Removes the node with this id from the cluster. [`Client::servers`] lists the ids.

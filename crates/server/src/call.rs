@@ -118,6 +118,7 @@ methods!(
     Diagnose,
     Scrub,
     Backup,
+    ReportBackup,
 );
 
 impl Method {

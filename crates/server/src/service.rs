@@ -15,6 +15,7 @@ use crate::guard::{GuardedBroker, PasswordSettings, RequestBroker};
 use crate::kafka::member_calls::MemberCalls;
 use crate::kafka::patterns::TopicPatterns;
 use crate::limits::Limits;
+use crate::native::backup_reports::BackupReports;
 use crate::native::partitioning::RoundRobin;
 use crate::quotas::{QuotaBuckets, ThrottleCounters};
 use crate::stopping::StopSignal;
@@ -90,6 +91,7 @@ struct SharedServiceState {
     limit_warnings: LimitWarnings,
     quota_buckets: QuotaBuckets,
     throttle_counters: ThrottleCounters,
+    backup_reports: BackupReports,
     client_traffic: ClientTraffic,
     /// Has one permit, so that diagnostic work, such as checking the node's files, occupies only one blocking thread.
     diagnosis_lock: Arc<Semaphore>,
@@ -140,6 +142,7 @@ impl Service {
             limit_warnings: LimitWarnings::default(),
             quota_buckets: QuotaBuckets::default(),
             throttle_counters: ThrottleCounters::default(),
+            backup_reports: BackupReports::default(),
             client_traffic: ClientTraffic::default(),
             diagnosis_lock: Arc::new(Semaphore::new(1)),
             group_offset_scans: Semaphore::new(1),
@@ -357,6 +360,10 @@ impl Service {
 
     pub(crate) fn throttle_counters(&self) -> &ThrottleCounters {
         &self.shared.throttle_counters
+    }
+
+    pub(crate) fn backup_reports(&self) -> &BackupReports {
+        &self.shared.backup_reports
     }
 
     pub(crate) fn client_traffic(&self) -> &ClientTraffic {

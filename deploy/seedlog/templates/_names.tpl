@@ -19,6 +19,12 @@ app.kubernetes.io/name: {{ default .Chart.Name .Values.nameOverride }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{- /* The pods of the backup have another name, so that the services and the disruption budget do not select them. */ -}}
+{{- define "seedlog.backupSelector" -}}
+app.kubernetes.io/name: {{ default .Chart.Name .Values.nameOverride }}-backup
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end -}}
+
 {{- define "seedlog.labels" -}}
 {{ include "seedlog.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}

@@ -15,3 +15,11 @@
 {{- if and $isExternal (not (include "seedlog.certificate" .)) (not .Values.service.insecure) -}}
 {{- fail "Without TLS, external access lets anyone read and delete all data: enable TLS, or set service.insecure" -}}
 {{- end -}}
+{{- /* An upgrade from 0.1 with --reuse-values has no `backup`. */ -}}
+{{- $backupTarget := default "" (.Values.backup).target -}}
+{{- if and (hasPrefix "/" $backupTarget) (not .Values.backup.existingClaim) -}}
+{{- fail "A backup to a directory needs a volume: set backup.existingClaim" -}}
+{{- end -}}
+{{- if and (hasPrefix "s3:" $backupTarget) (not .Values.backup.caConfigMap) -}}
+{{- fail "The image trusts no CAs, so a backup to a bucket needs backup.caConfigMap" -}}
+{{- end -}}

@@ -19,6 +19,14 @@ spec:
         - port: gossip
           protocol: UDP
         - port: grpc
+    {{- if (.Values.backup).target }}
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "seedlog.backupSelector" . | nindent 14 }}
+      ports:
+        - port: grpc
+    {{- end }}
     {{- with .Values.networkPolicy.from }}
     - from:
         {{- toYaml . | nindent 8 }}

@@ -53,6 +53,7 @@ admin_without! {
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     replace_server(ReplaceServerRequest) -> ReplaceServerResponse;
     raise_feature_level(RaiseFeatureLevelRequest) -> RaiseFeatureLevelResponse;
+    report_backup(ReportBackupRequest) -> ReportBackupResponse;
     set_log_levels(SetLogLevelsRequest) -> SetLogLevelsResponse;
     diagnose(DiagnoseRequest) -> DiagnoseResponse;
     scrub(ScrubRequest) -> Self::ScrubStream;

@@ -311,6 +311,12 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::RaiseFeatureLevel, request, Service::raise_feature_level).await
     }
 
+    async fn report_backup(&self, request: Request<ReportBackupRequest>) -> Reply<ReportBackupResponse> {
+        let report = async |service: &Service, request| service.report_backup(request);
+        let (_, response) = self.unary(Method::ReportBackup, false, request, report).await;
+        Ok(Response::new(wire(response?)?))
+    }
+
     async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
         let set = async |service: &Service, request| service.set_log_levels(request);
         let (_, response) = self.unary(Method::SetLogLevels, false, request, set).await;

@@ -2,6 +2,7 @@
 
 pub(crate) mod admin;
 pub(crate) mod backup;
+pub(crate) mod backup_reports;
 pub(crate) mod bookmarks;
 pub(crate) mod consume;
 pub(crate) mod consume_stream;

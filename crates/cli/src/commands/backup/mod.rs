@@ -8,11 +8,13 @@ pub mod verify;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::local_path;
+use crate::moment::Age;
 use crate::output::{self, Output};
 use crate::permissions;
 use clap::Args;
 use seedlog_backup::{BackupSummary, Error, Target, take};
 use seedlog_log::DataDir;
+use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
 use std::path::Path;
@@ -31,30 +33,55 @@ Examples:
   seedlog backup create /mnt/backup/seedlog --addr 10.0.0.2:8400
   seedlog backup create s3://my-bucket/seedlog --output json | jq .new_records")]
 pub struct BackupArgs {
-    /// A directory whose parent exists, or a folder in an S3-compatible bucket: s3://BUCKET/FOLDER
+    /// A directory whose parent exists, or a folder in an S3-compatible bucket: s3://BUCKET/FOLDER. {month} stands for
+    /// the current month in UTC, such as 2027-01, so that each month gets a new backup
     pub target: String,
+
+    /// For scheduled backups: report the result to the node, so that the alert SeedlogBackupTooOld fires if none has
+    /// succeeded for this long, such as 1h
+    #[arg(long, value_name = "TIME")]
+    pub alert_after: Option<Age>,
 
     #[command(flatten)]
     pub connection: Connection,
 }
 
 pub async fn run(args: BackupArgs, format: Output) -> Exit {
-    let mut target = parse_target(&args.target)?;
+    let location = args.target.replace("{month}", &clock::format_timestamp(clock::wall_ms())[.."2027-01".len()]);
+    let Some(Age(age_ms_max)) = args.alert_after else {
+        let target = open_target(&location)?;
+        return create(target, &location, &connect::node(&args.connection).await?, format).await;
+    };
+
+    // The node also learns of a target that cannot be opened.
+    let node = connect::node(&args.connection).await?;
+    let created = async { create(open_target(&location)?, &location, &node, format).await }.await;
+    if let Err(error) = node.client.report_backup(created.is_ok(), age_ms_max).await {
+        tracing::warn!("cannot report the result to {}, so its metrics lack it: {error}", node.addr);
+    }
+    created
+}
+
+fn open_target(location: &str) -> Result<Target, Failure> {
+    let target = parse_target(location)?;
     // A missing parent may be an unmounted volume. Creating it would put the backup on the wrong disk.
-    let parent = Path::new(&args.target).parent().filter(|_| !is_bucket(&args.target));
+    let parent = Path::new(location).parent().filter(|_| !is_bucket(location));
     if let Some(missing) = parent.filter(|dir| dir.join(".").try_exists().is_ok_and(|exists| !exists)) {
         return Err(Failure::usage(format!("{} does not exist: mount or create it first", missing.display())));
     }
+    Ok(target)
+}
 
-    let RespondingNode { addr, client, .. } = connect::node(&args.connection).await?;
+async fn create(mut target: Target, location: &str, node: &RespondingNode, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = node;
     let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
-    let taken = take(&mut target, &client, |done, all| {
+    let taken = take(&mut target, client, |done, all| {
         bar.set_length(all);
         bar.set_position(done);
     });
 
     let taken = taken.await.map_err(|error| match error {
-        Error::Call(error) => Failure::call(&addr, error),
+        Error::Call(error) => Failure::call(addr, error),
         error => Failure::new(error),
     })?;
     bar.finish_and_clear();
@@ -64,7 +91,7 @@ pub async fn run(args: BackupArgs, format: Output) -> Exit {
         report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
     }
 
-    if let Some(readable) = permissions::open_to_others(Path::new(&args.target)) {
+    if let Some(readable) = permissions::open_to_others(Path::new(location)) {
         eprintln!("seedlog: {}; {}", readable.what, readable.advice);
     }
 

@@ -427,3 +427,30 @@ fn a_backup_without_a_leader_fails_and_is_not_fresh_but_keeps_what_it_got() {
     let after = verify(&target);
     assert_eq!((&after["taken_ms"], &ranges(&target)[0]["next_offset"]), (&json!(before), &json!(1)));
 }
+
+#[test]
+fn only_a_scheduled_backup_shows_in_the_metrics_and_each_month_has_its_own() {
+    let scratch = Scratch::new();
+    let node = Node::start_with(&[]);
+    let metric = |name: &str| -> f64 {
+        let page = node.curl("GET", "/metrics", "").body;
+        page.lines()
+            .find_map(|line| line.strip_prefix(&format!("seedlog_backup_{name}_seconds ")))
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    let scheduled = |target: &str| {
+        run(&["backup", "create", &scratch.path(target), "--alert-after", "1h", "--addr", &node.rpc], b"")
+            .status
+            .success()
+    };
+
+    backup(&scratch.path("manual"), &node.rpc);
+    assert_eq!([metric("age_max"), metric("success_timestamp")], [0.0, 0.0]);
+    assert!(!scheduled("unmounted/{month}"));
+    assert_eq!([metric("age_max"), metric("success_timestamp")], [3600.0, 0.0]);
+    assert!(scheduled("{month}"));
+    let succeeded_at = jiff::Timestamp::from_second(metric("success_timestamp") as i64).unwrap();
+    verify(&scratch.path(&succeeded_at.strftime("%Y-%m").to_string()));
+}

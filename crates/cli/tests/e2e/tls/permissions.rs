@@ -94,6 +94,7 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/ListClients", b"", &[("GET /v1/clients", "")]),
     (ADMIN, "log.v1.AdminService/Scrub", b"", &[]),
     (ADMIN, "log.v1.AdminService/Backup", b"", &[]),
+    (ADMIN, "log.v1.AdminService/ReportBackup", b"", &[]),
     (ADMIN, "log.v1.AdminService/Diagnose", b"", &[("GET /v1/doctor", "")]),
     (
         ADMIN,

@@ -7,6 +7,7 @@
 //! kinds of metrics, and `format.rs` the two text formats. Add each metric unconditionally, with `None` or without
 //! rows if it has no value, so that `reference.rs` finds it.
 
+mod backups;
 mod calls;
 mod compaction;
 mod connections;
@@ -61,6 +62,7 @@ fn build(service: &Service, disk: Option<DiskUse>) -> MetricsPage {
     groups::add(&mut page, service);
     transactions::add(&mut page, node);
     limits::add(&mut page, service);
+    backups::add(&mut page, service);
     repair::add_live(&mut page, node);
     repair::add(&mut page, &node.repair_counters().now());
     let counters = service.acl().map(|acl| acl.counters());

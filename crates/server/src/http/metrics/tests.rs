@@ -43,7 +43,9 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 67] = [
+const WITH_A_LOG: [(&str, &str); 69] = [
+    ("seedlog_backup_success_timestamp_seconds", "gauge"),
+    ("seedlog_backup_age_max_seconds", "gauge"),
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),

@@ -1,0 +1,14 @@
+//! Metrics about scheduled backups.
+
+use super::page::MetricsPage;
+use crate::service::Service;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+pub fn add(page: &mut MetricsPage, service: &Service) {
+    let reports = service.backup_reports();
+    let seconds = |ms: &AtomicU64| ms.load(Relaxed) as f64 / 1000.0;
+    let help = "When a backup with `--alert-after` last succeeded at this node; 0 if none has since its start";
+    page.seconds("backup_success_timestamp", help, seconds(&reports.succeeded_at_ms));
+    let help = "The `--alert-after` of the last such backup, even if it failed; 0 if there was none";
+    page.seconds("backup_age_max", help, seconds(&reports.age_ms_max));
+}
