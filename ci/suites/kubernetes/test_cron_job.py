@@ -29,4 +29,4 @@ def test_a_scheduled_backup_has_all_records_and_shows_in_the_metrics(tls_release
 
     verified = json.loads(run(os.environ["SEEDLOG"], "backup", "verify", directory / "log", "--output=json"))
     [topic] = [topic for topic in verified["topics"] if topic["name"] == "default"]
-    assert topic["partitions"][0]["next_offset"] == len(tls_release.records)
+    assert topic["partitions"] == [{"records": [{"first_offset": 0, "next_offset": len(tls_release.records)}]}]
