@@ -14,9 +14,9 @@ from beside_kafka.client import Writer
 from beside_kafka.results import KAFKA, OTHER_SEEDLOG, SEEDLOG, SYNCING_KAFKA
 from beside_kafka.rows import number, rate
 from beside_kafka.systems import DefaultKafka, System, Topic, in_turns, seedlog_cluster
-from fixtures import run
+from fixtures import cloud, run
 
-from . import conditions, cpu, replay, retention
+from . import cpu, replay, retention
 
 PLAINTEXT_LOADS = ["write", "follow", "read", "replay", "retention", "partitions"]
 LOADS = [*PLAINTEXT_LOADS, "tls", "cpu"]
@@ -87,7 +87,7 @@ def measure_replay(table: Table, systems: list[System], layout: replay.Layout, r
 
 
 def measure_writes(table: Table, systems: list[System], rounds: int, prefix: str = "") -> None:
-    physical_ms = 2 * conditions.round_trip_ms() + conditions.SYNC_US / 1000
+    physical_ms = 2 * cloud.round_trip_ms() + cloud.SYNC_US / 1000
     single = take_turns(systems, rounds, lambda it: loads.write(it, loads.WRITERS["one-at-a-time"], SECONDS))
     p50_ms_max = None if prefix else 1.3 * physical_ms
     table.row(f"{prefix}One write at a time, p50, ms", select(single, itemgetter("p50_ms")), most=p50_ms_max)
@@ -142,11 +142,11 @@ def measure_retention(table: Table, systems: list[System], options: argparse.Nam
 @contextlib.contextmanager
 def running_systems(programs: dict[str, str], options: argparse.Namespace, has_tls: bool) -> Iterator[list[System]]:
     """Yields one system for each cluster. Kafka comes last, and is warmed up."""
-    with conditions.delayed_network(), contextlib.ExitStack() as stack:
+    with cloud.delayed_network(), contextlib.ExitStack() as stack:
         clusters = {name: seedlog_cluster(program, has_tls) for name, program in programs.items()}
         if not options.without_kafka:
             clusters[KAFKA] = DefaultKafka(clusters[SEEDLOG].certs)
-        systems = [System(name, stack.enter_context(conditions.on_volumes(it))) for name, it in clusters.items()]
+        systems = [System(name, stack.enter_context(cloud.on_volumes(it))) for name, it in clusters.items()]
 
         if not options.without_kafka:
             loads.write(systems[-1], replace(STEADY_WRITER, rate=1000, has_consumer=True), options.warm_up)

@@ -7,8 +7,7 @@ from confluent_kafka import Consumer, TopicPartition
 
 from beside_kafka import disk, small_batches
 from beside_kafka.systems import Topic
-
-from .conditions import READ_BYTES_PER_S, READS_PER_S
+from fixtures.cloud import READ_BYTES_PER_S, READS_PER_S
 
 QUIET_VALUE_BYTES = 100
 # The headers of a batch with one record, and of its entry in seedlog's log.
