@@ -1,4 +1,4 @@
-"""The options and the cluster of the soak test. See ci/soak."""
+"""The options and the directory of the soak tests. See ci/soak."""
 
 import argparse
 import contextlib
@@ -11,8 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from fixtures import ROOT, TARGET, SeedlogCluster, run
-from fixtures.faults import enable_faults
+from fixtures import ROOT, TARGET, run
 
 pytest.register_assert_rewrite("soak")
 
@@ -26,6 +25,7 @@ def seconds(text: str) -> int:
 def pytest_addoption(parser):
     parser.addoption("--time", type=seconds, default="8m", help="the length of the run, such as 8m or 2h")
     parser.addoption("--dir", type=Path, help="a new directory for all files (default: below target/soak)")
+    parser.addoption("--gib", type=float, default=5, help="the old records on each node of the aged cluster, in GiB")
 
 
 def pytest_configure():
@@ -36,8 +36,8 @@ def pytest_configure():
 
 
 @pytest.fixture
-def new_cluster(request, monkeypatch) -> SeedlogCluster:
-    """A cluster that has not started. The test starts it, so that a failure preserves the nodes' data."""
+def directory(request, monkeypatch) -> Path:
+    """A new directory for the cluster, with a copy of the program."""
     directory = (request.config.getoption("dir") or TARGET / "soak" / time.strftime("%Y-%m-%d-%H-%M-%S")).resolve()
     directory.mkdir(parents=True)
 
@@ -46,8 +46,4 @@ def new_cluster(request, monkeypatch) -> SeedlogCluster:
     # With a higher priority, other programs disturb the measurements less.
     with contextlib.suppress(PermissionError):
         os.nice(-10)
-
-    # Small segments and caches reach their steady state early, and at the same size on every machine.
-    cluster = SeedlogCluster(3, ["--segment-bytes-max=1MiB", "--memory=256MiB"], directory=directory)
-    enable_faults(cluster)
-    return cluster
+    return directory

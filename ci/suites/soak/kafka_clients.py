@@ -9,8 +9,8 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 
 from fixtures import SeedlogCluster
 
-PARTITIONS = range(4)
-READ_SECONDS_MAX = 60
+# A writer pauses while so many of its records are unacknowledged.
+BACKLOG_RECORDS_MAX = 5000
 
 CONNECTION = {"socket.timeout.ms": 5000, "socket.connection.setup.timeout.ms": 5000, "reconnect.backoff.max.ms": 1000}
 PRODUCER = {"enable.idempotence": True, "request.timeout.ms": 5000}
@@ -25,9 +25,16 @@ CONSUMER = {
 
 
 class Clients:
-    """Creates clients, which write their logs to kafka-clients.log."""
+    """Creates clients, which write their logs to kafka-clients.log.
 
-    def __init__(self, cluster: SeedlogCluster):
+    `partitions` is the size of the topics of the pipeline and the table. A client may make no progress for up to
+    `recovery_seconds`, which must cover a fault and several of the client's timeouts.
+    """
+
+    def __init__(self, cluster: SeedlogCluster, partitions: int, recovery_seconds: float):
+        self.partitions = range(partitions)
+        self.recovery_seconds = recovery_seconds
+
         handler = logging.FileHandler(cluster.directory / "kafka-clients.log")
         handler.setFormatter(logging.Formatter("%(asctime)s %(message)s"))
         logger = logging.Logger("kafka")
@@ -41,17 +48,17 @@ class Clients:
     def transactional_producer(self, name: str) -> Producer:
         return Producer(self.settings | PRODUCER | {"transactional.id": name, "transaction.timeout.ms": 30_000})
 
-    def consumer(self, group: str) -> Consumer:
-        return Consumer(self.settings | CONSUMER | {"group.id": group})
+    def consumer(self, group: str, settings: dict | None = None) -> Consumer:
+        return Consumer(self.settings | CONSUMER | {"group.id": group} | (settings or {}))
 
     def read_to_end(self, topic: str, offsets: list[int]) -> Iterator[Message]:
         """Reads each partition from its offset with a new consumer."""
-        consumer = Consumer(self.settings | CONSUMER | {"group.id": "unused", "enable.partition.eof": True})
-        deadline = time.monotonic() + READ_SECONDS_MAX
-        unfinished = set(PARTITIONS)
+        consumer = self.consumer("unused", {"enable.partition.eof": True})
+        deadline = time.monotonic() + self.recovery_seconds
+        unfinished = set(self.partitions)
 
         with contextlib.closing(consumer):
-            consumer.assign([TopicPartition(topic, partition, offsets[partition]) for partition in PARTITIONS])
+            consumer.assign([TopicPartition(topic, partition, offsets[partition]) for partition in self.partitions])
             while unfinished:
                 assert time.monotonic() < deadline, f"no end of {topic} in the partitions {unfinished}"
                 message = consumer.poll(1)

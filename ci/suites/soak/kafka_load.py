@@ -5,29 +5,26 @@ from collections.abc import Callable
 
 from fixtures import SeedlogCluster
 from fixtures.topics import describe_topic
-from soak.kafka_clients import PARTITIONS, Clients
+from soak.kafka_clients import Clients
 from soak.pipeline import INPUT, OUTPUT, Source, Verifier, Worker
 from soak.supervisor import Supervisor
 from soak.table import TABLE, Table
 
-# After the nodes have recovered, a client may still wait for several of its timeouts.
-RECOVERY_SECONDS_MAX = 90
-
 
 class KafkaLoad:
-    """Each second, about 65 records pass through the pipeline, and the table gets 20 updates."""
+    """Each second, about 16 records pass through each partition of the pipeline, and the table gets 20 updates."""
 
-    def __init__(self, cluster: SeedlogCluster, supervisor: Supervisor, retained_seconds: float):
+    def __init__(self, cluster: SeedlogCluster, supervisor: Supervisor, clients: Clients, retained_seconds: float):
         self.cluster = cluster
         self.supervisor = supervisor
+        self.clients = clients
 
         # Retention must not delete records while their consumer recovers.
-        retention = f"retention.ms={max(retained_seconds, RECOVERY_SECONDS_MAX) * 1000:.0f}"
+        retention = f"retention.ms={max(retained_seconds, clients.recovery_seconds) * 1000:.0f}"
         self._create_topic(INPUT, retention)
         self._create_topic(OUTPUT, retention)
         self._create_topic(TABLE, "cleanup.policy=compact", "max.compaction.lag.ms=5000", "delete.retention.ms=30000")
 
-        self.clients = Clients(cluster)
         self.source = Source(self.clients)
         self.worker = Worker(self.clients)
         self.verifier = Verifier(self.clients)
@@ -96,8 +93,8 @@ class KafkaLoad:
         return [partition[field] for partition in description["partitions"]]
 
     def _until(self, what: str, condition: Callable[[], object]):
-        return self.supervisor.until(what, condition, RECOVERY_SECONDS_MAX)
+        return self.supervisor.until(what, condition, self.clients.recovery_seconds)
 
     def _create_topic(self, name: str, *settings: str) -> None:
         options = [f"-c{setting}" for setting in settings]
-        self.cluster.seedlog("topic", "create", name, "-p", len(PARTITIONS), *options)
+        self.cluster.seedlog("topic", "create", name, "-p", len(self.clients.partitions), *options)

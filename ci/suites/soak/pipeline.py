@@ -4,7 +4,7 @@ import time
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, Message, TopicPartition
 
-from soak.kafka_clients import PARTITIONS, Clients, poll_for, raise_error
+from soak.kafka_clients import BACKLOG_RECORDS_MAX, Clients, poll_for, raise_error
 
 INPUT = "input"
 OUTPUT = "output"
@@ -19,16 +19,19 @@ class Source:
 
     def __init__(self, clients: Clients):
         self.producer = clients.idempotent_producer()
+        self.partitions = clients.partitions
         self.next_number = 0
-        self.acknowledged = [0 for _ in PARTITIONS]
+        self.acknowledged = [0 for _ in clients.partitions]
 
     def write_batch(self) -> None:
+        self.producer.poll(0)
+        if len(self.producer) > BACKLOG_RECORDS_MAX:
+            return
         for _ in range(5):
             value = f"{self.next_number} ".ljust(100, "x")
-            for partition in PARTITIONS:
+            for partition in self.partitions:
                 self.producer.produce(INPUT, value, partition=partition, on_delivery=self._count)
             self.next_number += 1
-        self.producer.poll(0)
 
     def _count(self, error: KafkaError | None, message: Message) -> None:
         raise_error(error)
@@ -129,9 +132,9 @@ class Verifier:
 
     def __init__(self, clients: Clients):
         self.consumer = clients.consumer("unused")
-        self.consumer.assign([TopicPartition(OUTPUT, partition, 0) for partition in PARTITIONS])
-        self.verified = [0 for _ in PARTITIONS]
-        self.next_offsets = [0 for _ in PARTITIONS]
+        self.consumer.assign([TopicPartition(OUTPUT, partition, 0) for partition in clients.partitions])
+        self.verified = [0 for _ in clients.partitions]
+        self.next_offsets = [0 for _ in clients.partitions]
         # The log has no transaction markers, so each skipped offset is an aborted record.
         self.skipped = 0
 

@@ -22,14 +22,14 @@ class Supervisor:
             self.outcomes.append(outcome)
             yield
 
-    def until(self, what: str, condition: Callable[[], object], seconds: float):
+    def until(self, what: str, condition: Callable[[], object], seconds: float, interval: float = 0.2):
         def checked_condition():
             for outcome in self.outcomes:
                 if outcome.done():
                     outcome.result()
             return condition()
 
-        return until(what, checked_condition, seconds, interval=0.2)
+        return until(what, checked_condition, seconds, interval)
 
     def sleep(self, seconds: float) -> None:
         end = time.monotonic() + seconds

@@ -5,11 +5,10 @@ import threading
 
 from confluent_kafka import OFFSET_BEGINNING
 
-from soak.kafka_clients import PARTITIONS, Clients, raise_error
+from soak.kafka_clients import Clients, raise_error
 
 TABLE = "table"
 KEYS = 1000
-WRITE_SECONDS_MAX = 90
 
 
 class Table:
@@ -41,7 +40,7 @@ class Table:
                 self.producer.produce(TABLE, value, key, on_delivery=raise_error)
                 self.written[key] = value
 
-            unacknowledged = self.producer.flush(WRITE_SECONDS_MAX)
+            unacknowledged = self.producer.flush(self.clients.recovery_seconds)
             assert unacknowledged == 0
             self.updates += len(numbers)
 
@@ -50,7 +49,7 @@ class Table:
         with self.lock:
             stored = {}
             records = 0
-            for message in self.clients.read_to_end(TABLE, [OFFSET_BEGINNING for _ in PARTITIONS]):
+            for message in self.clients.read_to_end(TABLE, [OFFSET_BEGINNING for _ in self.clients.partitions]):
                 stored[message.key()] = message.value()
                 records += 1
 

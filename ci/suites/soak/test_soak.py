@@ -1,14 +1,20 @@
 """Three nodes run under load and faults for a long time."""
 
-import collections
 import contextlib
-import http.client
 import itertools
-import math
 import time
 
-from fixtures import Node, SeedlogCluster, until
-from fixtures.faults import injected
+from fixtures import Node, SeedlogCluster
+from fixtures.faults import enable_faults, injected
+from soak.checks import (
+    HTTP_ERRORS,
+    RECOVERY_SECONDS_MAX,
+    check_progress,
+    check_records,
+    stop_and_compare_logs,
+    trimming,
+)
+from soak.kafka_clients import Clients
 from soak.kafka_load import KafkaLoad
 from soak.load import Load
 from soak.sampler import Sampler
@@ -18,18 +24,20 @@ from soak.trends import growing_columns, plot
 FAULTS = ["kill", "stall", "full", "fail", "slow", "full everywhere"]
 FATAL_FAULTS = {"kill", "fail"}
 FAULT_SECONDS = 8
-RECOVERY_SECONDS_MAX = 60
-HTTP_ERRORS = (OSError, http.client.HTTPException)
 
 
-def test_no_record_is_lost_and_resource_usage_stays_flat(new_cluster, request):
+def test_no_record_is_lost_and_resource_usage_stays_flat(directory, request):
     seconds = request.config.getoption("time")
     retained_seconds = max(seconds / 10, 10)
-    with new_cluster as cluster:
+    # Small segments and caches reach their steady state early, and at the same size on every machine.
+    cluster = SeedlogCluster(3, ["--segment-bytes-max=1MiB", "--memory=256MiB"], directory=directory)
+    enable_faults(cluster)
+
+    with cluster:
         print(f"\nsamples.csv, soak.png and the logs are in {cluster.directory}")
         supervisor = Supervisor()
         load = Load(cluster)
-        kafka = KafkaLoad(cluster, supervisor, retained_seconds)
+        kafka = KafkaLoad(cluster, supervisor, Clients(cluster, partitions=4, recovery_seconds=90), retained_seconds)
         load.warm_up()
 
         sampler = Sampler(cluster, load, interval=min(max(seconds / 120, 1), 5))
@@ -48,19 +56,6 @@ def test_no_record_is_lost_and_resource_usage_stays_flat(new_cluster, request):
         kafka.check_records()
         stop_and_compare_logs(cluster)
         assert growing_columns(cluster, sampler.rows) == []
-
-
-def trimming(cluster: SeedlogCluster, supervisor: Supervisor, load: Load, sampler: Sampler, retained_seconds: float):
-    end_offsets = collections.deque(maxlen=math.ceil(retained_seconds / sampler.interval))
-
-    def trim() -> None:
-        end_offsets.append(load.end_offset())
-        if sampler.is_calm():
-            first_offset = min(end_offsets[0], load.consumed_offset())
-            with contextlib.suppress(*HTTP_ERRORS):
-                cluster.nodes[0].http("/v1/topics/default/trim", {"first_offset": first_offset})
-
-    return supervisor.repeating(trim, sampler.interval)
 
 
 def inject_faults(
@@ -107,29 +102,3 @@ def inject(cluster: SeedlogCluster, supervisor: Supervisor, node: Node, fault: s
 
     if fault in FATAL_FAULTS:
         node.start()
-
-
-def check_progress(supervisor: Supervisor, load: Load) -> None:
-    end = load.end_offset()
-    for producer in load.producers:
-        supervisor.until(f"producer {producer.name} writes", lambda: producer.end_offset > end, RECOVERY_SECONDS_MAX)
-    supervisor.until("all nodes have new records", lambda: load.consumed_offset() > end, RECOVERY_SECONDS_MAX)
-
-
-def check_records(load: Load) -> None:
-    until("all nodes have all records", lambda: load.consumed_offset() >= load.end_offset(), RECOVERY_SECONDS_MAX)
-    print(f"gRPC: {load.end_offset()} records acknowledged")
-
-    acknowledged = {producer.name: producer.acknowledged for producer in load.producers}
-    for consumer in load.consumers:
-        assert consumer.received == acknowledged, consumer.name
-
-
-def stop_and_compare_logs(cluster: SeedlogCluster) -> None:
-    for node in cluster.nodes:
-        node.process.terminate()
-    for node in cluster.nodes:
-        assert node.process.wait(RECOVERY_SECONDS_MAX) == 0
-
-    for node in cluster.nodes[1:]:
-        cluster.seedlog("node", "verify", node.data_directory, "--compare", cluster.nodes[0].data_directory)
