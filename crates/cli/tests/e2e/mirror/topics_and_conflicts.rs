@@ -128,7 +128,10 @@ fn only_the_mirror_writes_to_a_copy_and_it_writes_to_no_other_topic() {
     at(&a, "produce -t orders -m a1");
     once(&a, &b, &["-t", "orders"]);
     at(&b, "topic set orders --writable");
-    has(&refusal(&a, &b, &["-t", "orders"]), "a topic \"orders\" of its own");
+    // The mirror skips a writable copy, until the source gets a record that the copy lacks.
+    once(&a, &b, &["-t", "orders"]);
+    at(&a, "produce -t orders -m a2");
+    has(&refusal(&a, &b, &["-t", "orders"]), "lacks the source's record at offset 2");
     assert_eq!([values(&b), at(&b, "consume -t orders")], ["b0\n", "a0\na1\n"]);
 }
 
