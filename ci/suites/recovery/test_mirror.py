@@ -54,8 +54,11 @@ def test_a_restarted_mirror_does_not_claim_an_empty_topic_that_was_made_writable
         destination.seedlog(*once)
         destination.seedlog("topic", "set", "orders", "--writable", "--yes")
 
+        destination.seedlog(*once)
+        source.seedlog("produce", "-t", "orders", "-m", "late")
         assert destination.try_seedlog(*once).returncode == 1
         destination.seedlog("produce", "-t", "orders", "-m", "own")
+        assert destination.seedlog("consume", "-t", "orders") == b"own\n"
 
 
 def test_a_mirror_from_the_wrong_source_changes_nothing():
