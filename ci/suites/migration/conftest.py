@@ -1,7 +1,8 @@
 import pytest
 
 from applications.conftest import start  # noqa: F401 (a fixture)
-from fixtures import KafkaCluster
+from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster
+from migration.terminal import Terminal
 
 pytest.register_assert_rewrite("migration.mirror", "transactions.bank", "transactions.client")
 
@@ -10,3 +11,14 @@ pytest.register_assert_rewrite("migration.mirror", "transactions.bank", "transac
 def kafka():
     with KafkaCluster(1, {"log.retention.hours": 168, "log.cleaner.backoff.ms": 500}) as running:
         yield running
+
+
+@pytest.fixture(scope="module")
+def seedlog():
+    with SeedlogCluster(3, [STABLE_LEADER, "--passwords"], policy="") as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def terminal(kafka, seedlog):
+    return Terminal(kafka, seedlog, seedlog.directory)

@@ -1,11 +1,10 @@
 """Runs the commands of the MirrorMaker page: from Apache Kafka to a secured cluster, and back."""
 
-import pytest
 from confluent_kafka import OFFSET_END, TopicPartition
 
 from applications.reference_client import ReferenceClient
 from applications.waiting import eventually, eventually_equal
-from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster
+from fixtures import KafkaCluster, SeedlogCluster
 from fixtures.pages import Page
 from migration.shop import PARTITIONS, TOPIC, Group, Shop, abort_a_transaction, recreate_topic, write
 from migration.terminal import Terminal
@@ -14,17 +13,6 @@ PAGE = "guides/mirror-maker.md"
 # This topic has no records at the cutover.
 QUIET_TOPIC = "shop.refunds"
 RECREATED_TOPIC = "shop.carts"
-
-
-@pytest.fixture(scope="module")
-def seedlog():
-    with SeedlogCluster(3, [STABLE_LEADER, "--passwords"], policy="") as running:
-        yield running
-
-
-@pytest.fixture(scope="module")
-def terminal(kafka, seedlog):
-    return Terminal(kafka, seedlog, seedlog.directory)
 
 
 class Migration:

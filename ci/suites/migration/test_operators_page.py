@@ -3,25 +3,10 @@
 import re
 import urllib.request
 
-import pytest
-
 from applications.reference_client import ReferenceClient
-from fixtures import STABLE_LEADER, SeedlogCluster
 from fixtures.pages import Page, section
-from migration.terminal import Terminal
 
 PAGE = "guides/kafka-operators.md"
-
-
-@pytest.fixture(scope="module")
-def seedlog():
-    with SeedlogCluster(3, [STABLE_LEADER, "--passwords"], policy="") as running:
-        yield running
-
-
-@pytest.fixture(scope="module")
-def terminal(kafka, seedlog):
-    return Terminal(kafka, seedlog, seedlog.directory)
 
 
 def code_in_column(heading: str, column: int) -> list[str]:
