@@ -1,21 +1,21 @@
-//! The protobuf schema of the last release, from `proto/released/last`. `versions.rs` uses it to imitate a node of that
+//! The protobuf schema of version 0.1, from `proto/released/0.1.0`. `versions.rs` uses it to imitate a node of that
 //! release by removing the fields that the node would not know.
 
 use prost::DecodeError;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field};
 use prost_reflect::{DescriptorPool, Kind, MessageDescriptor, MethodDescriptor};
 
-const LAST: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/last.bin"));
+const RELEASED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/released.bin"));
 
 pub struct ReleasedSchema(DescriptorPool);
 
 impl ReleasedSchema {
     /// Reads the definitions that the build embedded.
-    pub fn last() -> ReleasedSchema {
-        ReleasedSchema(DescriptorPool::decode(LAST).expect("what the build wrote"))
+    pub fn v0_1() -> ReleasedSchema {
+        ReleasedSchema(DescriptorPool::decode(RELEASED).expect("what the build wrote"))
     }
 
-    /// The method of a path like `/package.Service/Method`, if the last release has it.
+    /// The method of a path like `/package.Service/Method`, if version 0.1 has it.
     pub fn method(&self, path: &str) -> Option<MethodDescriptor> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         let service = self.0.get_service_by_name(service)?;
@@ -100,11 +100,11 @@ mod tests {
     }
 
     #[test]
-    fn the_last_release_is_asked_by_the_paths_of_today() {
-        let last = ReleasedSchema::last();
+    fn released_methods_are_found_by_their_paths() {
+        let released = ReleasedSchema::v0_1();
         for path in ["/log.v1.Log/Produce", "/log.v1.AdminService/Trim", "/raft.v1.RaftService/Append"] {
-            assert!(last.method(path).is_some(), "{path}");
+            assert!(released.method(path).is_some(), "{path}");
         }
-        assert!(last.method("/log.v1.Log/Sing").is_none() && last.method("Produce").is_none());
+        assert!(released.method("/log.v1.Log/Sing").is_none() && released.method("Produce").is_none());
     }
 }

@@ -1,6 +1,6 @@
 //! Nodes of two versions in one cluster.
 //!
-//! - The last release and the current version: fields and methods that the last release does not have never reach such
+//! - Version 0.1 and the current version: fields and methods that version 0.1 does not have never reach such
 //!   a node and never come from it.
 //! - The current version and the next one: see `levels.rs`.
 
@@ -20,12 +20,12 @@ use tonic::Status;
 
 /// Makes the simulated network treat the nodes in the world's `older_nodes` as running the older version.
 pub fn install(world: &World) {
-    set_versions(MixedVersions { world: world.clone(), last: ReleasedSchema::last() });
+    set_versions(MixedVersions { world: world.clone(), released: ReleasedSchema::v0_1() });
 }
 
 struct MixedVersions {
     world: World,
-    last: ReleasedSchema,
+    released: ReleasedSchema,
 }
 
 /// How many ends of a call are of the older version.
@@ -71,8 +71,9 @@ impl MixedVersions {
 impl Versions for MixedVersions {
     fn both_support_method(&self, call: Call<'_>) -> bool {
         let older_ends = self.older_ends(call);
-        let is_supported =
-            older_ends == OlderEnds::None || self.world.lock().to_next_version || self.last.method(call.path).is_some();
+        let is_supported = older_ends == OlderEnds::None
+            || self.world.lock().to_next_version
+            || self.released.method(call.path).is_some();
         if !is_supported {
             self.count_omission(older_ends);
         }
@@ -86,7 +87,7 @@ impl Versions for MixedVersions {
         }
 
         let older_ends = self.older_ends(call);
-        let method = if older_ends == OlderEnds::None { None } else { self.last.method(call.path) };
+        let method = if older_ends == OlderEnds::None { None } else { self.released.method(call.path) };
         let Some(method) = method else { return Ok(message) };
         let descriptor = if is_answer { method.output() } else { method.input() };
         let (message, has_lost_fields) = downgrade(&descriptor, message)?;

@@ -376,8 +376,8 @@ pub enum Fault {
         down_ms: u64,
         for_ms: u64,
     },
-    /// A node of the last release stops, or is killed, and starts as the current version. With `back`, a current node
-    /// returns to the last release.
+    /// A node of the older version stops, or is killed, and starts as the current version. With `back`, a current node
+    /// returns to the older version.
     Upgrade {
         down_ms: u64,
         graceful: bool,

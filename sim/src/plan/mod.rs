@@ -77,7 +77,7 @@ pub struct Plan {
     /// The numbers of the nodes that start as the older version; see `to_next_version`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_version: Vec<u32>,
-    /// The upgrades lead from the current version to the next one, and not from the last release to the current
+    /// The upgrades lead from the current version to the next one, and not from version 0.1 to the current
     /// version.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to_next_version: bool,

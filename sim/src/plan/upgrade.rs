@@ -1,5 +1,5 @@
 //! Draws a rolling upgrade: all nodes start as an older version and restart as a newer one, one after the other. The
-//! versions are the last release and the current one, or the current one and the next.
+//! versions are version 0.1 and the current one, or the current one and the next.
 
 use super::{Fault, FaultTarget, Plan, PlannedFault};
 use rand::RngExt;
@@ -45,7 +45,7 @@ fn restart(back: bool, rng: &mut impl RngExt) -> Fault {
 }
 
 impl Plan {
-    /// Makes an upgrade lead to the next version, for a workload whose messages the last release cannot express.
+    /// Makes an upgrade lead to the next version, for a workload whose messages version 0.1 cannot express.
     pub fn exclude_last_release(&mut self) {
         self.to_next_version = !self.previous_version.is_empty();
     }

@@ -33,7 +33,7 @@ impl Site {
         let time = TimeHandle::current();
         let began = (time.now_time() - time.elapsed()).duration_since(UNIX_EPOCH).expect("a world after 1970");
         world.lock().history.began_ms = began.as_millis() as i64;
-        // Nodes of the last release do not report the time of their clocks.
+        // Nodes of version 0.1 do not report the time of their clocks.
         world.lock().history.clocks_mislead = has_two_versions(plan) && !plan.to_next_version;
 
         let mut supervisor = Supervisor::new(plan, world);

@@ -93,7 +93,7 @@ impl Supervisor {
         let removed_at_ns = departure.removed_at_ns;
         let knows = self.world.reports_removal(number);
         match removed_at_ns {
-            // A node of the last release does not tell the others that they were removed, and is not told.
+            // A node of version 0.1 does not tell the others that they were removed, and is not told.
             Some(_) if knows || self.world.lock().has_old_release() => {
                 if knows {
                     self.world.count("knew_that_it_was_out");

@@ -18,7 +18,7 @@ impl WorldState {
         }
     }
 
-    /// Whether any node runs the last release, whose messages lack some fields.
+    /// Whether any node runs version 0.1, whose messages lack some fields.
     pub fn has_old_release(&self) -> bool {
         !self.older_nodes.is_empty() && !self.to_next_version
     }

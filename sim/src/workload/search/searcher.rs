@@ -80,7 +80,7 @@ impl Searcher {
 
     async fn read_from_a_time(&mut self, place: TopicPartition) {
         let before = TopicBeforeRequest::now(&self.world, place);
-        // The batches of the last release do not say that they show their append time.
+        // The batches of version 0.1 do not say that they show their append time.
         if before.shows_append_time && self.world.lock().has_old_release() {
             return;
         }
