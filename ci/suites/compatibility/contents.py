@@ -1,6 +1,7 @@
-"""What a Kafka client sees of a cluster, in a form that can be stored as JSON."""
+"""What a client sees of a cluster, in a form that can be stored as JSON."""
 
 import hashlib
+import json
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, ConsumerGroupTopicPartitions, KafkaError, TopicPartition
 from confluent_kafka import admin as kafka
@@ -24,10 +25,12 @@ def contents(cluster: SeedlogCluster) -> dict:
     partitions = [TopicPartition(name, number) for name in topics for number in topics[name].partitions]
     return {
         "records": {label(each): summary(committed_records(as_root(cluster), each)) for each in partitions},
-        "settings": {name: settings(admin, name) for name in topics},
+        "settings": {name: settings(admin, name, kafka.ConfigSource.DYNAMIC_TOPIC_CONFIG) for name in topics},
+        "defaults": {name: settings(admin, name, kafka.ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG) for name in topics},
         "groups": {name: committed_offsets(admin, name) for name in groups},
         "users": sorted(admin.describe_user_scram_credentials().result()),
         "acls": acls(admin),
+        "quotas": quotas(cluster),
     }
 
 
@@ -56,10 +59,9 @@ def summary(records: list) -> str:
     return f"{len(records)} records from offset {records[0].offset()} to {records[-1].offset()}, SHA-256 {digest}"
 
 
-def settings(admin: kafka.AdminClient, topic: str) -> dict[str, str]:
+def settings(admin: kafka.AdminClient, topic: str, source: kafka.ConfigSource) -> dict[str, str]:
     [response] = admin.describe_configs([kafka.ConfigResource("topic", topic)]).values()
-    own = kafka.ConfigSource.DYNAMIC_TOPIC_CONFIG.value
-    return {name: entry.value for name, entry in response.result().items() if entry.source == own}
+    return {name: entry.value for name, entry in response.result().items() if entry.source == source.value}
 
 
 def committed_offsets(admin: kafka.AdminClient, group: str) -> dict[str, int]:
@@ -73,3 +75,9 @@ def acls(admin: kafka.AdminClient) -> list[str]:
         f"{acl.principal} {acl.operation.name} {acl.restype.name} {acl.resource_pattern_type.name} {acl.name}"
         for acl in admin.describe_acls(everything).result()
     )
+
+
+def quotas(cluster: SeedlogCluster) -> list[dict]:
+    fields = ["user", "client_id", "producer_byte_rate", "consumer_byte_rate"]
+    listed = json.loads(cluster.seedlog("quota", "list", "--output=json"))["quotas"]
+    return [{field: quota[field] for field in fields} for quota in listed]

@@ -1,4 +1,4 @@
-"""The parts of the public APIs that the .proto files do not describe, as one line of text for each."""
+"""The parts of the public APIs and the formats that the .proto files do not describe, as one line of text for each."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from fixtures import ROOT, SeedlogCluster, wire
 
 
 def public_api() -> set[str]:
-    return {*kafka_versions(), *error_reasons(), *http_api()}
+    return {*kafka_versions(), *error_reasons(), *http_api(), *stored_types()}
 
 
 def kafka_versions() -> Iterator[str]:
@@ -36,3 +36,9 @@ def http_api() -> Iterator[str]:
     for name, schema in document["components"]["schemas"].items():
         for field in schema.get("properties", {}):
             yield f"HTTP field {name}.{field}"
+
+
+def stored_types() -> Iterator[str]:
+    """A unit test keeps the file equal to the code."""
+    for line in (ROOT / "crates/state/src/schema.txt").read_text().splitlines():
+        yield f"stored type {line}"

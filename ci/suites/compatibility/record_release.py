@@ -1,7 +1,7 @@
 """Records the fixture of a new release: `ci/suite compatibility/record_release.py`.
 
 The fixture is an archive with a data directory and a backup, a JSON file with what the release itself served, and a
-text file that lists its public API.
+text file that lists its public API and its stored types.
 """
 
 import json
@@ -18,6 +18,7 @@ RELEASES = Path(__file__).parent / "releases"
 PASSWORD = "only-for-this-fixture"
 # The state of the first period is read from a checkpoint, because its entries are purged. The second keeps its entries.
 PERIODS = ["early", "late"]
+TOPIC_DEFAULTS = {"early": "--max-age=30d", "late": "--max-message-bytes=2MiB"}
 SEGMENT_BYTES = 64 << 10
 
 
@@ -59,6 +60,11 @@ def write_period(cluster: SeedlogCluster, period: str) -> None:
     cluster.seedlog("consume", "-t", f"{period}.orders", "--group", f"{period}.billing", "-n", 7)
     write_compacted(cluster, f"{period}.table")
     write_transactions(cluster, period)
+    write_both_timestamp_types(cluster, f"{period}.clicks")
+    read_with_consumer_protocol(cluster, f"{period}.shipping", f"{period}.orders")
+
+    cluster.seedlog("quota", "set", "--for-user", period, "--producer-rate=10MiB", "--consumer-rate=20MiB")
+    cluster.seedlog("topic", "defaults", TOPIC_DEFAULTS[period], "--yes")
 
 
 def write_orders(cluster: SeedlogCluster, topic: str) -> None:
@@ -96,6 +102,23 @@ def write_transactions(cluster: SeedlogCluster, period: str) -> None:
             producer.commit_transaction(SECONDS_MAX)
         elif fate == "aborted":
             producer.abort_transaction(SECONDS_MAX)
+
+
+def write_both_timestamp_types(cluster: SeedlogCluster, topic: str) -> None:
+    cluster.seedlog("topic", "create", topic)
+    producer = Producer(as_root(cluster))
+    for timestamp_type in ["CreateTime", "LogAppendTime", "CreateTime"]:
+        cluster.seedlog("topic", "set", topic, f"--config=message.timestamp.type={timestamp_type}")
+        producer.produce(topic, timestamp_type, timestamp=1000)
+        assert producer.flush(SECONDS_MAX) == 0
+
+
+def read_with_consumer_protocol(cluster: SeedlogCluster, group: str, topic: str) -> None:
+    """The member is static, so it stays in the group after it has closed."""
+    options = {"group.id": group, "group.protocol": "consumer", "group.instance.id": "static"}
+    with Consumer(as_root(cluster) | options | {"auto.offset.reset": "earliest"}) as consumer:
+        consumer.subscribe([topic])
+        assert len(consumer.consume(5, SECONDS_MAX)) == 5
 
 
 def purge_current_segment(cluster: SeedlogCluster, backup: Path) -> None:

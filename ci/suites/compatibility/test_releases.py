@@ -15,7 +15,7 @@ VERSIONS = sorted(file.stem for file in RELEASES.glob("*.json"))
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_nothing_is_removed_from_the_public_api(version):
+def test_nothing_is_removed_from_the_apis_and_the_stored_types(version):
     released = set((RELEASES / f"{version}.txt").read_text().splitlines())
     assert released - public_api() == set()
 
@@ -36,7 +36,10 @@ def test_a_node_serves_and_continues_what_a_release_wrote(version, source):
     cluster.seedlog("node", "verify", data)
 
     with cluster:
-        assert contents(cluster) == json.loads((RELEASES / f"{version}.json").read_text())
+        # An older release has fewer kinds of contents.
+        recorded = json.loads((RELEASES / f"{version}.json").read_text())
+        served = contents(cluster)
+        assert {kind: served[kind] for kind in recorded} == recorded
 
         for period in PERIODS:
             # A restore aborts the open transactions.
