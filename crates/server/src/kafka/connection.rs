@@ -216,7 +216,9 @@ impl Connection {
                 let handler = Handler::begin(service, api, version);
                 return writes.produce(handler, frame, responses, leader_change, throttle).await;
             }
-            Api::ApiVersions => respond!(|handler, request| versions::api_versions(handler, request, software)),
+            Api::ApiVersions => {
+                respond!(|handler, request| Box::pin(versions::api_versions(handler, request, software)).await?)
+            }
             Api::SaslHandshake => respond!(|handler, request| sasl.handshake(handler, request)),
             Api::SaslAuthenticate => respond!(|handler, request| Box::pin(sasl.authenticate(handler, request)).await?),
             Api::FindCoordinator => respond!(metadata::find_coordinator),

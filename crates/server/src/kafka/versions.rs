@@ -6,11 +6,15 @@ use super::handler::Handler;
 use crate::service::Service;
 use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
+use seedlog_runtime::clock;
 use seedlog_state::FeatureLevel;
 use std::io;
+use std::time::Duration;
 
 /// From this version on, a client names its library (KIP-511).
 const SOFTWARE_FROM_VERSION: i16 = 3;
+/// Long enough for a leader change, which should not close new connections.
+const READY_WAIT_MAX: Duration = Duration::from_secs(5);
 const CONSUMER_PROTOCOL_APIS: [Api; 2] = [Api::ConsumerGroupHeartbeat, Api::ConsumerGroupDescribe];
 
 /// The name and version of the client's library, once it has sent them.
@@ -33,20 +37,39 @@ impl ClientSoftware {
     }
 }
 
-pub fn api_versions(
+/// Handles ApiVersions, which is the handshake of a connection.
+///
+/// # Errors
+/// If this node is still starting or catching up after [`READY_WAIT_MAX`].
+pub async fn api_versions(
     handler: &Handler,
     request: ApiVersionsRequest,
     software: &mut ClientSoftware,
-) -> ApiVersionsResponse {
+) -> io::Result<ApiVersionsResponse> {
+    wait_until_ready(&handler.service).await?;
+
     if handler.version >= SOFTWARE_FROM_VERSION {
         let ApiVersionsRequest { software_name, software_version } = request;
         if !is_valid_name(&software_name) || !is_valid_name(&software_version) {
             let error = KafkaError::new(ErrorCode::INVALID_REQUEST, "the client's software name or version is invalid");
-            return ApiVersionsResponse { error: handler.report_code(error), ..ApiVersionsResponse::default() };
+            return Ok(ApiVersionsResponse { error: handler.report_code(error), ..ApiVersionsResponse::default() });
         }
         software.0 = Some(format!("{software_name:.64} {software_version:.64}"));
     }
-    supported(&handler.service, ErrorCode::NONE)
+    Ok(supported(&handler.service, ErrorCode::NONE))
+}
+
+/// Clients expect a broker that completes the handshake to answer Metadata, which a node that is far behind cannot do.
+/// librdkafka would ask this node three times, and its consumer would then stop trying to join its group.
+async fn wait_until_ready(service: &Service) -> io::Result<()> {
+    let monitor = service.monitor();
+    // For a lasting reason, `connection.rs` closes the connections, unless the cluster has no other node.
+    if monitor.why_not_ready().is_none_or(|why| why.is_lasting()) {
+        return Ok(());
+    }
+
+    let _ = clock::timeout(READY_WAIT_MAX, monitor.ready()).await;
+    monitor.why_not_ready().map_or(Ok(()), |why| Err(io::Error::other(why)))
 }
 
 /// Lists the supported versions of all APIs.
