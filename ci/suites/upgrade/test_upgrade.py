@@ -3,7 +3,9 @@
 import contextlib
 import json
 import os
+import shutil
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -83,6 +85,10 @@ class Operator:
         assert taken["confirmed"]
         self.backup_count += 1
 
+    def copy_backup(self, name: str) -> Path:
+        with self.no_restart:
+            return shutil.copytree(self.backup, self.cluster.directory / name)
+
     def mirror_arguments(self) -> list[str]:
         return ["mirror", f"--from={self.cluster.brokers}", f"--addr={self.standby.brokers}"]
 
@@ -137,6 +143,10 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
 
             with operator.mirroring():
                 assert "5 of 6" in cluster.seedlog("status").decode()
+                events_before_raise = read_updates(cluster, "events")
+                operator.take_backup()
+                backup_before_raise = operator.copy_backup("backup-before-raise")
+
                 cluster.seedlog("cluster", "raise-level")
                 wait_for_progress()
                 for member in members:
@@ -169,6 +179,18 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
                 eventually_equal(
                     "the offsets", lambda: reader.committed_offsets(GROUP, "events"), client.end_offsets("events")
                 )
+
+        with restore_with_previous_release(cluster, backup_before_raise) as downgraded:
+            assert set(events_before_raise) <= set(read_updates(downgraded, "events"))
+
+
+def restore_with_previous_release(cluster: SeedlogCluster, backup: Path) -> SeedlogCluster:
+    """After the level has been raised, this is the only way back."""
+    restored = single_node_beside(cluster)
+    [node] = restored.nodes
+    node.command[0] = PREVIOUS
+    run(PREVIOUS, "backup", "restore", backup, node.data_directory)
+    return restored
 
 
 def assert_same_contents(original: SeedlogCluster, copy: SeedlogCluster) -> None:
