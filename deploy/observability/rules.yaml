@@ -176,10 +176,8 @@ groups:
           summary: The group {{ $labels.group }} has no offset for {{ $value }} of its partitions in {{ $labels.topic }}
           runbook_url: docs/guides/runbook.md#seedloggrouplagunknown
       - alert: SeedlogBackupTooOld
-        # A node forgets the reports of `seedlog backup create --alert-after` when it restarts. The ranges remember them.
-        expr: >-
-          time() - max by (job) (max_over_time(seedlog_backup_success_timestamp_seconds[7d]))
-          > (max by (job) (max_over_time(seedlog_backup_age_max_seconds[7d])) > 0)
+        # A node forgets the reports of `seedlog backup create --alert-after` when it restarts. The range remembers them.
+        expr: (max by (job) (max_over_time(seedlog_backup_due_timestamp_seconds[15d])) > 0) < time()
         for: 5m
         labels: { severity: warning }
         annotations:

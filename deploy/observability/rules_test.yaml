@@ -307,11 +307,9 @@ tests:
   - name: backups succeed at two nodes in turn, which both restart, and then stop
     interval: 1m
     input_series:
-      - { series: 'seedlog_backup_success_timestamp_seconds{job="seedlog", instance="a"}', values: 0+60x30 0x170 }
-      - { series: 'seedlog_backup_success_timestamp_seconds{job="seedlog", instance="b"}', values: 0+60x100 0x100 }
-      - { series: 'seedlog_backup_age_max_seconds{job="seedlog", instance="a"}', values: 3600x30 0x170 }
-      - { series: 'seedlog_backup_success_timestamp_seconds{job="without-backups", instance="c"}', values: 0x200 }
-      - { series: 'seedlog_backup_age_max_seconds{job="without-backups", instance="c"}', values: 0x200 }
+      - { series: 'seedlog_backup_due_timestamp_seconds{job="seedlog", instance="a"}', values: 3600+60x30 0x170 }
+      - { series: 'seedlog_backup_due_timestamp_seconds{job="seedlog", instance="b"}', values: 3600+60x100 0x100 }
+      - { series: 'seedlog_backup_due_timestamp_seconds{job="without-backups", instance="c"}', values: 0x200 }
     promql_expr_test:
       - expr: *firing
         eval_time: 160m

@@ -8,12 +8,14 @@ use seedlog_auth::Permission;
 use seedlog_runtime::clock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// What the scheduled backups have reported since this node started. Both values are 0 before that.
+/// What the scheduled backups have reported since this node started. The times are in milliseconds since 1970, and 0
+/// before a report.
 #[derive(Default)]
 pub(crate) struct BackupReports {
-    /// In milliseconds since 1970.
     pub succeeded_at_ms: AtomicU64,
-    pub age_ms_max: AtomicU64,
+    /// When the next backup must have succeeded. Unlike a permitted age, this stays correct on a node that no longer
+    /// gets the reports.
+    pub due_at_ms: AtomicU64,
 }
 
 impl Service {
@@ -22,10 +24,14 @@ impl Service {
     pub fn report_backup(&self, request: ReportBackupRequest) -> Result<ReportBackupResponse, ApiError> {
         self.open_cluster_for(Permission::BACKUP)?;
         let reports = self.backup_reports();
+        let now_ms = clock::wall_ms();
         if request.has_succeeded {
-            reports.succeeded_at_ms.store(clock::wall_ms(), Relaxed);
+            reports.succeeded_at_ms.store(now_ms, Relaxed);
+            reports.due_at_ms.store(now_ms.saturating_add(request.age_ms_max), Relaxed);
+        } else if reports.due_at_ms.load(Relaxed) == 0 {
+            // The alert also fires if the very first backups fail.
+            reports.due_at_ms.store(now_ms, Relaxed);
         }
-        reports.age_ms_max.store(request.age_ms_max, Relaxed);
         Ok(ReportBackupResponse {})
     }
 }

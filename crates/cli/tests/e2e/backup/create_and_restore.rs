@@ -447,10 +447,16 @@ fn only_a_scheduled_backup_shows_in_the_metrics_and_each_month_has_its_own() {
     };
 
     backup(&scratch.path("manual"), &node.rpc);
-    assert_eq!([metric("age_max"), metric("success_timestamp")], [0.0, 0.0]);
+    assert_eq!([metric("due_timestamp"), metric("success_timestamp")], [0.0, 0.0]);
+
     assert!(!scheduled("unmounted/{month}"));
-    assert_eq!([metric("age_max"), metric("success_timestamp")], [3600.0, 0.0]);
+    assert_eq!(metric("success_timestamp"), 0.0);
+    let failed_at = metric("due_timestamp");
+
     assert!(scheduled("{month}"));
+    assert!((1.0..=metric("success_timestamp")).contains(&failed_at));
+    assert!(!scheduled("unmounted/{month}"));
+    assert_eq!((metric("due_timestamp") - metric("success_timestamp")).round(), 3600.0);
     let succeeded_at = jiff::Timestamp::from_second(metric("success_timestamp") as i64).unwrap();
     verify(&scratch.path(&succeeded_at.strftime("%Y-%m").to_string()));
 }

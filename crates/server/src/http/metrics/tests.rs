@@ -45,7 +45,7 @@ const FROM_THE_START_ON: [(&str, &str); 26] = [
 ];
 const WITH_A_LOG: [(&str, &str); 69] = [
     ("seedlog_backup_success_timestamp_seconds", "gauge"),
-    ("seedlog_backup_age_max_seconds", "gauge"),
+    ("seedlog_backup_due_timestamp_seconds", "gauge"),
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
