@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import shutil
 import threading
 from pathlib import Path
 
@@ -85,10 +84,6 @@ class Operator:
         assert taken["confirmed"]
         self.backup_count += 1
 
-    def copy_backup(self, name: str) -> Path:
-        with self.no_restart:
-            return shutil.copytree(self.backup, self.cluster.directory / name)
-
     def mirror_arguments(self) -> list[str]:
         return ["mirror", f"--from={self.cluster.brokers}", f"--addr={self.standby.brokers}"]
 
@@ -144,8 +139,8 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
             with operator.mirroring():
                 assert "5 of 6" in cluster.seedlog("status").decode()
                 events_before_raise = read_updates(cluster, "events")
-                operator.take_backup()
-                backup_before_raise = operator.copy_backup("backup-before-raise")
+                backup_before_raise = cluster.directory / "before-raise"
+                cluster.seedlog("backup", "create", backup_before_raise)
 
                 cluster.seedlog("cluster", "raise-level")
                 wait_for_progress()
