@@ -373,7 +373,8 @@ fn slow_disk_warning(member: &NodeStatus, members: &[NodeStatus]) -> Option<Stri
     has_peers.then(|| {
         format!(
             "a disk sync on {} ({}) takes {:?}, which is too long for a heartbeat of {} ms: \
-             this can cause unnecessary leader elections; set --heartbeat-ms to at least {} on every node",
+             this can cause unnecessary leader elections; check the disk, and if it is always this slow, \
+             set --heartbeat-ms to at least {} on every node",
             own.id,
             member.name(),
             Duration::from_micros(own.sync_us.unwrap_or(0)),

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Backs up all topics from the first node at --addr that responds. The node continues to serve requests. Backups are
+Backs up all topics from a node at --addr, preferably a ready one. It continues to serve requests. Backups are
 incremental: the next backup to the same target copies only new records. If a backup is interrupted, the previous
 one stays intact; run the command again to resume.
 
