@@ -289,7 +289,8 @@ impl Connection {
     }
 }
 
-#[cfg(test)]
+// The simulation, which is built without this feature, has larger futures.
+#[cfg(all(test, feature = "http"))]
 mod tests {
     use super::*;
 
