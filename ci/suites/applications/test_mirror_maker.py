@@ -101,10 +101,10 @@ def test_a_migration_from_kafka_survives_a_killed_leader(kafka, source, cluster,
         eventually_equal("the offsets of the group", lambda: client.committed_offsets("billing", "old.orders"), ends)
 
 
-def test_the_native_mirror_refuses_a_kafka_broker_and_points_to_mirror_maker(cluster):
+def test_the_mirror_asks_for_a_kafka_url_if_its_source_is_a_kafka_broker(cluster):
     with KafkaCluster(1) as kafka:
         for flags in [], ["--once"], ["--status"]:
             result = cluster.try_seedlog("mirror", "--from", kafka.brokers, *flags)
             assert result.returncode == 2
             assert f"{kafka.brokers} is a Kafka broker" in result.stderr.decode()
-            assert "MirrorMaker 2" in result.stderr.decode()
+            assert f"use --from kafka://{kafka.brokers}" in result.stderr.decode()
