@@ -124,7 +124,8 @@ def throttled(run):
     request = produce_request(run.topic, batch(Record(os.urandom(300_000))))
     with quotas(run, {"user": "ANONYMOUS"}, rates={PRODUCER_RATE: 10_000}):
         response = run.send(**request).response()
-    run.observe("over the quota", response | {"throttle_time_ms": 15_000 < response["throttle_time_ms"] < 35_000})
+    # There is no upper bound, because Kafka may still count the bytes of this case's previous version.
+    run.observe("over the quota", response | {"throttle_time_ms": response["throttle_time_ms"] > 15_000})
     run.compare("without the quota", **request)
 
 
