@@ -63,7 +63,8 @@ class Incidents:
         self.cluster.seedlog("topic", "delete", "runaway", "--yes")
 
     def _are_disks_full(self) -> bool:
-        return status(self.cluster).count("disk is full") >= 2
+        summary, _, _ = status(self.cluster).partition("\n")
+        return summary.count("disk is full") >= 2
 
     def _expect_in_status(self, *phrases: str) -> None:
         def report() -> str | None:
