@@ -21,6 +21,11 @@ def is_catching_up(node: Node) -> bool:
     return False
 
 
+def receives_record(consumer: Consumer) -> bool:
+    message = consumer.poll(0)
+    return message is not None and not message.error()
+
+
 def test_new_consumers_join_their_groups_while_a_node_catches_up():
     cluster = SeedlogCluster(3, [STABLE_LEADER])
     leader, _, behind = cluster.nodes
@@ -40,7 +45,7 @@ def test_new_consumers_join_their_groups_while_a_node_catches_up():
             waiting.append(consumer)
 
         def have_all_read() -> bool:
-            waiting[:] = [consumer for consumer in waiting if consumer.poll(0) is None]
+            waiting[:] = [consumer for consumer in waiting if not receives_record(consumer)]
             return not waiting
 
         until("all consumers have read the record", have_all_read, 60)
