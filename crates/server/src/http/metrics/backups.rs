@@ -9,6 +9,6 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
     let seconds = |ms: &AtomicU64| ms.load(Relaxed) as f64 / 1000.0;
     let help = "When a backup with `--alert-after` last succeeded at this node; 0 if none has since its start";
     page.seconds("backup_success_timestamp", help, seconds(&reports.succeeded_at_ms));
-    let help = "That time plus `--alert-after`, or else the time of the first failure; 0 if no backup has reported";
+    let help = "Deadline of the next backup: last success plus `--alert-after`, or the first failure; 0 if neither";
     page.seconds("backup_due_timestamp", help, seconds(&reports.due_at_ms));
 }
