@@ -78,6 +78,10 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
     if mirror || plan.faults.iter().any(|planned| needs_records(&planned.fault)) {
         Native::ensure_producer(&mut plan);
     }
+    if !plan.previous_version.is_empty() {
+        Native::ensure_producer(&mut plan);
+        Native::ensure_fetcher(&mut plan);
+    }
 
     match style {
         PlanStyle::Lean | PlanStyle::Crowded => {}

@@ -33,7 +33,12 @@ pub(super) fn add_faults(plan: &mut Plan, density: PlanDensity) {
     plan.previous_version = previous_version;
     plan.faults.extend(upgrades);
 
-    if nodes > 1 && plan.previous_version.is_empty() {
+    if !plan.previous_version.is_empty() {
+        // A follower that lags depends on the responses of its leader, which may be of the other version.
+        if rng.random_bool(0.5) {
+            slow_down_follower(plan, &mut rng);
+        }
+    } else if nodes > 1 {
         match rng.random_range(0..100) {
             0..4 => stall_leader(plan, &mut rng),
             4..8 => scatter(plan),

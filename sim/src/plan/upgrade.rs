@@ -36,8 +36,9 @@ pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64, chance: f64) -> (Vec<
     (all, planned)
 }
 
+/// The chance is low, because the workloads of almost half of the plans call [`Plan::exclude_last_release`] later.
 pub(super) fn draw_to_next_version(seed: u64) -> bool {
-    keyed(seed, &["plan".into(), KIND.into(), "next version".into()]).random_bool(0.5)
+    keyed(seed, &["plan".into(), KIND.into(), "next version".into()]).random_bool(0.2)
 }
 
 fn restart(back: bool, rng: &mut impl RngExt) -> Fault {

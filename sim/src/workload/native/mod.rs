@@ -86,4 +86,9 @@ impl Native {
     pub fn ensure_producer(plan: &mut Plan) {
         plan.workloads.update(|native: &mut Native| native.producers = native.producers.max(1));
     }
+
+    /// Makes sure that a client sends single read requests, for which a follower must ask its leader.
+    pub fn ensure_fetcher(plan: &mut Plan) {
+        plan.workloads.update(|native: &mut Native| native.fetchers = native.fetchers.max(1));
+    }
 }
