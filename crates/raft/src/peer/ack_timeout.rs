@@ -103,8 +103,19 @@ impl InFlightRequests {
 
     /// Returns when no response has come for `timeout` plus the time that the bytes of the open requests may take.
     pub async fn wait_until_overdue(&self, timeout: Duration) {
+        self.wait_until(|| self.deadline(timeout)).await;
+    }
+
+    /// Returns when no response has come for `timeout`, however large the open requests are.
+    pub async fn wait_until_silent(&self, timeout: Duration) {
+        self.wait_until(|| self.inner.lock().waiting_since.map(|since| since + timeout)).await;
+    }
+
+    /// Waits for a deadline that each response postpones. It is `None` while no request is open. Only one task may wait
+    /// at a time.
+    async fn wait_until(&self, deadline: impl Fn() -> Option<Instant>) {
         loop {
-            match self.deadline(timeout) {
+            match deadline() {
                 None => self.first_sent.notified().await,
                 Some(deadline) if clock::now() >= deadline => return,
                 Some(deadline) => clock::sleep_until(deadline).await,

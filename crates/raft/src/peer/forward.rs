@@ -6,11 +6,13 @@ use super::budget::payload_bytes_max;
 use super::peers::Peers;
 use super::stream_guard::{StreamGuard, cancellable};
 use crate::error::{LeaderHint, ProposeError};
+use crate::node::ServerMetrics;
 use crate::propose::admission::EntryDraft;
 use crate::propose::backlog::BacklogPermit;
 use crate::stop::StopReason;
 use crate::storage::entry_reservation::EntryReservation;
 use futures_util::stream::{self, Stream, StreamExt};
+use openraft::async_runtime::WatchReceiver as _;
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::forward_response::Result as Response;
@@ -44,6 +46,7 @@ pub struct AppliedEntry {
 #[derive(Clone)]
 pub struct Forwarder {
     peers: Peers,
+    server_metrics: ServerMetrics,
     response_timeout: Duration,
     session: Arc<Mutex<Option<LeaderStream>>>,
 }
@@ -69,8 +72,8 @@ struct WaitingCaller {
 }
 
 impl Forwarder {
-    pub fn new(peers: Peers, response_timeout: Duration) -> Forwarder {
-        Forwarder { peers, response_timeout, session: Arc::default() }
+    pub(crate) fn new(peers: Peers, server_metrics: ServerMetrics, response_timeout: Duration) -> Forwarder {
+        Forwarder { peers, server_metrics, response_timeout, session: Arc::default() }
     }
 
     /// Queues a proposal for the leader. If the sender of the response is dropped, the proposal was never sent.
@@ -105,7 +108,13 @@ impl Forwarder {
         // This cannot fail, because `queue` still exists.
         let _ = calls.send(call);
         *session = Some(LeaderStream { leader_id: leader.node_id, calls });
-        drop(seedlog_runtime::spawn(run(self.peers.clone(), leader.clone(), self.response_timeout, queue)));
+        let timeout = LeaderTimeout {
+            leader_id: leader.node_id,
+            server_metrics: self.server_metrics.clone(),
+            while_leading: self.response_timeout,
+            once_replaced: self.peers.peer_timeout,
+        };
+        drop(seedlog_runtime::spawn(run(self.peers.clone(), leader.clone(), timeout, queue)));
         response
     }
 }
@@ -156,8 +165,51 @@ impl PendingCalls {
     }
 }
 
+/// How long a stream waits for the next response of the leader.
+///
+/// Unanswered calls hold this node's memory and backlog. If a leader is cut off, they would block the writes to its
+/// successor for the whole response timeout. So a leader that was replaced gets much less time.
+struct LeaderTimeout {
+    leader_id: u64,
+    server_metrics: ServerMetrics,
+    while_leading: Duration,
+    once_replaced: Duration,
+}
+
+impl LeaderTimeout {
+    /// Returns the reason when the timeout has expired.
+    async fn expired(mut self, in_flight: &InFlightRequests) -> String {
+        let LeaderTimeout { while_leading, once_replaced, .. } = self;
+        loop {
+            select! {
+                () = in_flight.wait_until_overdue(while_leading) => return format!("no response for {while_leading:?}"),
+                () = self.wait_until_replaced_is(true) => {}
+            }
+            select! {
+                () = in_flight.wait_until_silent(once_replaced) => {
+                    return format!("no response for {once_replaced:?}, and another node leads");
+                }
+                () = self.wait_until_replaced_is(false) => {}
+            }
+        }
+    }
+
+    async fn wait_until_replaced_is(&mut self, wanted: bool) {
+        loop {
+            let current_leader = self.server_metrics.borrow_watched().current_leader;
+            let is_replaced = current_leader.is_some_and(|node_id| node_id != self.leader_id);
+            if is_replaced == wanted {
+                return;
+            }
+            if self.server_metrics.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+}
+
 /// Runs one stream to the leader until it fails or times out. The outcome of all unanswered calls is then unknown.
-async fn run(peers: Peers, leader: LeaderHint, response_timeout: Duration, queue: mpsc::UnboundedReceiver<QueuedCall>) {
+async fn run(peers: Peers, leader: LeaderHint, timeout: LeaderTimeout, queue: mpsc::UnboundedReceiver<QueuedCall>) {
     let pending = PendingCalls::default();
     let in_flight = InFlightRequests::default();
     let route = peers.route(leader.node_id);
@@ -165,9 +217,7 @@ async fn run(peers: Peers, leader: LeaderHint, response_timeout: Duration, queue
     let (_session, requests): (StreamGuard, _) = cancellable(requests);
     let ended = select! {
         ended = exchange(&peers, &leader, requests, &pending, &in_flight) => ended,
-        () = in_flight.wait_until_overdue(response_timeout) => {
-            Status::deadline_exceeded(format!("no response for {response_timeout:?}"))
-        }
+        reason = timeout.expired(&in_flight) => Status::deadline_exceeded(reason),
     };
     let reason =
         format!("the leader, node {:016x} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());

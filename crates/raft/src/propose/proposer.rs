@@ -6,6 +6,7 @@ use super::append_time::ClockLagWarning;
 use super::backlog::Backlog;
 use super::growth::PendingGrowth;
 use crate::config::NodeConfig;
+use crate::node::ServerMetrics;
 use crate::peer::{Forwarder, Peers};
 use seedlog_runtime::{FairSemaphore, ResourceOwner, watch};
 use seedlog_shares::BudgetUsage;
@@ -35,12 +36,12 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    pub fn new(config: &NodeConfig, peers: Peers) -> Proposer {
+    pub fn new(config: &NodeConfig, peers: Peers, server_metrics: ServerMetrics) -> Proposer {
         Proposer {
             in_flight: FairSemaphore::new(config.in_flight_bytes_max),
             freeing: FairSemaphore::new(FREEING_BYTES_MAX),
             is_closed: watch::channel(false).0,
-            forwarder: Forwarder::new(peers, config.response_timeout),
+            forwarder: Forwarder::new(peers, server_metrics, config.response_timeout),
             backlog: Backlog::new(config.in_flight_bytes_max, config.response_timeout / 4),
             pending_growth: PendingGrowth::new(),
             has_begun_run: watch::channel(false).0,

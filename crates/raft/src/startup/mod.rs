@@ -189,8 +189,9 @@ fn new_raft_group(
     repaired: Option<usize>,
 ) -> RaftGroup {
     let config = &process.config;
+    let server_metrics = raft.server_metrics();
     RaftGroup {
-        server_metrics: raft.server_metrics(),
+        server_metrics: server_metrics.clone(),
         raft,
         peers: opener.peers.clone(),
         log_store: storage.log,
@@ -199,7 +200,7 @@ fn new_raft_group(
         progress: storage.progress,
         state: storage.state,
         freed: watch::channel(0).0,
-        proposer: Proposer::new(config, opener.peers.clone()),
+        proposer: Proposer::new(config, opener.peers.clone(), server_metrics),
         membership: MembershipState::new(stored.is_empty() && !config.bootstrap),
         readiness: ReadinessFlags::new(opener.context.was_member),
         tail_lost: TailLostMarker::new(opener.tail_lost.clone(), stored.is_tail_lost),
