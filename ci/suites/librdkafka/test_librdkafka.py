@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -43,6 +44,15 @@ def selector_of(entry: str) -> str:
     return f"{entry[:4]}/{part_of(entry)}"
 
 
+@dataclass(frozen=True)
+class ListedTest:
+    """An entry of the list with its protocol. pytest runs equal parameters in succession, so with the entry alone it
+    would alternate between the groups of the two protocols, and start a new cluster each time."""
+
+    protocol: str
+    entry: str
+
+
 @pytest.fixture(scope="session")
 def suite() -> Path:
     with locked("librdkafka"):
@@ -53,8 +63,8 @@ def suite() -> Path:
 def runs(request, suite):
     """Starts the selected tests of one group of the list on their own cluster. Maps selectors to futures."""
     group = request.param
-    selected = [item.callspec.params for item in request.session.items if "entry" in item.fixturenames]
-    selectors = dict.fromkeys(selector_of(params["entry"]) for params in selected if params["runs"] is group)
+    selected = [item.callspec.params for item in request.session.items if "listed" in item.fixturenames]
+    selectors = dict.fromkeys(selector_of(params["listed"].entry) for params in selected if params["runs"] is group)
 
     with SeedlogCluster(3, SCENARIOS[group["scenario"]]) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
         # One test reads ../src/statistics_schema.json.
@@ -122,17 +132,19 @@ def test_the_list_names_each_test_that_needs_a_broker_once(suite):
     assert sorted(entries) == sorted(set(entries))
 
 
+def parameters(group: dict, entry: str):
+    protocol = group.get("protocol", "classic")
+    return pytest.param(group, ListedTest(protocol, entry), id=f"{protocol}-{entry}")
+
+
 @pytest.mark.parametrize(
-    ("runs", "entry"),
-    [
-        pytest.param(group, entry, id=f"{group.get('protocol', 'classic')}-{entry}")
-        for group in LIST["pass"]
-        for entry in group["tests"]
-    ],
+    ("runs", "listed"),
+    [parameters(group, entry) for group in LIST["pass"] for entry in group["tests"]],
     indirect=["runs"],
     scope="module",
 )
-def test_passes(runs, entry):
+def test_passes(runs, listed):
+    entry = listed.entry
     directory = runs[selector_of(entry)].result()
 
     # The exit status is also 0 after a skipped test, and after a failure that the suite calls a known issue.
