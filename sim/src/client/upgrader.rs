@@ -52,15 +52,6 @@ async fn remove_lost_members(caller: &mut Caller, world: &World) {
     }
 }
 
-/// The numbers of the members that run the older version. The cluster cannot know of a node that has never joined.
-fn older_members(world: &World) -> Vec<u32> {
-    let Some((_, leader)) = world.leader() else { return Vec::new() };
-    let members = leader.node().monitor().status().members;
-    let state = world.lock();
-    let numbers = members.iter().filter_map(|member| state.node_of(member.node_id));
-    numbers.filter(|number| state.older_nodes.contains(number)).collect()
-}
-
 /// Returns whether the cluster has the level of the newer version.
 async fn try_to_raise(caller: &mut Caller, world: &World) -> bool {
     let raised = caller.client().raise_feature_level().await;
@@ -68,7 +59,7 @@ async fn try_to_raise(caller: &mut Caller, world: &World) -> bool {
     let newest = world.lock().newest_level();
     match raised {
         Ok(level) if level == newest.0 => {
-            let older = older_members(world);
+            let older = world.older_members();
             if !older.is_empty() {
                 let what = format!("the feature level was raised although these nodes do not support it: {older:?}");
                 world.fail("feature level", what);

@@ -10,12 +10,19 @@ impl Supervisor {
     pub(super) fn on_signal(&mut self, notification: MachineNotification) {
         let MachineNotification { number, life, signal } = notification;
         let node_index = number as usize - 1;
-        let node = &mut self.nodes[node_index];
+        let machine = &self.nodes[node_index].machine;
         // A signal from an earlier process of the machine.
-        if !node.machine.is_up() || node.machine.life() != life {
+        if !machine.is_up() || machine.life() != life {
             return;
         }
 
+        if let MachineSignal::Stopped(StopReason::Failed(reason)) = &signal
+            && self.is_too_old_to_join(node_index, reason)
+        {
+            return self.upgrade(node_index, RESTART_DELAY_MS, false, false);
+        }
+
+        let node = &mut self.nodes[node_index];
         match signal {
             MachineSignal::Ready => {
                 node.ready = true;

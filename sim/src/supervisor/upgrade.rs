@@ -36,6 +36,13 @@ impl Supervisor {
         }
     }
 
+    /// Whether the node has rightly stopped with this reason, because the level was raised before it had joined.
+    pub(super) fn is_too_old_to_join(&self, node_index: usize, reason: &str) -> bool {
+        reason.contains("start a newer version")
+            && self.version(node_index) == Version::Older
+            && !self.world.older_members().contains(&self.nodes[node_index].machine.number)
+    }
+
     /// Upgrades the node at heal: the phases after it need the newer version.
     pub(super) fn upgrade_at_heal(&mut self, node_index: usize) {
         self.nodes[node_index].pending_version = None;

@@ -61,6 +61,16 @@ impl World {
         Some((*number, agent.clone()))
     }
 
+    /// The numbers of the leader's members that run the older version. A node that has never joined is not among them,
+    /// and cannot hold back the feature level.
+    pub fn older_members(&self) -> Vec<u32> {
+        let Some((_, leader)) = self.leader() else { return Vec::new() };
+        let members = leader.node().monitor().status().members;
+        let state = self.lock();
+        let numbers = members.iter().filter_map(|member| state.node_of(member.node_id));
+        numbers.filter(|number| state.older_nodes.contains(number)).collect()
+    }
+
     /// Whether this node follows another leader.
     pub fn is_follower(&self, number: u32) -> bool {
         self.leader().is_some_and(|(leader, _)| leader != number)

@@ -83,6 +83,7 @@ impl Process<'_> {
             failed => return self.check_error("SyncGroup", failed.map(|it| it.error)).map(|_| None),
         };
         self.epoch = joined.generation;
+        self.renewed_ns = called_ns;
         self.publish();
 
         let (topic_id, _) = topic_now(self.world(), FEED).expect("the topic stays");
@@ -121,8 +122,12 @@ impl Process<'_> {
             member_id: self.member_id.clone(),
             instance_id: self.slot.instance_id.clone(),
         };
-        let response = self.slot.session.call(request).await;
-        self.check_error("Heartbeat", response.map(|it| it.error))
+        let called_ns = now_ns();
+        let error = self.slot.session.call(request).await.map(|response| response.error);
+        if matches!(error, Some(ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS)) {
+            self.renewed_ns = called_ns;
+        }
+        self.check_error("Heartbeat", error)
     }
 
     /// Returns whether the member must rejoin.

@@ -35,6 +35,8 @@ pub struct Process<'a> {
     ends_ns: u64,
     /// Whether the process has given the group a reason to remove it.
     pub has_stalled: bool,
+    /// When the process sent the last request that is known to have renewed its classic session.
+    pub renewed_ns: u64,
 }
 
 /// Why a process ends.
@@ -79,7 +81,16 @@ impl Slot {
         self.has_lost_join &= self.instance_id.is_some();
         let ends_ns = now_ns() + draw_pause(1_500, &mut self.context.rng).as_nanos() as u64;
         let (member_id, positions) = Default::default();
-        let mut process = Process { slot: self, protocol, member_id, epoch: 0, positions, ends_ns, has_stalled: false };
+        let mut process = Process {
+            slot: self,
+            protocol,
+            member_id,
+            epoch: 0,
+            positions,
+            ends_ns,
+            has_stalled: false,
+            renewed_ns: now_ns(),
+        };
         process.log(format_args!("starts with the protocol {protocol:?}"));
         let Err(ending) = match protocol {
             Protocol::Classic => process.run_classic().await,
@@ -191,7 +202,7 @@ impl Process<'_> {
         if self.epoch == 0 || self.slot.has_lost_join {
             return Ending::Fenced;
         }
-        if !self.belief().may_be_fenced(self.world()) {
+        if !self.belief().may_be_fenced(self.world()) && !self.may_classic_session_have_expired() {
             self.fail(format_args!("is a member, and gets {error:?} for {request}"));
         }
 
@@ -205,5 +216,13 @@ impl Process<'_> {
             self.fail(format_args!("was removed {led:?} after a leader change; its session has {SESSION_TIMEOUT:?}"));
         }
         Ending::Fenced
+    }
+
+    /// As in Kafka, an expired classic member is unknown at once, although only the next generation records its removal.
+    /// Each leader begins the session anew.
+    fn may_classic_session_have_expired(&self) -> bool {
+        let led_ns = self.world().lock().model.term_age_ns(now_ns()).unwrap_or(0);
+        let silence = Duration::from_nanos(led_ns.min(now_ns() - self.renewed_ns));
+        self.protocol == Protocol::Classic && silence >= SESSION_TIMEOUT * 3 / 4
     }
 }
