@@ -55,8 +55,7 @@ def test_a_slow_follower_does_not_grow_the_log_of_the_leader():
         cluster.transfer_leadership(leader)
         cluster.seedlog("topic", "create", "events", "--max-bytes=10MB")
 
-        sizes = []
         for _ in range(15):
             assert write(cluster, "events", 20)
-            sizes.append(log_bytes(leader))
-        assert max(sizes) < 130_000_000, sizes
+            # A purge may wait a few seconds for requests in flight. The follower needs 20 s for each write.
+            until("the leader frees its log", lambda: log_bytes(leader) < 110_000_000, 10)
