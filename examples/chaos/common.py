@@ -6,7 +6,12 @@ from collections import Counter
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-BROKER = {"bootstrap.servers": sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1:8400", "log_level": 0}
+BROKER = {
+    "bootstrap.servers": sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1:8400",
+    "log_level": 0,
+    # When it loses its only broker, librdkafka 2.16 bootstraps again, which can make a transactional producer hang.
+    "metadata.recovery.strategy": "none",
+}
 GROUP_MEMBER = {**BROKER, "auto.offset.reset": "earliest", "enable.auto.commit": False, "session.timeout.ms": 6000}
 
 ORDERS = [f"order-{number}" for number in range(60)]

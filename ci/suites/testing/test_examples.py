@@ -17,8 +17,10 @@ CONCURRENT_RUNS = 5
 def is_correct(example: str, *options: str) -> bool:
     """Runs an example against a new broker. Any failure other than a wrong result is an error."""
     with seedlog_dev(*options) as dev:
-        command = [sys.executable, ROOT / f"examples/chaos/{example}.py", dev.brokers]
-        result = subprocess.run(command, capture_output=True, text=True, timeout=150)
+        # An example that hangs prints its stack.
+        python = ["timeout", "--signal=ABRT", "150", sys.executable, "-X", "faulthandler"]
+        command = [*python, ROOT / f"examples/chaos/{example}.py", dev.brokers]
+        result = subprocess.run(command, capture_output=True, text=True)
     is_wrong = result.stderr.startswith("FAILED: found ")
     assert result.returncode == 0 or is_wrong, f"{options}\n{result.stdout}{result.stderr}{dev.log_file.read_text()}"
     return not is_wrong
