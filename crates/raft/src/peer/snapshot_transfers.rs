@@ -46,3 +46,24 @@ impl Drop for RunningTransfer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[tokio::test]
+    async fn a_request_overlaps_a_transfer_that_ended_after_it_was_sent() {
+        let transfers = SnapshotTransfers::default();
+        let sent_before = clock::now() - Duration::from_millis(1);
+        assert!(!transfers.has_run_since(2, sent_before));
+
+        let transfer = transfers.begin(2);
+        assert!(transfers.has_run_since(2, clock::now()));
+        assert!(!transfers.has_run_since(3, sent_before));
+
+        drop(transfer);
+        assert!(transfers.has_run_since(2, sent_before));
+        assert!(!transfers.has_run_since(2, clock::now()));
+    }
+}
