@@ -123,7 +123,7 @@ impl Node {
 }
 
 fn config(plan: &Plan, number: u32) -> seedlog_agent::Config {
-    agent_config(number, plan, &plan.config, FeatureLevel::V0_2, 0)
+    agent_config(number, plan, &plan.config, FeatureLevel::V0_3, 0)
 }
 
 pub async fn shut_down(nodes: &[Node]) {

@@ -29,16 +29,22 @@ impl FeatureLevel {
     pub const FIRST: FeatureLevel = FeatureLevel(5);
     /// The level of version 0.2.
     pub const V0_2: FeatureLevel = FeatureLevel(6);
+    /// The level of version 0.3.
+    pub const V0_3: FeatureLevel = FeatureLevel(7);
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 7 } else { 6 });
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 8 } else { 7 });
 
     /// What a cluster gains with this level, for operators. `None` for the first level and for unknown ones.
     pub fn benefits(self) -> Option<&'static str> {
-        (self == FeatureLevel::V0_2).then_some(
-            "you can use group.protocol=consumer, quotas and topic defaults, and each user and certificate gets its own \
-             share of the cluster's limits",
-        )
+        match self {
+            FeatureLevel::V0_2 => Some(
+                "you can use group.protocol=consumer, quotas and topic defaults, and each user and certificate gets its \
+                 own share of the cluster's limits",
+            ),
+            FeatureLevel::V0_3 => Some("deleted records are erased from the disks by a deadline"),
+            _ => None,
+        }
     }
 }
 

@@ -25,13 +25,16 @@ impl WorldState {
 
     /// The newest feature level that the node supports.
     pub fn level_of(&self, number: u32) -> FeatureLevel {
-        let newest = self.newest_level();
-        if self.older_nodes.contains(&number) { FeatureLevel(newest.0 - 1) } else { newest }
+        match (self.older_nodes.contains(&number), self.to_next_version) {
+            (false, _) => self.newest_level(),
+            (true, true) => FeatureLevel::V0_3,
+            (true, false) => FeatureLevel::FIRST,
+        }
     }
 
     /// The feature level that all nodes support at the end of the run.
     pub fn newest_level(&self) -> FeatureLevel {
-        if self.to_next_version { FeatureLevel::SUPPORTED } else { FeatureLevel::V0_2 }
+        if self.to_next_version { FeatureLevel::SUPPORTED } else { FeatureLevel::V0_3 }
     }
 
     /// The machine that has this node id now.
