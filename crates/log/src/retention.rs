@@ -11,7 +11,6 @@ use crate::segments::try_partition_point;
 use seedlog_state::checkpoint::LazyCheckpoint;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::{BytePosition, PartitionState, Topics};
-use std::ops::Range;
 
 /// An offset to which a size limit can trim a partition, with its byte position.
 #[derive(Clone, Copy)]
@@ -35,12 +34,11 @@ impl TrimCandidate {
 }
 
 impl Reader {
-    /// Returns the offset to which a size limit trims the partition: the oldest start of a segment or extent that
-    /// leaves at most `bytes_max` bytes of live records. If that would leave less than half of the limit, returns the
-    /// previous such start, so that the newest records are not deleted as soon as their segment closes.
+    /// Returns the offset to which a size limit trims the partition: the newest start of a segment or extent that leaves
+    /// at least `bytes_max` bytes, as in Kafka. The result may be before the partition's first offset.
     ///
     /// # Errors
-    /// If an offset table can neither be read nor computed, or if the partition's first record is needed and damaged.
+    /// If an offset table can neither be read nor computed.
     pub fn trim_point_by_size(
         &self,
         partition: &PartitionState,
@@ -48,38 +46,20 @@ impl Reader {
         index: u64,
         bytes_max: u64,
     ) -> Result<u64, ReadError> {
-        let after = |position| partition.bytes_after(position);
-        let is_evicted =
-            |bytes: &Range<BytePosition>| after(bytes.start) > bytes_max && after(bytes.end) >= bytes_max.div_ceil(2);
-        let spans = location.extents.iter().flat_map(|extents| extents.spans());
-        let last_evicted = spans.take_while(|span| is_evicted(&span.bytes)).last();
-        let by_extents = last_evicted.map_or(0..0, |span| span.offsets);
+        let leaves_enough = |position| partition.bytes_after(position) >= bytes_max;
+        let extent_starts = location.extents.iter().flat_map(|extents| extents.starts());
+        let last_start = extent_starts.take_while(|(_, position)| leaves_enough(*position)).last();
+        let by_extents = last_start.map_or(0, |(offset, _)| offset);
 
         let by_segments = self.segments.with_table(|table| {
-            let begun = table.count_begun_by(index);
-            let end_before = |at| {
+            let candidate = |at| {
                 self.segments.end_before(table, at, partition.id).map(|end| TrimCandidate::of(end, partition, location))
             };
-            let too_large = try_partition_point(0..begun, 0, |at| Ok(after(end_before(at)?.position) > bytes_max))?;
-            if too_large == 0 {
-                return Ok(0..0);
-            }
-
-            let next = end_before(too_large.min(begun - 1))?;
-            let before = end_before(too_large - 1)?;
-            let kept = if after(next.position) < bytes_max.div_ceil(2) { before } else { next };
-            Ok(before.offset..kept.offset)
+            let is_allowed = |at| Ok(leaves_enough(candidate(at)?.position));
+            let allowed = try_partition_point(0..table.count_begun_by(index), 0, is_allowed)?;
+            allowed.checked_sub(1).map_or(Ok(0), |at| Ok(candidate(at)?.offset))
         })?;
-
-        // The records from `too_large_from` on exceed the limit, but a trim may have deleted some of them.
-        let too_large_from = by_extents.start.max(by_segments.start);
-        let point = by_extents.end.max(by_segments.end);
-        if !(too_large_from + 1..point).contains(&partition.first_offset) {
-            return Ok(point);
-        }
-
-        let deleted_bytes = self.bytes_before_offset(location, partition.first_offset, false)?;
-        Ok(if after(deleted_bytes) > bytes_max { point } else { partition.first_offset })
+        Ok(by_extents.max(by_segments))
     }
 
     /// The offset after the partition's last record in an entry before `aged_index`, or its trim point.

@@ -74,26 +74,14 @@ fn an_age_or_a_time_cuts_each_partition_at_its_own_records() {
 }
 
 #[test]
-fn a_size_limit_counts_only_its_partition_and_keeps_the_newest_records() {
+fn a_size_limit_counts_only_its_partition_and_keeps_at_least_its_size() {
     let (_, log) = two_topics();
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
     let point = |id, records| {
         log.reader.trim_point_by_size(&partition(&log, id), &id.into(), LAST, records * record_bytes).unwrap()
     };
-    assert_eq!([4, 3, 2, 1].map(|records| point(THIN, records)), [0, 2, 2, 2]);
-    assert_eq!([56, 21, 20, 5, 1].map(|records| 56 - point(0, records)), [56, 21, 11, 11, 1]);
-}
-
-#[test]
-fn deleted_records_do_not_count_for_a_size_limit() {
-    let (_, mut log) = two_topics();
-    let record_bytes = partition(&log, THIN).appended_bytes / 4;
-    // The segment of the offsets 35..45 has the first record.
-    let kept = [37, 41, 44].map(|first_offset| {
-        write(&mut log, EntryKind::Command, Command::Trim(vec![(0, first_offset)]).encode());
-        56 - log.reader.trim_point_by_size(&partition(&log, 0), &0.into(), LAST, 15 * record_bytes).unwrap()
-    });
-    assert_eq!(kept, [11, 15, 12]);
+    assert_eq!([4, 3, 2, 1].map(|records| point(THIN, records)), [0, 0, 2, 2]);
+    assert_eq!([56, 21, 20, 5, 1].map(|records| 56 - point(0, records)), [56, 21, 21, 11, 1]);
 }
 
 #[test]
@@ -157,7 +145,7 @@ fn relocated_records_keep_their_offsets_and_times_also_after_a_second_relocation
 }
 
 #[test]
-fn deleted_records_of_an_extent_do_not_count_for_a_size_limit() {
+fn a_size_limit_deletes_an_extent_only_if_its_size_remains() {
     let (_, mut log) = two_topics();
     let record_bytes = partition(&log, THIN).appended_bytes / 4;
     write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56)]).encode());
@@ -166,13 +154,12 @@ fn deleted_records_of_an_extent_do_not_count_for_a_size_limit() {
     }
     relocate(&mut log, LAST, 1 << 20);
     // The offsets 0..2 and 2..4 are two extents.
-    let points = [0, 1].map(|first_offset| {
-        write(&mut log, EntryKind::Command, Command::Trim(vec![(THIN, first_offset)]).encode());
+    let points = [3, 2].map(|records| {
         let location = log.writer.state().topics.location(THIN);
         let index = log.reader.next_index() - 1;
-        log.reader.trim_point_by_size(&partition(&log, THIN), &location, index, 3 * record_bytes).unwrap()
+        log.reader.trim_point_by_size(&partition(&log, THIN), &location, index, records * record_bytes).unwrap()
     });
-    assert_eq!(points, [2, 1]);
+    assert_eq!(points, [0, 2]);
 }
 
 #[test]

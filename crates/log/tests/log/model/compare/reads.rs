@@ -89,8 +89,7 @@ impl PartitionReads<'_> {
 
             self.checked_trim_point_by_age(frame.stored.index + beyond);
             let bytes = expected.bytes_from(frame.offsets.start);
-            self.checked_trim_point_by_size(bytes - beyond, segment_ends);
-            self.checked_trim_point_by_size(2 * bytes + beyond, segment_ends);
+            self.checked_trim_point_by_size(bytes + beyond, segment_ends);
             self.check_candidate_ranges(dice.pick(&[0, from]), frame.timestamp_ms_max(), dice.pick(&[1, 2, 1000]));
         }
     }
@@ -130,18 +129,14 @@ impl PartitionReads<'_> {
         let first_offset = expected.state.first_offset;
         let found = self.reader.trim_point_by_size(&expected.state, &self.location, self.last_index, bytes_max);
         let found = found.unwrap();
-        let exceeds_limit = |offset| expected.bytes_from(offset) > bytes_max;
-        let leaves_half = |offset| 2 * expected.bytes_from(offset) >= bytes_max;
-        if found > first_offset {
-            assert!(exceeds_limit(first_offset), "a partition within {bytes_max} bytes is trimmed to {found}");
-            assert!(leaves_half(found), "a trim to {found} leaves less than half of {bytes_max} bytes");
-        }
+        let leaves_enough = |offset| expected.bytes_from(offset) >= bytes_max;
+        assert!(found <= first_offset || leaves_enough(found), "a trim to {found} leaves less than {bytes_max} bytes");
 
         let unrelocated = expected.first_unrelocated_offset();
         let segments = segment_ends.windows(2).map(|ends| ends[0]..ends[1]).filter(|it| it.start >= unrelocated);
         let stretches = expected.extents().map(covered_offsets).chain(segments);
         for stretch in stretches.filter(|it| it.start >= first_offset && !it.is_empty()) {
-            if exceeds_limit(stretch.start) && leaves_half(stretch.end) {
+            if leaves_enough(stretch.end) {
                 assert!(found >= stretch.end, "a limit of {bytes_max} bytes keeps {stretch:?}");
             } else if stretch.start >= unrelocated {
                 assert!(found <= stretch.start, "a limit of {bytes_max} bytes deletes {stretch:?}");
