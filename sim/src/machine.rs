@@ -106,6 +106,7 @@ impl Machine {
         let numbers = if plan.config.gossip_encrypted { &[1][..] } else { &[] };
         let (gossip_keys, key_file) = watch::channel(gossip_keys::keys(numbers));
         observe_disk(&disk, number, plan, world);
+        world.lock().disks.insert(number, disk.clone());
         let has_pattern = plan.workloads.get::<ConsumerProtocol>().is_some_and(|group| group.uses_pattern);
         let policy = (has_pattern || plan.workloads.contains::<AccessControl>())
             .then(|| PolicyDisk::new(disk_seed(plan.seed, number)));

@@ -113,6 +113,10 @@ pub async fn plan(target: &mut Target, until: Option<RestorePoint>) -> Result<Re
         last.after.apply(&trim).expect("an encoded command decodes");
         last.entries.push(trim);
     }
+    if let Some(erase) = last.after.erase_again_entry(&start) {
+        last.after.apply(&erase).expect("an encoded command decodes");
+        last.entries.push(erase);
+    }
     let end = &last.after.state;
     if let Some(until) = until
         && end.topics.kept_records() == 0
@@ -268,6 +272,10 @@ fn append(writer: &mut Writer, entries: &[Entry]) -> Result<(), WriteError> {
         let mut count = 0;
         let mut bytes = 0;
         while count < rest.len().min(BATCH_ENTRIES_MAX) && bytes < BATCH_BYTES.get() {
+            // Only the first entry of a batch can begin a segment, and an erasure cannot end without that.
+            if count > 0 && rest[count].begins_segment() {
+                break;
+            }
             bytes += rest[count].payload.len();
             count += 1;
         }

@@ -39,6 +39,7 @@ pub async fn run(node: Node) {
         applied.kept_records > 0
             || applied.has_groups
             || applied.has_transactional_ids
+            || applied.has_pending_erasure
             || applied.producer_bytes > node.config().limits.producer_bytes / 4
     };
 
@@ -81,10 +82,13 @@ pub async fn run(node: Node) {
 /// Commits a time count if one is due.
 ///
 /// Time is counted even if no topic has an age limit, because one may be set later. On a full disk, it is counted only
-/// if that can lead to a trim or a compaction.
+/// if that can lead to a trim, a compaction or an erasure.
 async fn count_time_if_due(node: &Node, uncounted: &mut UncountedTime) {
+    let state = node.monitor().state();
+    let erasure_ms = state.erasures.backup_wait_ms().filter(|_| state.erasures.is_pending());
     let shortest_age_ms =
-        shortest_age_limit_ms(node).into_iter().chain(shortest_awaited_age_ms(&node.monitor().state())).min();
+        [shortest_age_limit_ms(node), shortest_awaited_age_ms(&state), erasure_ms].into_iter().flatten().min();
+    drop(state);
     let interval = shortest_age_ms
         .map_or(TIME_COUNT_INTERVAL_MAX, time_count_interval)
         .min(time_count_interval(idle_ms_min(node)));

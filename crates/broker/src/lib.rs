@@ -8,7 +8,7 @@
 //! - `transactions/`: begins and ends transactions, and enforces their timeouts.
 //! - `access.rs`: reads and changes the users and ACL bindings.
 //! - `retention.rs`: trims the partitions that exceed their limits.
-//! - `cleaner/`: relocates and compacts records to free disk space.
+//! - `cleaner/`: relocates and compacts records to free disk space, and to erase deleted records.
 //! - `housekeeping.rs`: the leader's loop that counts the time, and runs the retention and all expiries.
 
 mod access;
@@ -24,6 +24,7 @@ mod transactions;
 pub use access::AccessStore;
 pub use broker::Broker;
 pub use cleaner::compaction::{CompactionProblem, CompactionStatus};
+pub use cleaner::erasure::{TooFewExtents, check_erasure_extents};
 pub use cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 pub use groups::Group;
 pub use status::BrokerStatus;

@@ -1,6 +1,7 @@
 //! [`BrokerStatus`]: what the leader's tasks report about their work.
 
 use crate::cleaner::compaction::CompactionStatus;
+use crate::cleaner::erasure::TooFewExtents;
 use crate::cleaner::held_back::HeldBackSpace;
 use seedlog_runtime::{Mutex, watch};
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 pub struct BrokerStatus {
     pub(crate) held_back: watch::Sender<Option<HeldBackSpace>>,
     pub(crate) compaction: watch::Sender<CompactionStatus>,
+    pub(crate) erasure_obstacle: Mutex<Option<TooFewExtents>>,
     /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
     pub(crate) waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
 }
@@ -24,6 +26,11 @@ impl BrokerStatus {
     /// The progress and the problems of this node's compaction passes.
     pub fn compaction(&self) -> CompactionStatus {
         self.compaction.borrow().clone()
+    }
+
+    /// Why the erasure that is due cannot begin. `None` on a follower.
+    pub fn erasure_obstacle(&self) -> Option<TooFewExtents> {
+        *self.erasure_obstacle.lock()
     }
 
     /// Like [`Group::waits_for_joins`](crate::Group::waits_for_joins), but does not ask the leader, so it is always

@@ -235,6 +235,10 @@ pub enum ClusterCommand {
     /// Raise the cluster's feature level after upgrading all nodes
     #[command(after_help = crate::commands::cluster::change::RAISE_LEVEL_HELP)]
     RaiseLevel(Connection),
+    /// Erase all deleted records from the disks now
+    EraseDeleted(crate::commands::cluster::erasure::EraseDeletedArgs),
+    /// Show whether deleted records are still on the disks, or set when they are erased
+    Erasure(crate::commands::cluster::erasure::ErasureArgs),
     /// Create a new cluster from a surviving node after a permanent loss of quorum
     Recover(crate::commands::cluster::recover::RecoverArgs),
     /// The same as `seedlog status`

@@ -105,6 +105,10 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, format)),
         Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, format)),
         Command::Node(NodeCommand::Verify(args)) => node::verify::run(args, format),
+        Command::Cluster(ClusterCommand::EraseDeleted(args)) => {
+            runtime::run(cluster::erasure::erase_deleted(args, format))
+        }
+        Command::Cluster(ClusterCommand::Erasure(args)) => runtime::run(cluster::erasure::show_or_set(args, format)),
         Command::Cluster(ClusterCommand::Recover(args)) => cluster::recover::run(args, format),
         Command::Node(NodeCommand::Scrub(args)) => runtime::run(node::scrub::run(args, format)),
         Command::Topic(TopicCommand::Create(args)) => runtime::run(topic::settings::create(args, format)),

@@ -4,8 +4,9 @@ use crate::client::Client;
 use crate::error::Error;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
-    BackupRequest, BackupResponse, DiagnoseRequest, DiagnoseResponse, RaiseFeatureLevelRequest, RemoveServerRequest,
-    ReplaceServerRequest, ReportBackupRequest, ScrubRequest, ScrubResponse, SetLogLevelsRequest, TransferLeaderRequest,
+    BackupRequest, BackupResponse, DiagnoseRequest, DiagnoseResponse, EraseDeletedRequest, GetErasureRequest,
+    GetErasureResponse, RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest, ReportBackupRequest,
+    ScrubRequest, ScrubResponse, SetErasureDelayRequest, SetLogLevelsRequest, TransferLeaderRequest,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
 
@@ -86,6 +87,35 @@ impl Client {
     pub async fn raise_feature_level(&self) -> Result<u32, Error> {
         let call = |request| async { self.admin.clone().raise_feature_level(request).await };
         Ok(self.unary(RaiseFeatureLevelRequest {}, call).await?.feature_level)
+    }
+
+    /// Starts to erase all deleted records from the disks of all members. That is done when [`Client::erasure`] no
+    /// longer reports the request.
+    ///
+    /// # Errors
+    /// [`ApiError::ChangeRefused`](crate::ApiError::ChangeRefused) with the reason. It is safe to retry the call.
+    pub async fn erase_deleted(&self) -> Result<(), Error> {
+        let call = |request| async { self.admin.clone().erase_deleted(request).await };
+        self.unary(EraseDeletedRequest {}, call).await.map(drop)
+    }
+
+    /// Tells whether deleted records may still be on a disk, and how far an erasure has come.
+    ///
+    /// # Errors
+    /// [`ApiError::ChangeRefused`](crate::ApiError::ChangeRefused) below feature level 7. The call changes nothing.
+    pub async fn erasure(&self) -> Result<GetErasureResponse, Error> {
+        let call = |request| async { self.admin.clone().get_erasure(request).await };
+        self.unary(GetErasureRequest {}, call).await
+    }
+
+    /// Sets how long deleted records wait for an automatic erasure. `None` turns automatic erasures off.
+    ///
+    /// # Errors
+    /// If the delay is below a second, or the feature level below 7. It is safe to retry the call.
+    pub async fn set_erasure_delay(&self, delay_ms: Option<u64>) -> Result<(), Error> {
+        let request = SetErasureDelayRequest { delay_ms: delay_ms.unwrap_or(0), never: delay_ms.is_none() };
+        let call = |request| async { self.admin.clone().set_erasure_delay(request).await };
+        self.unary(request, call).await.map(drop)
     }
 
     /// Makes the node `id` the leader, or without an id the voter with the longest log. Returns the id of the new

@@ -67,12 +67,12 @@ pub use seedlog_api::ApiError;
 pub use seedlog_api::v1::{
     AccessControl, Acl, BackupResponse, BlockingTransaction, Bookmark, Certainty, CheckAccessRequest,
     CheckAccessResponse, ClientUsage, CommitOffsetsRequest, ConfigChange, ConsumerStatus, DecodedData, DecodedRecord,
-    DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetServersResponse, GetTopicDefaultsResponse, Gossip,
-    Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, LimitWarning, ListClientsResponse,
-    ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset, ProducerPosition, Quota,
-    Record, ResourceType, Retention, Role, ScrubResponse, SearchRange, SearchRequest, SearchResponse, Server,
-    SetUserResponse, Setting, Share, Topic, TopicChange, TopicConfig, TopicOffsets, Transaction, TransactionTopic,
-    User,
+    DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetErasureResponse, GetServersResponse,
+    GetTopicDefaultsResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, LimitWarning,
+    ListClientsResponse, ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset,
+    ProducerPosition, Quota, Record, ResourceType, Retention, Role, ScrubResponse, SearchRange, SearchRequest,
+    SearchResponse, Server, SetUserResponse, Setting, Share, Topic, TopicChange, TopicConfig, TopicOffsets,
+    Transaction, TransactionTopic, UnerasedMember, User,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,

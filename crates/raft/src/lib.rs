@@ -76,6 +76,7 @@ pub use node::Node;
 pub use pauses::StaleRequest;
 pub use peer::addresses::Addresses;
 pub use peer::budget::payload_bytes_max;
+pub use peer::log_start::MemberLog;
 pub use peer::{
     AppliedEntry, CoordinatorCall, CoordinatorHandler, PEER_SERVICE, add_entries_service, add_peer_service,
 };

@@ -2,7 +2,7 @@
 //! requests or from the leader's background tasks, and take effect when their entry is applied.
 
 use crate::access::AccessUpdate;
-use crate::cleaner::Relocation;
+use crate::cleaner::{ErasureChange, Relocation};
 use crate::entry::BadPayload;
 use crate::groups::GroupChange;
 use crate::owners::PrincipalId;
@@ -104,6 +104,8 @@ pub enum Command {
     SetQuotas(Vec<QuotaChange>),
     /// Sets the cluster's defaults for topic settings. `None` removes one. Needs level 6.
     SetTopicDefaults(BTreeMap<ConfigKey, Option<String>>),
+    /// Needs level 7.
+    Erasure(ErasureChange),
     /// A no-op that belongs to the next feature level. The simulation uses it to verify that a node never receives a
     /// format that it does not support.
     #[cfg(feature = "next_version")]
@@ -111,7 +113,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 21 } else { 20 };
+const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 22 } else { 21 };
 
 /// Returns the variant number of an encoded command if this version does not know it.
 pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -126,6 +128,7 @@ impl Command {
             Command::SetQuotas(_)
             | Command::SetTopicDefaults(_)
             | Command::Group { change: GroupChange::UpdateMembers(_), .. } => FeatureLevel::V0_2,
+            Command::Erasure(_) => FeatureLevel::V0_3,
             #[cfg(feature = "next_version")]
             Command::Next => FeatureLevel::SUPPORTED,
             Command::CreateTopic { .. }
@@ -170,6 +173,7 @@ impl Command {
             | Command::ForgetTransactionalIds { .. }
             | Command::Access(_)
             | Command::SetQuotas(_)
+            | Command::Erasure(_)
             | Command::NewRun { .. } => false,
             #[cfg(feature = "next_version")]
             Command::Next => false,
@@ -234,7 +238,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::RELOCATE_TAG;
+    use crate::entry::{ERASURE_TAG, RELOCATE_TAG};
     use crate::settings::MirrorConditions;
 
     /// The bytes are part of the data format.
@@ -272,6 +276,7 @@ mod tests {
             (Command::ExpireGroups { idle_ms: 9, without_offsets_ms: 3 }, &[9, 9, 3]),
             (Command::ForgetProducers { before_ms: 7 }, &[12, 7]),
             (Command::NewRun { run_id: 7 }, &[13, 7]),
+            (Command::Erasure(ErasureChange::Begin), &[ERASURE_TAG, 0]),
             (
                 Command::Relocate(Relocation { begins_segment: true, to: 5, rows: vec![(3, 4)], ..Default::default() }),
                 &[RELOCATE_TAG, 1, 0, 0, 5, 0, 0, 0, 1, 3, 4, 0, 0],

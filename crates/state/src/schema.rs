@@ -7,6 +7,7 @@
 use crate::access::{self, Access};
 use crate::checkpoint::HeadSection;
 use crate::cleaner::extents::ExtentPlace;
+use crate::cleaner::{ErasureChange, Erasures};
 use crate::groups::{Assignor, Committer, GroupChange, Groups, Members};
 use crate::history::History;
 use crate::owners::CreatorsSection;
@@ -61,6 +62,7 @@ fn registry() -> Registry {
     trace_enum::<TransactionChange>(&mut tracer, "TransactionChange");
     trace_enum::<EntityName>(&mut tracer, "EntityName");
     trace_enum::<QuotaKind>(&mut tracer, "QuotaKind");
+    trace_enum::<ErasureChange>(&mut tracer, "ErasureChange");
     trace_enum::<Command>(&mut tracer, "Command");
     trace_enum::<BadAccess>(&mut tracer, "BadAccess");
     trace_enum::<BadGroup>(&mut tracer, "BadGroup");
@@ -69,8 +71,19 @@ fn registry() -> Registry {
     trace_enum::<Refusal>(&mut tracer, "Refusal");
     trace_enum::<Outcome>(&mut tracer, "Outcome");
 
-    type Sections =
-        (HeadSection, EntryAges, Topics, Producers, Groups, History, Transactions, Access, CreatorsSection, Quotas);
+    type Sections = (
+        HeadSection,
+        EntryAges,
+        Topics,
+        Producers,
+        Groups,
+        History,
+        Transactions,
+        Access,
+        CreatorsSection,
+        Quotas,
+        Erasures,
+    );
     tracer.trace_simple_type::<Sections>().unwrap();
     tracer.registry().expect("each enum needs a call of `trace_enum`")
 }

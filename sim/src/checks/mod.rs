@@ -8,6 +8,7 @@ pub mod access;
 mod acked_survives;
 pub mod availability;
 pub mod cuts;
+pub mod erased;
 mod exactly_once;
 pub mod files;
 pub mod gossip;
@@ -40,7 +41,7 @@ use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
 
-pub const ALL: [(&str, Check); 35] = [
+pub const ALL: [(&str, Check); 36] = [
     ("topics", checked_elsewhere),
     ("access", checked_elsewhere),
     ("acked survives", acked_survives::check),
@@ -50,6 +51,7 @@ pub const ALL: [(&str, Check); 35] = [
     ("linearizable", linearizable::check),
     ("retention", retention::check),
     ("space", checked_elsewhere),
+    ("erased", checked_elsewhere),
     ("table", checked_elsewhere),
     ("small", checked_elsewhere),
     ("atomic", checked_elsewhere),

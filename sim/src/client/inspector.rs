@@ -148,12 +148,14 @@ impl Inspector {
     async fn check_diagnosis(&self) -> Result<(), Error> {
         let findings = self.client.diagnose(false).await?.findings;
         let mut certain = findings.into_iter().filter(|it| it.certainty() == Likelihood::Certain);
+        let has_few_extents = self.world.lock().limits.extents > 0;
         // The clients of groups commit strange offsets on purpose.
-        self.expect(
-            "the finding",
-            certain.find(|it| !TOLERATED_FINDINGS.contains(&&*it.reason) && !it.reason.starts_with("GROUP")),
-            None,
-        );
+        let is_tolerated = |reason: &str| {
+            TOLERATED_FINDINGS.contains(&reason)
+                || reason.starts_with("GROUP")
+                || (has_few_extents && reason == "ERASURE_OVERDUE")
+        };
+        self.expect("the finding", certain.find(|it| !is_tolerated(&it.reason)), None);
 
         let scrubbed = self.client.scrub(|_| {}).await?;
         self.expect("damaged segments:", scrubbed.damaged_segments, 0);

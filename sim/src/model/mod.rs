@@ -65,6 +65,8 @@ pub struct Model {
     now_ns: u64,
     /// The sum of the committed time counts.
     counted_ms: u64,
+    /// The index of the last batch that the state machine has refused. The nodes track these from level 7 on.
+    refused_index: Option<u64>,
     events: Vec<String>,
     rare_states: Vec<&'static str>,
     ended_transactions: Vec<EndedTransaction>,
@@ -148,6 +150,10 @@ impl Model {
 
         match (entry.kind, outcome) {
             (EntryKind::Records, Outcome::Appended { .. }) => self.append(&proposed.written),
+            (EntryKind::Records, Outcome::Refused(_)) if state.level >= FeatureLevel::V0_3 => {
+                self.refused_index = Some(entry.id.index);
+                Ok(())
+            }
             (EntryKind::Command, outcome) => {
                 if !matches!(outcome, Outcome::Refused(_)) {
                     self.apply_command(Command::decode(&entry.payload).expect("the node has decoded it"), proposed)?;
@@ -207,6 +213,7 @@ impl Model {
             Command::ForgetTransactionalIds { .. } => self.forget_transactional_ids(&state.transactions),
             Command::Access(update) => self.change_access(update.changes, entry.id.index),
             Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
+            Command::Erasure(change) => self.events.push(format!("changes the erasures: {change:?}")),
             _ => {}
         }
         Ok(())

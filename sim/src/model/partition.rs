@@ -30,7 +30,7 @@ pub struct Partition {
 pub struct ModelRecord {
     pub record: Record,
     pub at_ns: u64,
-    /// The index of the entry that appended the record, and of the one that has it now.
+    /// The index of the entry that appended the record, and of the last one that has stored it.
     pub appended_index: u64,
     pub stored_index: u64,
     /// For the last record of a batch: the length of the batch's entry. Otherwise 0.

@@ -1,6 +1,7 @@
 //! The topics of the model, and the entries that change them.
 
 use super::{CommitStatus, Mismatch, Model, ModelRecord, Partition, Versions};
+use crate::checks::erased::DeletedRecords;
 use crate::histories::TopicPartition;
 use seedlog_api::v1::StoredBatch;
 use seedlog_log::WrittenEntry;
@@ -93,6 +94,24 @@ impl Model {
             }
         }
         Ok(())
+    }
+
+    /// The records that an erasure must remove. A partly trimmed batch stays, so only the last record of each counts.
+    pub fn deleted_records(&self) -> DeletedRecords {
+        let mut records = Vec::new();
+        for (id, partition) in &self.partitions {
+            for (offset, it) in &partition.records {
+                let ends_trimmed_batch = *offset < partition.start() && it.batch_bytes > 0;
+                if partition.is_deleted || it.removal.is_some() || ends_trimmed_batch {
+                    records.push((*id, *offset));
+                }
+            }
+        }
+        DeletedRecords { records, refused_index: self.refused_index }
+    }
+
+    pub fn partition_by_id(&self, id: PartitionId) -> &Partition {
+        &self.partitions[&id]
     }
 
     pub(super) fn name_of(&self, topic: TopicId) -> String {
@@ -273,7 +292,7 @@ impl Model {
     }
 
     /// Checks and applies a retention trim, which has no effect if the topic's limits have changed since it was
-    /// proposed. A trim by size alone must leave at least half of the allowed bytes.
+    /// proposed. A trim by size alone must leave at least the allowed bytes.
     pub(super) fn apply_retention(&mut self, id: PartitionId, offset: u64, limits: Retention) -> Result<(), Mismatch> {
         let partition = &self.partitions[&id];
         let current = self.topics[&partition.topic].now().as_ref().map(Topic::retention);
@@ -288,7 +307,7 @@ impl Model {
         let partition = &self.partitions[&id];
         let batches = partition.live().filter(|it| it.batch_bytes > 0);
         let kept: u64 = batches.map(|it| it.batch_bytes + FRAME_OVERHEAD_BYTES).sum();
-        if limits.age_ms_max == 0 && kept < limits.bytes_max / 2 {
+        if limits.age_ms_max == 0 && kept < limits.bytes_max {
             let what = format!("{limits:?} trims offset {} of {}, and leaves {kept} bytes", offset - 1, partition.name);
             return Err(Mismatch { check: "retention", what });
         }
@@ -306,14 +325,16 @@ impl Model {
     pub(super) fn relocate(&mut self, relocation: &Relocation, written: &WrittenEntry) -> Result<(), Mismatch> {
         let offsets = relocation.from..relocation.to;
         let partition = self.partitions.entry(relocation.partition).or_default();
-        for (_, committed) in partition.records.range_mut(offsets.clone()) {
-            committed.stored_index = written.entry.id.index;
-        }
         let verb = if relocation.compacted.is_some() { "compacts" } else { "relocates" };
         self.events.push(format!("{verb} offsets {offsets:?} of {}", partition.name));
 
         if self.has_layout(relocation.partition) {
             self.rewrite(relocation, written)?;
+        }
+
+        let records = self.partitions.entry(relocation.partition).or_default().records.range_mut(offsets);
+        for (_, committed) in records.filter(|(_, it)| it.removal.is_none()) {
+            committed.stored_index = written.entry.id.index;
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ pub(crate) mod compaction;
 pub(crate) mod conditional;
 pub(crate) mod consumer_groups;
 pub(crate) mod consumer_protocol;
+pub(crate) mod erasure;
 pub(crate) mod idempotent;
 pub(crate) mod kafka;
 pub(crate) mod kafka_admin;
@@ -44,6 +45,7 @@ const BUILT_IN: &[Registration] = &[
     Registration::of::<kafka::Kafka>(),
     Registration::of::<topics::TopicChurn>(),
     Registration::of::<retention::Trimming>(),
+    Registration::of::<erasure::Erasure>(),
     Registration::of::<consumer_groups::ConsumerGroups>(),
     Registration::of::<compaction::Compaction>(),
     Registration::of::<transactions::Transactions>(),

@@ -42,6 +42,7 @@ use crate::trace::Trace;
 use restarts::ConfirmedStates;
 use seedlog_agent::Agent;
 use seedlog_raft::NotReadyReason;
+use seedlog_runtime::disk::SimDisk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -91,6 +92,8 @@ pub struct WorldState {
     pub backoff_end_ns: u64,
     pub groups: ProcessedOffsets,
     pub ledger: TransactionLedger,
+    /// By machine: the disk with its data directory.
+    pub disks: BTreeMap<u32, SimDisk>,
     /// The disks with the policy files of the nodes, if they have access control.
     pub policy_disks: Vec<crate::policy::PolicyDisk>,
     #[cfg(madsim)]
@@ -174,6 +177,7 @@ impl World {
             backoff_end_ns: 0,
             groups: ProcessedOffsets::default(),
             ledger: TransactionLedger::default(),
+            disks: BTreeMap::new(),
             policy_disks: Vec::new(),
             #[cfg(madsim)]
             restored_cluster: None,

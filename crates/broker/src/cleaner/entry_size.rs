@@ -21,13 +21,13 @@ pub(crate) fn entry_bytes(config: &NodeConfig, extents: usize, live_bytes: u64) 
         return 1;
     }
 
+    let are_extents_scarce = extents > config.limits.extents / 2;
+    usual_entry_bytes(config, if are_extents_scarce { u64::MAX } else { live_bytes })
+}
+
+/// The result of [`entry_bytes`] while at most half of the extents are in use.
+pub(crate) fn usual_entry_bytes(config: &NodeConfig, live_bytes: u64) -> u64 {
     let entry_max = RELOCATION_BYTES_MAX.min(payload_bytes_max().saturating_sub(RELOCATION_HEAD_BYTES_MAX)) as u64;
-    let extents_max = config.limits.extents;
-    let are_extents_scarce = extents > extents_max / 2;
-    let wanted = if are_extents_scarce {
-        entry_max
-    } else {
-        (live_bytes / (extents_max as u64).div_ceil(4)).max(RELOCATION_TARGET_BYTES_MIN)
-    };
+    let wanted = (live_bytes / (config.limits.extents as u64).div_ceil(4)).max(RELOCATION_TARGET_BYTES_MIN);
     wanted.min(entry_max).min(step_bytes_max(config))
 }

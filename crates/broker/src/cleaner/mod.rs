@@ -2,17 +2,19 @@
 //!
 //! `relocation.rs` moves live records out of old segments, and `compaction/` removes overwritten records. The two
 //! alternate in one task, because a compaction entry makes the state machine refuse any relocation of the same
-//! partition that is in progress.
+//! partition that is in progress. `erasure.rs` makes relocation remove deleted records by a deadline.
 
 pub(crate) mod compaction;
 pub(crate) mod entry_size;
+pub(crate) mod erasure;
 pub(crate) mod held_back;
 pub(crate) mod relocation;
 
 use crate::cleaner::compaction::Compactor;
+use crate::cleaner::erasure::ErasureScheduler;
 use crate::cleaner::relocation::{RelocationOutcome, Relocator};
 use crate::status::BrokerStatus;
-use seedlog_raft::{KnownLeader, Node};
+use seedlog_raft::{AppliedSummary, KnownLeader, Node};
 use seedlog_runtime::{clock, select};
 use std::sync::Arc;
 
@@ -21,6 +23,8 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
     let mut freed = node.watch_freed();
     let mut relocator = Relocator::new(node.clone());
     let mut compactor = Compactor::new(node.clone(), status.clone());
+    let mut erasure = ErasureScheduler::new(node.clone(), status.clone());
+    let has_work = |applied: &AppliedSummary| applied.kept_records > 0 || applied.has_pending_erasure;
 
     loop {
         drop(freed.borrow_and_update());
@@ -29,14 +33,21 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
             status.held_back.send(None);
             relocator.forget_live_bytes();
             compactor.reset();
-        } else if take_turns(&node, &status, &mut relocator, &mut compactor).await {
-            continue;
+            erasure.forget_obstacle();
+        } else {
+            if let Err(error) = erasure.check(&mut compactor).await {
+                tracing::debug!(%error, "cannot begin or end an erasure now; trying again");
+            }
+            if take_turns(&node, &status, &mut relocator, &mut compactor).await {
+                continue;
+            }
         }
 
-        if node.progress().now().kept_records == 0 {
+        if !has_work(&node.progress().now()) {
             status.held_back.send(None);
             compactor.reset();
-            node.progress().wait_for(|applied| applied.kept_records > 0).await;
+            erasure.forget_obstacle();
+            node.progress().wait_for(has_work).await;
         }
         select! {
             _ = freed.changed() => {}

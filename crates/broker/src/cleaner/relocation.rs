@@ -6,12 +6,14 @@
 //!
 //! A small relocation also *copies ahead*: it takes later records of its partition along, which saves extents. When a
 //! disk is nearly full, the leader *drains* the oldest segment instead: it compacts these records while it copies them.
+//! During an erasure, it relocates whether or not that frees space.
 //!
 //! The state machine uses the newest copy of a record, so it is harmless if two leaders relocate the same records. It
 //! refuses a copy that was read before a compaction.
 
 use crate::cleaner::compaction::{Compactor, DirtyBacklog};
 use crate::cleaner::entry_size::{entry_bytes, step_bytes_max};
+use crate::cleaner::erasure::copy_ahead_bytes_max;
 use crate::cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 use bytes::Bytes;
 use futures_util::future::try_join;
@@ -38,6 +40,8 @@ const BOUND_SEGMENTS: u64 = 19;
 const OVERSIZE_CHECKS_MAX: u32 = 30;
 /// The maximum number of entries that one step proposes.
 const STEP_ENTRIES_MAX: Threshold = Threshold::new(256, "short_steps", 16);
+/// After a step that only an erasure needs, the cleaner pauses for this many times as long as the step took.
+const ERASURE_PAUSE_FACTOR: u32 = 2;
 /// [`HeldBackSpace`] names this many topics.
 const REPORTED_TOPICS_MAX: usize = 10;
 
@@ -89,6 +93,8 @@ struct RelocationInput {
     last: Option<EntryId>,
     disks: QuorumDiskRoom,
     has_full_follower: bool,
+    /// Whether an erasure needs the oldest segment purged.
+    is_erasing: bool,
     /// The threshold of dead bytes for relocation while the disks have room.
     dead_bytes_min: u64,
     /// The lower threshold that applies when disk space is short.
@@ -101,6 +107,7 @@ impl RelocationInput {
         let topics = applied.state.topics.clone();
         let state = State { topics, deleted_end: applied.state.deleted_end, ..State::default() };
         let last = applied.last;
+        let erasure_end = applied.state.erasures.relocation_end(applied.state.ages.counted_ms());
         drop(applied);
 
         let log = &node.config().log;
@@ -116,6 +123,7 @@ impl RelocationInput {
             last,
             disks: QuorumDiskRoom::of(node),
             has_full_follower,
+            is_erasing: node.log_reader().first_index() < erasure_end,
             dead_bytes_min,
             worth_freeing_bytes,
         }
@@ -173,7 +181,7 @@ impl Relocator {
         }
 
         let is_forced = buggify!("early_relocation");
-        if !is_forced && !self.may_be_due(&input) {
+        if !is_forced && !input.is_erasing && !self.may_be_due(&input) {
             self.has_rolled_segment = false;
             self.oversize = None;
             return Ok(RelocationOutcome::Idle(None));
@@ -188,6 +196,12 @@ impl Relocator {
         let is_due = is_space_short || is_forced || dead_bytes > input.dead_bytes_min.max(live_bytes);
         if is_due {
             return self.relocate(&input, space, is_space_short).await;
+        }
+        if input.is_erasing {
+            let began = clock::now();
+            let outcome = self.relocate(&input, space, false).await?;
+            clock::sleep((ERASURE_PAUSE_FACTOR * began.elapsed()).min(self.node.config().retention_check)).await;
+            return Ok(outcome);
         }
         if input.disks.is_full && live_bytes > dead_bytes {
             let sizes = input.state.topics.partitions().map(|it| (it.id, self.trimmed.live_bytes(it)));
@@ -319,7 +333,7 @@ impl Relocator {
         // Copy ahead even on a full disk. Otherwise each small extent would be copied again for every segment, which
         // takes more space than it frees.
         let spare_bytes = if is_space_short { left_bytes / 2 } else { left_bytes.min(input.disks.room_bytes) };
-        let limits = self.step_limits(&input.state, live_bytes, live_ranges.len(), is_late, spare_bytes);
+        let limits = self.step_limits(input, live_bytes, live_ranges.len(), is_late, spare_bytes);
         let begins_segment = oldest_segment_end_index.is_none() || (is_space_short && !self.has_rolled_segment);
 
         let reader = self.node.log_reader().clone();
@@ -370,12 +384,13 @@ impl Relocator {
     /// the disk space available for copying ahead.
     fn step_limits(
         &self,
-        state: &State,
+        input: &RelocationInput,
         live_bytes: u64,
         range_count: usize,
         is_late: bool,
         spare_bytes: u64,
     ) -> StepLimits {
+        let state = &input.state;
         let config = self.node.config();
         let step_max = step_bytes_max(config);
         let entry_bytes_max = entry_bytes(config, state.topics.extent_count(), live_bytes);
@@ -388,6 +403,9 @@ impl Relocator {
             0
         } else if are_extents_scarce || is_late {
             bytes_per_range
+        } else if input.is_erasing {
+            // All records must move anyway.
+            bytes_per_range.min(copy_ahead_bytes_max(input.disks.room_bytes, &state.topics))
         } else {
             bytes_per_range.min(config.log.segment_bytes_max / 4 / range_count as u64)
         };
@@ -400,8 +418,8 @@ impl Relocator {
     }
 }
 
-/// Proposes the relocations in order, and returns when all of them are applied.
-async fn propose_all(node: &Node, payloads: Vec<Bytes>) -> Result<(), ProposeError> {
+/// Proposes the commands in order as the leader, and returns when all of them are applied.
+pub(super) async fn propose_all(node: &Node, payloads: Vec<Bytes>) -> Result<(), ProposeError> {
     // Propose and collect outcomes concurrently: an entry holds its memory until its outcome is collected, and the next
     // proposal may be waiting for that memory.
     let (sender, mut proposed) = mpsc::unbounded_channel::<PendingProposal>();

@@ -5,6 +5,7 @@
 //! of `producer.rs`, `sender_task.rs` and `pipeline.rs`; the readers are `tail.rs` and `topic_tail.rs`.
 
 mod coordinator;
+mod erasure;
 mod groups;
 mod health;
 mod options;

@@ -53,6 +53,9 @@ admin_without! {
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     replace_server(ReplaceServerRequest) -> ReplaceServerResponse;
     raise_feature_level(RaiseFeatureLevelRequest) -> RaiseFeatureLevelResponse;
+    erase_deleted(EraseDeletedRequest) -> EraseDeletedResponse;
+    get_erasure(GetErasureRequest) -> GetErasureResponse;
+    set_erasure_delay(SetErasureDelayRequest) -> SetErasureDelayResponse;
     report_backup(ReportBackupRequest) -> ReportBackupResponse;
     set_log_levels(SetLogLevelsRequest) -> SetLogLevelsResponse;
     diagnose(DiagnoseRequest) -> DiagnoseResponse;

@@ -19,6 +19,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 use seedlog_runtime::clock;
 use seedlog_state::checkpoint::Checkpoint;
+use seedlog_state::cleaner::Erasures;
 use seedlog_state::groups::Groups;
 use seedlog_state::limits::StateLimits;
 use seedlog_state::quotas::Quotas;
@@ -119,6 +120,12 @@ impl Monitor {
     /// The quotas in [`Monitor::state`].
     pub fn quotas(&self) -> Arc<Quotas> {
         self.node.applied().state.quotas.clone()
+    }
+
+    /// The erasures in the applied state, and its counted time.
+    pub fn erasures(&self) -> (Erasures, u64) {
+        let applied = self.node.applied();
+        (applied.state.erasures, applied.state.ages.counted_ms())
     }
 
     /// As [`Monitor::state`], with the id of that entry.

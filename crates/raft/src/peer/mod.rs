@@ -14,6 +14,7 @@
 //! - `coordinate.rs`: carries the requests of consumer groups to the leader.
 //! - `history.rs`: stops a follower whose leader has lost committed entries.
 //! - `ping.rs`, `stuck.rs`, `apply_lag.rs`: detect one-way connectivity, stuck replication and slow followers.
+//! - `traffic.rs`, `log_start.rs`: ask all members for their traffic, and for how far they have purged.
 //! - `wire.rs`: converts between openraft's types and the protobuf messages.
 
 mod ack_timeout;
@@ -33,6 +34,7 @@ mod forward;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod history;
+pub(crate) mod log_start;
 mod network;
 mod peers;
 pub mod ping;

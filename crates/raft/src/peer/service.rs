@@ -270,6 +270,11 @@ impl Raft for PeerService {
         respond(self.node(received(request)?.route.as_ref())?.monitor().own_traffic())
     }
 
+    async fn log_start(&self, request: Request<v1::LogStartRequest>) -> Result<Response<v1::LogStartResponse>, Status> {
+        let request = received(request)?;
+        respond(self.node(request.route.as_ref())?.monitor().own_log_start(request.end_index))
+    }
+
     async fn forward(
         &self,
         request: Request<Streaming<v1::ForwardRequest>>,

@@ -77,6 +77,7 @@ impl EntryRequirements {
                 }
                 // An operator must be able to lock out the client that fills the disk.
                 Command::Access(_) | Command::SetQuotas(_) => Some(WritePurpose::TopicChange),
+                Command::Erasure(_) => Some(WritePurpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.
                 Command::Trim(points) => (!points.is_empty()).then_some(WritePurpose::Trim),
                 Command::DeleteTopic { .. }

@@ -22,6 +22,7 @@ pub struct AppliedSummary {
     pub relocated_end: u64,
     pub has_groups: bool,
     pub has_transactional_ids: bool,
+    pub has_pending_erasure: bool,
     pub producer_bytes: usize,
 }
 
@@ -38,6 +39,7 @@ impl From<&Checkpoint> for AppliedSummary {
             relocated_end: state.relocated_end,
             has_groups: !state.groups.is_empty(),
             has_transactional_ids: !state.transactions.is_empty(),
+            has_pending_erasure: state.erasures.is_pending(),
             producer_bytes: state.producers.bytes(),
         }
     }

@@ -155,6 +155,10 @@ impl SharedLog {
         self.publish(&recent);
     }
 
+    pub fn first_on_disk(&self) -> u64 {
+        *self.first_on_disk.borrow()
+    }
+
     pub fn set_first_on_disk(&self, first_on_disk: u64) {
         self.first_on_disk.send(first_on_disk);
     }

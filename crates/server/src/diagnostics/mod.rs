@@ -4,6 +4,7 @@
 #[cfg(feature = "http")]
 pub(crate) mod activity;
 pub(crate) mod compaction;
+pub(crate) mod erasure;
 pub(crate) mod findings;
 pub(crate) mod held_back;
 pub(crate) mod limit_warnings;
@@ -52,6 +53,7 @@ impl Service {
         self.open_cluster()?;
         let mut response = DiagnoseResponse { findings: findings(self.monitor()), ..DiagnoseResponse::default() };
         response.findings.extend(self.held_back().map(held_back_finding));
+        response.findings.extend(self.overdue_erasure());
         let compaction = self.broker_status().compaction();
         response
             .findings

@@ -311,6 +311,18 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::RaiseFeatureLevel, request, Service::raise_feature_level).await
     }
 
+    async fn erase_deleted(&self, request: Request<EraseDeletedRequest>) -> Reply<EraseDeletedResponse> {
+        self.unary_with_hint(Method::EraseDeleted, request, Service::erase_deleted).await
+    }
+
+    async fn get_erasure(&self, request: Request<GetErasureRequest>) -> Reply<GetErasureResponse> {
+        self.unary_with_hint(Method::GetErasure, request, Service::get_erasure).await
+    }
+
+    async fn set_erasure_delay(&self, request: Request<SetErasureDelayRequest>) -> Reply<SetErasureDelayResponse> {
+        self.unary_with_hint(Method::SetErasureDelay, request, Service::set_erasure_delay).await
+    }
+
     async fn report_backup(&self, request: Request<ReportBackupRequest>) -> Reply<ReportBackupResponse> {
         let report = async |service: &Service, request| service.report_backup(request);
         let (_, response) = self.unary(Method::ReportBackup, false, request, report).await;

@@ -6,6 +6,7 @@ pub(crate) mod backup_reports;
 pub(crate) mod bookmarks;
 pub(crate) mod consume;
 pub(crate) mod consume_stream;
+pub(crate) mod erasure;
 pub(crate) mod groups;
 pub(crate) mod partitioning;
 pub(crate) mod produce;

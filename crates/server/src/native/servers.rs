@@ -50,6 +50,7 @@ impl Service {
                         self.may_see_topic(topic)
                     });
                 server.problems.extend(compaction.into_iter().map(|finding| finding.what));
+                server.problems.extend(self.overdue_erasure().map(|it| format!("{}: {}", it.what, it.advice)));
                 server.held_back = self.held_back();
                 let may_see = |user: &_| self.may_see_limit_user(user);
                 server.limit_warnings =

@@ -5,7 +5,6 @@
 
 use super::sections::{self, SectionTag};
 use super::{Checkpoint, HeadSection, PREFIX_BYTES};
-use crate::retention::EntryAges;
 use crate::topics::Topics;
 use crate::{FeatureLevel, State};
 use bytes::Bytes;
@@ -40,15 +39,15 @@ impl LazyCheckpoint {
         let level = Checkpoint::level(&encoded).filter(|level| *level <= FeatureLevel::SUPPORTED)?;
         let mut rest = &encoded[PREFIX_BYTES..];
         let HeadSection { last, membership, membership_id, .. } = sections::take(&mut rest, SectionTag::Head)?;
-        sections::take::<EntryAges>(&mut rest, SectionTag::Ages)?;
+        let ages = sections::take(&mut rest, SectionTag::Ages)?;
         let topics = sections::take::<Topics>(&mut rest, SectionTag::Topics)?.with_derived().into();
 
-        let state = State { level, topics, ..State::default() };
+        let state = State { level, ages, topics, ..State::default() };
         let outline = Checkpoint { last, membership: membership.into(), membership_id, state };
         Some(LazyCheckpoint { outline: outline.into(), encoded: Some(encoded) })
     }
 
-    /// The checkpoint's last entry, membership, feature level and topics. The rest of its state may be missing.
+    /// The checkpoint's last entry, membership, feature level, ages and topics. The rest of its state may be missing.
     pub fn outline(&self) -> &Checkpoint {
         &self.outline
     }

@@ -7,7 +7,7 @@ pub(crate) mod sections;
 pub use lazy::LazyCheckpoint;
 pub use pieces::{BadPiece, CheckpointPieces, ReceivedPieces};
 
-use crate::cleaner::extents::Extents;
+use crate::cleaner::{ErasureChange, Extents};
 use crate::entry::{BadPayload, Entry, EntryId, EntryKind};
 use crate::groups::Groups;
 use crate::producers::Producers;
@@ -94,6 +94,15 @@ impl Checkpoint {
         self.next_entry(&Command::ResetTransactions)
     }
 
+    /// Builds the entry that schedules another erasure, if a log that begins after `start` has entries that the cluster
+    /// had already erased. A restored cluster appends it.
+    pub fn erase_again_entry(&self, start: &Checkpoint) -> Option<Entry> {
+        if start.next_index() >= self.state.erasures.erased_end {
+            return None;
+        }
+        self.next_entry(&Command::Erasure(ErasureChange::NoteRestore))
+    }
+
     fn next_entry(&self, command: &Command) -> Option<Entry> {
         let last = self.last?;
         let id = EntryId { index: last.index + 1, ..last };
@@ -108,6 +117,7 @@ impl Checkpoint {
     /// ```text
     /// | version u8 | feature level u32, little endian |
     /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators, quotas |
+    /// | from level 7 on: erasures |
     /// ```
     /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
     /// read it and report that it needs an upgrade.
@@ -137,6 +147,9 @@ impl Checkpoint {
         if state.level >= FeatureLevel::V0_2 {
             sections::put(&mut out, SectionTag::Creators, &state.creators_section());
             sections::put(&mut out, SectionTag::Quotas, &state.quotas);
+        }
+        if state.level >= FeatureLevel::V0_3 {
+            sections::put(&mut out, SectionTag::Erasures, &state.erasures);
         }
         out.into()
     }
@@ -173,11 +186,15 @@ impl Checkpoint {
             access: sections::take(&mut rest, SectionTag::Access)?,
             ownership: Default::default(),
             quotas: Default::default(),
+            erasures: Default::default(),
         };
         let mut creators = None;
         if level >= FeatureLevel::V0_2 {
             creators = Some(sections::take(&mut rest, SectionTag::Creators)?);
             state.quotas = sections::take(&mut rest, SectionTag::Quotas)?;
+        }
+        if level >= FeatureLevel::V0_3 {
+            state.erasures = sections::take(&mut rest, SectionTag::Erasures)?;
         }
         let state = state.with_ownership(creators)?;
         let HeadSection { last, membership, membership_id, .. } = head;

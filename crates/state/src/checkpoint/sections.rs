@@ -28,6 +28,8 @@ pub(crate) enum SectionTag {
     Creators = 9,
     /// From level 6 on.
     Quotas = 10,
+    /// From level 7 on.
+    Erasures = 11,
 }
 
 /// Encodes `value` as a section, and appends it to `out`.

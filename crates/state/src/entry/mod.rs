@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 /// The first byte of the payload of a relocation.
 pub(crate) const RELOCATE_TAG: u8 = 10;
+/// The first byte of the payload of [`crate::Command::Erasure`].
+pub(crate) const ERASURE_TAG: u8 = 20;
 
 /// Raft's log id. Two entries with the same id are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display)]
@@ -56,10 +58,10 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Whether this is a relocation with [`begins_segment`](crate::cleaner::Relocation::begins_segment) set. That flag
-    /// is the second byte of the payload, so no decoding is needed.
+    /// Whether this is a relocation with [`begins_segment`](crate::cleaner::Relocation::begins_segment) set, or the
+    /// beginning of an erasure. The second byte of the payload tells, so no decoding is needed.
     pub fn begins_segment(&self) -> bool {
-        self.kind == EntryKind::Command && self.payload.starts_with(&[RELOCATE_TAG, 1])
+        self.kind == EntryKind::Command && matches!(self.payload[..], [RELOCATE_TAG, 1, ..] | [ERASURE_TAG, 0])
     }
 }
 

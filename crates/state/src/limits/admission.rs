@@ -136,6 +136,7 @@ impl Admission<'_> {
             | Command::ForgetProducers { .. }
             | Command::ForgetTransactionalIds { .. }
             | Command::ResetTransactions
+            | Command::Erasure(_)
             | Command::NewRun { .. } => {}
             #[cfg(feature = "next_version")]
             Command::Next => {}

@@ -6,6 +6,7 @@
 //! both.
 
 use crate::access::Access;
+use crate::cleaner::Erasures;
 use crate::entry::{Append, AppendHeader, BadPayload, Entry, EntryId, EntryKind, FRAME_HEADER_BYTES, padded};
 use crate::groups::{ApplyTime, Groups};
 use crate::history::History;
@@ -48,6 +49,7 @@ pub struct State {
     pub access: Arc<Access>,
     pub quotas: Arc<Quotas>,
     pub ages: EntryAges,
+    pub erasures: Erasures,
     pub history: History,
 }
 
@@ -209,10 +211,19 @@ impl State {
 
         self.time_ms = time_ms;
         match effect {
-            EntryEffect::Unchanged(outcome) => outcome,
+            EntryEffect::Unchanged(outcome) => {
+                if entry.kind == EntryKind::Records && self.is_unreadable_batch(entry, &outcome) {
+                    self.note_deletion(entry.id);
+                }
+                outcome
+            }
             EntryEffect::Command(command) => {
                 let changes_history = command.changes_history();
+                let kept_records = self.topics.kept_records();
                 let outcome = self.apply_and_charge(*command, entry.id, principal);
+                if self.topics.kept_records() < kept_records {
+                    self.note_deletion(entry.id);
+                }
                 if changes_history && outcome.is_ok() {
                     self.history.note_change(entry.id);
                 }
@@ -241,6 +252,21 @@ impl State {
                 self.appended_end = entry.id.index.saturating_add(1);
                 Outcome::Appended { first_offset: placement.first_offset, count: placement.count }
             }
+        }
+    }
+
+    /// Whether a batch that was not appended has records that no client can read: it was refused, or it repeats records
+    /// that may have been deleted since.
+    fn is_unreadable_batch(&self, entry: &Entry, outcome: &Outcome) -> bool {
+        let &Outcome::Repeated { first_offset, .. } = outcome else { return matches!(outcome, Outcome::Refused(_)) };
+        let partition = Append::inspect(&entry.payload).ok().and_then(|append| self.topics.partition(append.partition));
+        partition.is_none_or(|it| first_offset < it.first_offset || it.compaction.revision > 0)
+    }
+
+    /// Below level 7, a checkpoint has no place for this.
+    fn note_deletion(&mut self, entry: EntryId) {
+        if self.level >= FeatureLevel::V0_3 {
+            self.erasures.note_deletion(entry.index, self.ages.counted_ms());
         }
     }
 
@@ -340,7 +366,12 @@ impl State {
             }
             Command::RaiseLevel { term, .. } if term != entry.term => Outcome::Nothing,
             Command::RaiseLevel { level, .. } => {
+                let has_untracked_deletions =
+                    self.level < FeatureLevel::V0_3 && self.deleted_end.max(self.relocated_end) > 0;
                 self.level = level.max(self.level);
+                if has_untracked_deletions {
+                    self.note_deletion(entry);
+                }
                 Outcome::LevelRaised { level: self.level }
             }
             Command::Group { name, change } => {
@@ -353,7 +384,16 @@ impl State {
                 Outcome::Nothing
             }
             Command::Relocate(relocation) => {
-                let revision = self.topics_mut().relocate(&relocation, entry.index)?;
+                let relocated = self.topics_mut().relocate(&relocation, entry.index);
+                // A recent trim may have overtaken the copy. Otherwise it begins with a partly trimmed batch, which
+                // no erasure removes.
+                let has_trimmed_records = self.erasures.waiting.is_some()
+                    && self.topics.partition(relocation.partition).is_some_and(|it| relocation.from < it.first_offset);
+                if relocated.is_err() || relocation.compacted.is_some() || has_trimmed_records {
+                    self.note_deletion(entry);
+                }
+
+                let revision = relocated?;
                 self.relocated_end = entry.index.saturating_add(1);
                 self.relocated_bytes = self.relocated_bytes.saturating_add(relocation.bytes);
                 Outcome::Relocated {
@@ -383,6 +423,10 @@ impl State {
             }
             Command::SetTopicDefaults(changes) => {
                 self.topics_mut().set_defaults(changes);
+                Outcome::Nothing
+            }
+            Command::Erasure(change) => {
+                self.erasures.apply(change, entry.index, self.ages.counted_ms());
                 Outcome::Nothing
             }
             #[cfg(feature = "next_version")]

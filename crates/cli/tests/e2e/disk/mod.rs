@@ -1,6 +1,7 @@
 //! Full, stalled and read-only disks, and the files on them.
 
 mod data_directory;
+mod erasure;
 mod full;
 mod read_only;
 mod reclaiming_space;

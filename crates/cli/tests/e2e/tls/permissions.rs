@@ -82,6 +82,9 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
     (ADMIN, "log.v1.AdminService/TransferLeader", b"", &[("POST /v1/transfer-leader", "{}")]),
     (ADMIN, "log.v1.AdminService/RaiseFeatureLevel", b"", &[("POST /v1/raise-level", "")]),
+    (ADMIN, "log.v1.AdminService/EraseDeleted", b"", &[]),
+    (ADMIN, "log.v1.AdminService/GetErasure", b"", &[]),
+    (ADMIN, "log.v1.AdminService/SetErasureDelay", b"", &[]),
     (ADMIN, "log.v1.AdminService/SetUser", b"", &[]),
     (ADMIN, "log.v1.AdminService/ListUsers", b"", &[("GET /v1/users", "")]),
     (ADMIN, "log.v1.AdminService/DeleteUser", b"", &[]),
@@ -116,6 +119,7 @@ pub const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/Entries", b"", &[]),
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
     (PEER, "raft.v1.RaftService/Traffic", b"", &[]),
+    (PEER, "raft.v1.RaftService/LogStart", b"", &[]),
 ];
 
 /// Routes that need no permission. Monitoring also reaches the last three without TLS.
