@@ -44,8 +44,9 @@ so it runs as usual while a node remembers the last leader. --group always needs
 
 With --group, the command shares the partitions with the other group members and resumes from the committed offsets;
 --from applies only if the group has no committed offset for the topic. The offsets of printed records are committed
-once a second and on exit. Without --follow, it exits at the end of its assigned partitions. Use `seedlog group` to
-show or reset the offsets.
+once a second and on exit. If stdout is a pipe, the command waits for its reader, and commits only the records that the
+reader has taken. Without --follow, it exits at the end of its assigned partitions. Use `seedlog group` to show or reset
+the offsets.
 
 With --json, each line is an object with partition, offset, value_text, term, append_time_ms and timestamp_ms, plus
 key_text, headers and type if present. Binary data is base64-encoded in the value and key fields instead. For a

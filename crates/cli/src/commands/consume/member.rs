@@ -1,7 +1,7 @@
 //! `seedlog consume --group`: reads as a member of a consumer group.
 //!
-//! A record counts as processed once it has been written to stdout. Records that were polled but not written are put
-//! back, so that their offsets are not committed.
+//! A record counts as processed once the reader of stdout has taken all its bytes. A poll marks the records of the
+//! previous one as processed, so the command first waits for the reader, and puts back the records that it has left.
 
 use super::args::ConsumeArgs;
 use super::decode::RecordDecoder;
@@ -10,7 +10,6 @@ use super::show::RecordLayout;
 use super::start::StartPosition;
 use crate::failure::{Failure, INTERRUPTED};
 use crate::moment::Age;
-use crate::output::StdoutState;
 use crate::signals::Signals;
 use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, TailError};
 use seedlog_runtime::{clock, select};
@@ -19,14 +18,14 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 const POLL_RECORDS_MAX: usize = 8192;
-/// If a write to stdout takes longer than this, the next poll asks for half as many records, so that a slow reader does
-/// not delay commits and rebalances.
-const SLOW_WRITE_THRESHOLD: Duration = Duration::from_millis(100);
+/// If the reader needs longer than this for the records of a poll, the next one asks for half as many, so that a slow
+/// reader does not delay commits and rebalances.
+const SLOW_READER_THRESHOLD: Duration = Duration::from_millis(500);
 /// How long joining may take before the command explains the wait. Some delay is normal, because the other members
 /// learn of a new one only with their next heartbeat.
 const JOIN_NOTICE_DELAY: Duration = Duration::from_secs(5);
-/// After a signal, a write may take this long. Its records then count as not written.
-const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// After a signal, the reader has this long to take the records of the last poll. Otherwise all of them are put back.
+const LAST_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub async fn run(
     args: &ConsumeArgs,
@@ -94,55 +93,52 @@ async fn poll_and_print(
         };
         is_first = false;
         let records = polled.or_else(|failed| warn_or_fail(failed, args))?;
-        let Some(first) = records.first() else {
+        if records.is_empty() {
             let before = std::mem::replace(&mut partitions, consumer.partitions());
             if args.follow && !partitions.is_empty() && partitions != before && io::stderr().is_terminal() {
                 eprintln!("seedlog: assigned partitions {partitions:?} of {:?}", args.topic);
             }
             continue;
-        };
-        let admitted_count = records.iter().take_while(|record| quota.admit(record)).count();
-        let (admitted, rest) = records.split_at(admitted_count);
-        if let Some(first_unread) = rest.first() {
-            consumer.put_back(first_unread);
         }
+        let admitted_count = records.iter().take_while(|record| quota.admit(record)).count();
         let began = clock::now();
         let mut is_signalled = false;
-        let written = select! {
-            written = print(admitted, decoder.as_mut(), layout, &mut buffer) => written,
+        let taken = select! {
+            taken = print(&records[..admitted_count], decoder.as_mut(), layout, &mut buffer) => taken,
             () = async {
                 signals.next().await;
                 is_signalled = true;
-                clock::sleep(LAST_WRITE_TIMEOUT).await;
-            } => Ok(StdoutState::Closed),
+                clock::sleep(LAST_READ_TIMEOUT).await;
+            } => Ok(0),
         };
-        if written != Ok(StdoutState::Open) {
-            consumer.put_back(first);
+        if let Some(first_unread) = records.get(*taken.as_ref().unwrap_or(&0)) {
+            consumer.put_back(first_unread);
         }
-        let reader = written?;
+        let is_reader_gone = taken? < admitted_count;
         if is_signalled {
             return interrupted(args);
         }
-        if reader == StdoutState::Closed {
+        if is_reader_gone {
             return Ok(());
         }
         records_max =
-            if clock::now() - began > SLOW_WRITE_THRESHOLD { records_max.div_ceil(2) } else { 2 * records_max };
+            if clock::now() - began > SLOW_READER_THRESHOLD { records_max.div_ceil(2) } else { 2 * records_max };
         records_max = records_max.min(POLL_RECORDS_MAX);
     }
     Ok(())
 }
 
+/// Returns how many of the records the reader of stdout has taken.
 async fn print(
     records: &[Record],
     decoder: Option<&mut RecordDecoder>,
     layout: &RecordLayout,
     buffer: &mut Vec<u8>,
-) -> Result<StdoutState, Failure> {
-    let Some(decoder) = decoder else { return layout.print(records, buffer).await };
+) -> Result<usize, Failure> {
+    let Some(decoder) = decoder else { return layout.hand_over(records, buffer).await };
     let mut records = records.to_vec();
     decoder.decode(&mut records).await?;
-    layout.print(&records, buffer).await
+    layout.hand_over(&records, buffer).await
 }
 
 /// Only a command with `--follow` is meant to end by a signal.

@@ -10,6 +10,7 @@ mod format;
 mod last;
 mod local;
 mod member;
+mod pipe;
 mod quota;
 mod search;
 mod sequential;

@@ -1,6 +1,7 @@
 //! Prints the records of `seedlog consume` as plain values, as JSON objects, or according to `--format`.
 
 use super::format::FormatString;
+use super::pipe;
 use crate::failure::Failure;
 use crate::output::{self, StdoutState};
 use base64::Engine as _;
@@ -26,15 +27,27 @@ pub enum RecordLayout {
 impl RecordLayout {
     /// Writes the records to stdout on another thread, so that signals are still handled while the pipe is full.
     pub async fn print(&self, records: &[Record], buffer: &mut Vec<u8>) -> Result<StdoutState, Failure> {
-        let mut bytes = std::mem::take(buffer);
-        bytes.clear();
-        for record in records {
-            output::check_write(self.write(&mut bytes, record))?;
-        }
-
+        self.fill(buffer, records)?;
+        let bytes = std::mem::take(buffer);
         let (written, bytes) = blocking(move || (output::bytes(&bytes), bytes)).await;
         *buffer = bytes;
         written
+    }
+
+    /// As [`RecordLayout::print`], and waits for the reader of a pipe. Returns how many of the records it has taken
+    /// completely, which is fewer than all only if it is gone.
+    pub async fn hand_over(&self, records: &[Record], buffer: &mut Vec<u8>) -> Result<usize, Failure> {
+        let record_ends = self.fill(buffer, records)?;
+        let bytes = std::mem::take(buffer);
+        let (taken_bytes, bytes) = blocking(move || (pipe::hand_over(&bytes), bytes)).await;
+        *buffer = bytes;
+        taken_bytes.map(|taken_bytes| record_ends.partition_point(|end| *end <= taken_bytes))
+    }
+
+    /// Replaces the content of `buffer` by the records, and returns where each of them ends.
+    fn fill(&self, buffer: &mut Vec<u8>, records: &[Record]) -> Result<Vec<usize>, Failure> {
+        buffer.clear();
+        records.iter().map(|record| output::check_write(self.write(buffer, record)).map(|_| buffer.len())).collect()
     }
 
     pub fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
