@@ -3,6 +3,7 @@
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::signals::Signals;
+use crate::tls_mark;
 use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{RealDisk, ReservingDisk};
@@ -21,7 +22,13 @@ pub async fn start(config: Config, signals: &mut Signals) -> Result<Option<Agent
     // so that it never fills the file system, and no more than the records in flight need.
     let reserve_file_bytes = (config.reserve_bytes / 4 * 3).min(config.in_flight_bytes_max as u64 + (16 << 20));
     let disk = ReservingDisk::new(Arc::new(RealDisk::new()), &config.data_dir, reserve_file_bytes);
-    Agent::start_unless(config, Arc::new(disk), signals.next()).await
+    let data_dir = config.data_dir.clone();
+    let has_tls = config.tls.is_some();
+    let started = Agent::start_unless(config, Arc::new(disk), signals.next()).await?;
+    if started.is_some() {
+        tls_mark::update(&data_dir, has_tls).await;
+    }
+    Ok(started)
 }
 
 /// The result when a signal interrupts startup. `leaves`: the node is configured to leave its cluster on a signal.

@@ -33,6 +33,7 @@ mod signals;
 mod size;
 mod stopped;
 mod table;
+mod tls_mark;
 
 use args::{
     AclCommand, BackupCommand, Cli, ClientCommand, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand,

@@ -7,12 +7,14 @@ use super::settings::{Settings, machine_name, names};
 use super::source::SettingSource;
 use crate::host_port::HostPort;
 use crate::size::Size;
+use crate::tls_mark;
 use seedlog_agent::{ClientAddrs, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::file_bytes_max;
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::time::Duration;
 
 const LOOKUP_WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,6 +51,7 @@ impl Settings {
     pub async fn config(&self) -> Result<Config, SettingError> {
         let data_dir = self.data_dir.as_ref().ok_or(SettingError::NoDataDir)?;
         let data_dir = std::path::absolute(&data_dir.value).map_err(SettingError::Dir)?;
+        self.check_keeps_access_control(&data_dir).await?;
         let listen_addrs = self.listen_addrs().await?;
 
         let mut config = Config::new(data_dir, listen_addrs.rpc);
@@ -125,6 +128,15 @@ impl Settings {
             return Err(SettingError::Exposed { what: "HTTP", addr, loopback, from });
         }
         Ok(())
+    }
+
+    /// A node that has run with TLS needs `--drop-access-control` to start without it, even on loopback.
+    async fn check_keeps_access_control(&self, data_dir: &Path) -> Result<(), SettingError> {
+        let needs_no_check = self.security().has_tls() || self.drop_access_control.value;
+        if needs_no_check || !tls_mark::exists(data_dir).await.map_err(SettingError::Dir)? {
+            return Ok(());
+        }
+        Err(SettingError::AccessControlLost { data_dir: data_dir.to_owned() })
     }
 
     /// Rewords an error about a field of [`Config`] in terms of settings, and adds the source of the value.

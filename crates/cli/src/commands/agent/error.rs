@@ -43,6 +43,13 @@ pub enum SettingError {
          insecure: true in a file)"
     )]
     Exposed { what: &'static str, addr: SocketAddr, loopback: &'static str, from: SettingSource },
+    #[error(
+        "{} was last used with TLS and access control, and now there are no TLS settings, so anyone who can connect \
+         could read and write all topics. Restore the settings, or start once with --drop-access-control \
+         (SEEDLOG_DROP_ACCESS_CONTROL=true, or drop-access-control: true in a file)",
+        data_dir.display()
+    )]
+    AccessControlLost { data_dir: PathBuf },
     #[error("gossip-key-file ({from}): {error}")]
     GossipKeys { error: BadKeyFile, from: SettingSource },
     #[error("{name} ({from}): {why}")]

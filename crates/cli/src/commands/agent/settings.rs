@@ -77,6 +77,9 @@ settings! {
     "Security" {
         /// Allow listening on non-loopback addresses without TLS: anyone who can reach a port can then read and write
         insecure: Setting<bool> = false;
+        /// Start without TLS although the data directory was last used with it: users, ACLs and the policy then no
+        /// longer protect the data. Needed for one start only
+        drop_access_control: Setting<bool> = false;
         /// Server certificate, presented to clients
         server_tls_cert_file: Option<Setting<PathBuf>>;
         /// Private key for the server certificate

@@ -5,4 +5,5 @@ mod configuration;
 mod demo;
 mod dev;
 mod lifecycle;
+mod lost_tls_settings;
 mod startup_errors;
