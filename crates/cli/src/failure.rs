@@ -1,5 +1,6 @@
 //! How a command fails: a message for stderr and an exit code.
 
+use crate::printable;
 use seedlog_client::{ApiError, BadAddress, Error, Outcome};
 use std::fmt::Display;
 use std::process::ExitCode;
@@ -62,7 +63,7 @@ impl Failure {
             _ => false,
         };
 
-        let failure = Failure::new(match &error {
+        let message = match &error {
             // This is how a node with TLS responds to a plaintext client.
             Error::Status { code: Code::PermissionDenied, message } if message.contains("protocol error") => {
                 format!("{addr} needs TLS: see --tls-ca, --tls-cert and --tls-key")
@@ -98,7 +99,9 @@ impl Failure {
             }
             error if error.is_other_history() => format!("{addr}: {error}; {AFTER_ROLLBACK}"),
             error => format!("{}{error}", address_prefix(addr, error)),
-        });
+        };
+        // The node's message may quote another client.
+        let failure = Failure::new(printable::line(message));
         let is_starting = matches!(error, Error::Server(ApiError::Starting { .. }));
         Failure { is_refusal, is_starting, is_transient: error.is_transient(), ..failure }
     }
@@ -181,5 +184,11 @@ mod tests {
     fn a_rollback_is_reported_with_the_next_step() {
         let error = Error::Server(ApiError::OtherHistory { bookmark: String::new() });
         assert!(Failure::call("node", error).to_string().ends_with(AFTER_ROLLBACK));
+    }
+
+    #[test]
+    fn the_message_of_a_node_is_one_line() {
+        let error = Error::Server(ApiError::Malformed { what: "a\nb".to_owned() });
+        assert_eq!(Failure::call("node", error).to_string(), r"node: a\nb");
     }
 }

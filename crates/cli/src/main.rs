@@ -24,6 +24,7 @@ mod output;
 mod own_trace;
 mod password;
 mod permissions;
+mod printable;
 mod progress;
 mod question;
 #[cfg(test)]

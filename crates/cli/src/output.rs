@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_types)]
 
 use crate::failure::{Exit, Failure};
+use crate::printable;
 use clap::ValueEnum;
 use serde::Serialize;
 use std::fs::File;
@@ -64,7 +65,7 @@ pub fn bytes(bytes: &[u8]) -> Result<StdoutState, Failure> {
 pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
     match format {
         Output::Json => json(as_json),
-        Output::Text => bytes(as_text.as_bytes()),
+        Output::Text => bytes(printable::lines(as_text).as_bytes()),
     }?;
     Ok(ExitCode::SUCCESS)
 }
@@ -74,7 +75,7 @@ pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
 pub fn change(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
     if let Err(failure) = result(format, as_json, as_text) {
         // stderr may fail for the same reason.
-        let _ = write!(io::stderr(), "seedlog: {failure}; the result: {as_text}");
+        let _ = write!(io::stderr(), "seedlog: {failure}; the result: {}", printable::lines(as_text));
     }
     Ok(ExitCode::SUCCESS)
 }

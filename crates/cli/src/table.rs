@@ -1,7 +1,10 @@
 //! Formats rows of text as a table with aligned columns.
 
-/// Puts two spaces between columns, and none at the end of a line.
+use crate::printable;
+
+/// Puts two spaces between columns, and none at the end of a line. Each row is one line, whatever its cells contain.
 pub fn table<const N: usize>(head: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let rows = rows.into_iter().map(|row| row.map(printable::line));
     let mut table = comfy_table::Table::new();
     table.load_style(comfy_table::presets::NOTHING).set_header(head).add_rows(rows);
     for column in table.column_iter_mut() {

@@ -118,8 +118,7 @@ fn rows<T>(nodes: &[NodeClients], items: impl Fn(&ListClientsResponse) -> &Vec<T
 
 fn client_cells(&Row { node, item: client }: &Row<'_, ClientUsage>) -> [String; 9] {
     let dash = || "-".to_owned();
-    // Clients choose their ids, which must not control the terminal.
-    let name = |name: &str| if name.is_empty() { dash() } else { name.escape_debug().to_string() };
+    let name = |name: &str| if name.is_empty() { dash() } else { name.to_owned() };
     let rate = |bytes: u64| if bytes == 0 { dash() } else { format!("{}/s", HumanBytes(bytes)) };
     let share = client.largest_share.as_ref().filter(|share| share.fraction() >= SHOWN_FRACTION_MIN);
     [

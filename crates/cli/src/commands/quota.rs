@@ -149,7 +149,7 @@ fn name_text(name: &Option<String>) -> String {
     match name.as_deref() {
         None => "-".to_owned(),
         Some("") => DEFAULT_NAME.to_owned(),
-        Some(name) => name.escape_debug().to_string(),
+        Some(name) => name.to_owned(),
     }
 }
 

@@ -7,13 +7,16 @@ mod levels;
 mod recent;
 mod stderr;
 
+use crate::printable;
 use clap::ValueEnum;
 use recent::RecentLines;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
 pub use stderr::{flush, print_message};
 use tracing::Subscriber;
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -76,7 +79,22 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
     let layer = fmt::layer().with_writer(recent).with_ansi(has_colours && !is_json);
-    if is_json { layer.json().flatten_event(true).with_span_list(false).boxed() } else { layer.boxed() }
+    if is_json {
+        layer.json().flatten_event(true).with_span_list(false).boxed()
+    } else {
+        layer.fmt_fields(EscapedFields).boxed()
+    }
+}
+
+/// Formats the message and the fields of an event or a span so that they stay within their line.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable::line(text))
+    }
 }
 
 #[cfg(test)]
@@ -84,14 +102,28 @@ mod tests {
     use super::*;
     use serde_json::Value;
 
-    fn logged(is_json: bool) -> String {
+    fn logged_by(is_json: bool, log: impl FnOnce()) -> String {
         let recent = Arc::new(RecentLines::default());
         let subscriber = tracing_subscriber::registry().with(output_layer(is_json, false, recent.clone()));
-        tracing::subscriber::with_default(subscriber, || {
+        tracing::subscriber::with_default(subscriber, log);
+        recent.lines().concat()
+    }
+
+    fn logged(is_json: bool) -> String {
+        logged_by(is_json, || {
             let _call = tracing::error_span!("call", trace_id = "4bf92f35").entered();
             tracing::warn!(target: "audit", subject = "nobody", "refused");
+        })
+    }
+
+    #[test]
+    fn no_message_field_or_span_can_begin_another_line() {
+        let text = "a\r\nb";
+        let line = logged_by(false, || {
+            let _call = tracing::error_span!("call", %text).entered();
+            tracing::warn!(target: "audit", %text, "refused {text}");
         });
-        recent.lines().concat()
+        assert!(line.ends_with(r"call{text=a\r\nb}: audit: refused a\r\nb text=a\r\nb"), "{line}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! file is on a disk that hangs.
 
 use crate::output::counted;
+use crate::printable;
 use seedlog_runtime::clock;
 use serde_json::json;
 use std::collections::VecDeque;
@@ -52,7 +53,7 @@ pub fn print_message(level: &str, what: impl std::fmt::Display) {
 
 fn format_line(level: &str, what: impl std::fmt::Display) -> String {
     if !IS_JSON.load(Ordering::Relaxed) {
-        return format!("{what}\n");
+        return printable::lines(what) + "\n";
     }
     let now = crate::moment::format_timestamp(clock::wall_ms() as i64);
     format!("{}\n", json!({ "timestamp": now, "level": level, "message": what.to_string(), "target": "seedlog" }))

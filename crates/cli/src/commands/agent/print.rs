@@ -28,10 +28,7 @@ fn as_toml(printable: &[PrintableSetting]) -> String {
     let lines: Vec<(String, String)> = printable.iter().map(line).collect();
     let width = lines.iter().map(|(setting, _)| setting.chars().count()).max().unwrap_or(0);
     // A newline in a path would end the comment.
-    lines
-        .iter()
-        .map(|(setting, from)| format!("{setting:width$}  # {}\n", from.replace(char::is_control, "?")))
-        .collect()
+    lines.iter().map(|(setting, from)| format!("{setting:width$}  # {}\n", crate::printable::line(from))).collect()
 }
 
 fn as_json(printable: &[PrintableSetting]) -> Json {

@@ -7,6 +7,7 @@ use crate::connect::Connection;
 use crate::failure::{Exit, Failure};
 use crate::moment::format_timestamp;
 use crate::output::{self, Output};
+use crate::printable;
 use clap::{Args, ValueHint};
 use seedlog_client::Setting;
 use seedlog_runtime::clock;
@@ -48,12 +49,12 @@ pub async fn run(args: DebugBundleArgs, format: Output) -> Exit {
     for doctor::diagnosis::NodeDiagnosis { node, diagnosis, .. } in &responses {
         let setting = |Setting { name, value, source }: &Setting| format!("{name} = {value}  # {source}\n");
         add(&format!("{node}: settings"), &diagnosis.settings.iter().map(setting).collect::<String>());
-        add(&format!("{node}: log"), &diagnosis.log_lines.join("\n"));
+        add(&format!("{node}: log"), &Vec::from_iter(diagnosis.log_lines.iter().map(printable::line)).join("\n"));
         add(&format!("{node}: metrics"), &diagnosis.metrics);
     }
 
     // Log lines can be sensitive, so only the owner may read the file.
-    files::write(&[NewFile::secret(path.clone(), text)], false)?;
+    files::write(&[NewFile::secret(path.clone(), printable::lines(text))], false)?;
     let path = path.display();
     if responses.is_empty() {
         return Err(Failure::new(format!("no node returned diagnostics, so {path} contains only the findings")));

@@ -3,6 +3,7 @@
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
+use crate::printable;
 use crate::table::{or_dash, table};
 use clap::Args;
 use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
@@ -71,8 +72,8 @@ fn as_text(group: &Group) -> String {
     let facts = [
         ("state", format!("{}, {}", state(group), counted(group.members.len() as u64, "member"))),
         ("generation", group.generation.to_string()),
-        ("protocol", sanitized_cell(protocol(group))),
-        ("strategy", sanitized_cell(&group.strategy)),
+        ("protocol", text_or_dash(protocol(group))),
+        ("strategy", text_or_dash(&group.strategy)),
         ("lag", lag_text(group)),
         ("progress", progress(group)),
     ];
@@ -81,12 +82,7 @@ fn as_text(group: &Group) -> String {
     if !group.members.is_empty() {
         let row = |member: &GroupMember| {
             let count = partitions(group).filter(|(_, it)| it.member_id == member.id).count();
-            [
-                sanitized_cell(&member.id),
-                sanitized_cell(&member.host),
-                sanitized_cell(&member.instance_id),
-                count.to_string(),
-            ]
+            [text_or_dash(&member.id), text_or_dash(&member.host), text_or_dash(&member.instance_id), count.to_string()]
         };
         let rows = table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row));
         text += &format!("\n{rows}");
@@ -95,7 +91,7 @@ fn as_text(group: &Group) -> String {
     let row = |(topic, it): (&GroupTopic, &GroupPartition)| {
         let partition = it.partition.to_string();
         let end = it.next_offset.to_string();
-        let member = sanitized_cell(&it.member_id);
+        let member = text_or_dash(&it.member_id);
         [topic.name.clone(), partition, or_dash(it.offset), end, or_dash(it.lag), age_cell(it.lag_ms), member]
     };
     let rows = table(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "BEHIND", "MEMBER"], partitions(group).map(row));
@@ -118,9 +114,8 @@ fn as_text(group: &Group) -> String {
     }
 }
 
-/// Formats client-supplied text for a table: control characters become `?`, and empty text becomes `-`.
-fn sanitized_cell(text: &str) -> String {
-    if text.is_empty() { "-".to_owned() } else { text.replace(char::is_control, "?") }
+fn text_or_dash(text: &str) -> String {
+    if text.is_empty() { "-".to_owned() } else { printable::line(text) }
 }
 
 fn state(group: &Group) -> &'static str {

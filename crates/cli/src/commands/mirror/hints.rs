@@ -1,12 +1,13 @@
 //! Adds to the errors of a mirror what the operator can do about them.
 
 use crate::failure::Failure;
+use crate::printable;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
 use seedlog_client::mirror::{CutoverObstacle, MirrorError, Side};
 use seedlog_client::{ApiError, Error};
 
 pub fn to_failure(error: MirrorError) -> Failure {
-    Failure::new(with_hint(&error))
+    Failure::new(printable::line(with_hint(&error)))
 }
 
 /// The error, and the flag that helps, if there is one.

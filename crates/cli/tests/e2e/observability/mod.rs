@@ -1,6 +1,7 @@
 //! Logs, metrics, traces and debug bundles.
 
 mod activity;
+mod client_text;
 mod cluster_events;
 mod debug_bundle;
 mod lag;
