@@ -108,7 +108,7 @@ class Round(NamedTuple):
 def produce_until(cluster: SeedlogCluster, leader: Node, condition: Callable[[], bool]) -> dict:
     """Returns the figures of a producer with a fixed rate. So many requests may be in flight that it never waits."""
     load = [f"--rate={PRODUCER_RATE}", "--in-flight=1024", "--size=100", "--warm-up=0", "--duration=600"]
-    command = [cluster.program, "bench", f"--addr={leader.address}", *load, "--output=json"]
+    command = [cluster.program, "bench", f"--addr={leader.address}", "-t", "default", "--yes", *load, "--output=json"]
     with running(*command, stdout=subprocess.PIPE) as producer:
         until("the measurement ends", condition, seconds=300)
         producer.send_signal(signal.SIGINT)

@@ -98,7 +98,7 @@ def many_members(cluster: SeedlogCluster) -> None:
 
     def rate() -> float:
         command = ["bench", f"--addr={leader.address}", "-t", "wide", "--mode=batch", "--duration=3", "--size=100"]
-        return json.loads(cluster.seedlog(*command, "--output=json"))["records_per_s"]
+        return json.loads(cluster.seedlog(*command, "--yes", "--output=json"))["records_per_s"]
 
     def memory_mib() -> float:
         return int(re.search(r"RssAnon:\s*(\d+)", Path(f"/proc/{leader.process.pid}/status").read_text())[1]) / 1024

@@ -18,7 +18,8 @@ def run(share: float, *flags: str) -> Run:
         create_topics(cluster)
         beside = Beside(cluster, share)
         load = ["--mode=batch", "--in-flight=16", f"--size={RECORD_BYTES}", f"--count={RECORDS}", "--warm-up=0", *flags]
-        figures = json.loads(cluster.seedlog("bench", f"--addr={leader.address}", "-t", "busy", *load, "--output=json"))
+        target = [f"--addr={leader.address}", "-t", "busy", "--yes"]
+        figures = json.loads(cluster.seedlog("bench", *target, *load, "--output=json"))
         beside.close()
         written_bytes = (RECORDS + beside.writer.records) * RECORD_BYTES
         relocated = leader.http("/v1/topics")["relocated_bytes"] / written_bytes

@@ -21,7 +21,8 @@ def bench(cluster: SeedlogCluster, records: int, *flags: str) -> dict:
         leader = cluster.wait_until_ready()
         os.sync()
         before = len(state_files(leader))
-        result = json.loads(cluster.seedlog("bench", f"--addr={leader.address}", *shape, *flags, "--output=json"))
+        target = [f"--addr={leader.address}", "-t", "default", "--yes"]
+        result = json.loads(cluster.seedlog("bench", *target, *shape, *flags, "--output=json"))
         return result | {"segment_changes": len(state_files(leader)) - before}
 
     try:

@@ -100,5 +100,5 @@ def test_a_timestamp_type_applies_to_later_records_and_a_mirror_keeps_what_it_ha
     with SeedlogCluster(1) as destination:
         destination.seedlog("topic", "create", topic, "--config=message.timestamp.type=LogAppendTime")
         destination.seedlog("mirror", "--once", "--from", cluster.brokers)
-        destination.seedlog("topic", "set", topic, "--writable")
+        destination.seedlog("topic", "set", topic, "--writable", "--yes")
         assert confluent.read(destination.brokers, topic, 3) == records

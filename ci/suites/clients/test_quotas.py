@@ -83,7 +83,7 @@ def test_writes_that_wait_hold_no_request_memory(cluster, topic):
             before = throttled_writes()
             by_http = pool.submit(leader.http, path, body)
             # In this mode, each write is a gRPC call of its own.
-            options = ["--mode=unary", "--in-flight=1", "--size=100000", "--count=1", f"--topic={topic}"]
+            options = ["--mode=unary", "--in-flight=1", "--size=100000", "--count=1", f"--topic={topic}", "--yes"]
             command = [cluster.program, "bench", *options, f"--addr={leader.address}"]
             by_grpc = processes.enter_context(running(*command, stdout=subprocess.DEVNULL))
             until("both writes wait", lambda: throttled_writes() >= before + 2)

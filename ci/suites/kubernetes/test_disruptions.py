@@ -73,7 +73,7 @@ def test_scaling_to_five_pods_and_back(tls_release):
     added_pods = tls_release.pods[3:]
     with producing(tls_release):
         for pod in reversed(added_pods):
-            seedlog(FIRST_POD, "cluster", "remove", pod)
+            seedlog(FIRST_POD, "cluster", "remove", pod, "--yes")
         tls_release.scale(3)
         kubectl("delete", "pvc", *(f"data-{pod}" for pod in added_pods))
 

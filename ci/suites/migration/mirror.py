@@ -17,10 +17,14 @@ class Mirror:
         self.options = {"env": seedlog.client_environment(), "cwd": seedlog.directory}
         self.log_file = seedlog.directory / "mirror.log"
 
+    def _command_with(self, flags: tuple[str, ...]) -> list[str]:
+        """Confirms a cutover."""
+        return [*self.command, *flags, *(["--yes"] if "--cut-over" in flags else [])]
+
     def try_run(self, *flags: str) -> subprocess.CompletedProcess:
         """The result has stderr in `stdout`."""
         output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        return subprocess.run([*self.command, *flags], timeout=PATIENCE, **output, **self.options)
+        return subprocess.run(self._command_with(flags), timeout=PATIENCE, **output, **self.options)
 
     def succeeds(self, *flags: str) -> str:
         result = self.try_run(*flags)
@@ -48,7 +52,7 @@ class Mirror:
         """Ends with SIGKILL."""
         with (
             self.log_file.open("a") as log,
-            running(*self.command, *flags, stdout=log, stderr=log, **self.options) as process,
+            running(*self._command_with(flags), stdout=log, stderr=log, **self.options) as process,
         ):
             yield process
             assert process.poll() is None, self.log()

@@ -164,8 +164,9 @@ def test_the_page_moves_a_shop_in_stages_and_back(kafka, seedlog):
             count = shop.count
             assert sorted(billing.read(log_in("billing"), count)) == list(range(2000, count))
         abort_a_transaction(old)
-        terminal.run(f"{code_of(cut_over).rstrip()} -t visits")
-        cut_over.check_output(terminal.run(code_of(cut_over)).replace(" topic,", " topics,"))
+        confirmed = f"{code_of(cut_over).rstrip()} --yes"
+        terminal.run(f"{confirmed} -t visits")
+        cut_over.check_output(terminal.run(confirmed).replace(" topic,", " topics,"))
     page.assert_all_taken()
 
     shop.write(log_in("shop"), 300)

@@ -154,7 +154,8 @@ def fill_disk(cluster, prometheus, leader: Node, node: Node) -> None:
         prometheus.wait_for_alert("SeedlogDiskFullSoon", node)
 
     until("the disk is full", occupy_the_rest)
-    cluster.seedlog("bench", f"--addr={leader.address}", "--count=2000", "--size=10", "--warm-up=0")
+    load = ["-t", "default", "--yes", "--count=2000", "--size=10", "--warm-up=0"]
+    cluster.seedlog("bench", f"--addr={leader.address}", *load)
     prometheus.wait_for_alert("SeedlogDiskFull", node)
     prometheus.wait_for_alert("SeedlogFollowerBehind", node)
 

@@ -142,7 +142,7 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
                 backup_before_raise = cluster.directory / "before-raise"
                 cluster.seedlog("backup", "create", backup_before_raise)
 
-                cluster.seedlog("cluster", "raise-level")
+                cluster.seedlog("cluster", "raise-level", "--yes")
                 wait_for_progress()
                 for member in members:
                     member.close()

@@ -21,6 +21,8 @@ pub struct Load {
 }
 
 const WARM_UP: &str = "0.3";
+/// The loads share this topic, so that one reads what another has written.
+pub const DEFAULT_TOPIC: &str = "default";
 
 impl Load {
     pub fn echo(&self, programs: &Programs, addr: &str) -> Command {
@@ -34,8 +36,12 @@ impl Load {
     }
 
     pub fn seedlog(&self, programs: &Programs, addr: &str) -> Command {
+        self.seedlog_with_topic(programs, addr, DEFAULT_TOPIC)
+    }
+
+    pub fn seedlog_with_topic(&self, programs: &Programs, addr: &str, topic: &str) -> Command {
         let mode = self.shape.mode(self.batch);
-        let mut command = seedlog_bench(programs);
+        let mut command = seedlog_bench(programs, topic);
         command.args(["--mode", mode, "--duration", &self.seconds.as_secs_f64().to_string(), "--warm-up", WARM_UP]);
         command.args(["--addr", addr, "--in-flight", &self.in_flight.to_string(), "--size", &self.size.to_string()]);
         if let "batch" | "consume" = mode {
@@ -47,7 +53,7 @@ impl Load {
 
 /// Appends `records` records, `batch` per request.
 pub fn fill(programs: &Programs, addr: &str, records: u64, size: u32, batch: u32) -> Result<Figures, BenchError> {
-    let mut command = seedlog_bench(programs);
+    let mut command = seedlog_bench(programs, DEFAULT_TOPIC);
     command.args(["--warm-up", "0", "--addr", addr, "--count", &records.to_string(), "--size", &size.to_string()]);
     match batch {
         1 => command.args(["--mode", "stream", "--in-flight", "256"]),
@@ -63,8 +69,8 @@ pub fn with_tls<'a>(client: &'a mut Command, data_dir: &Path) -> &'a mut Command
     client.env("SEEDLOG_TLS_CERT", file("root-client.pem")).env("SEEDLOG_TLS_KEY", file("root-client-key.pem"))
 }
 
-pub fn seedlog_bench(programs: &Programs) -> Command {
+pub fn seedlog_bench(programs: &Programs, topic: &str) -> Command {
     let mut command = Command::new(&programs.seedlog);
-    command.args(["bench", "--output", "json"]);
+    command.args(["bench", "--output", "json", "--topic", topic, "--yes"]);
     command
 }

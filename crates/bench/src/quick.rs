@@ -5,7 +5,7 @@ use crate::args::{Quick, Shape};
 use crate::error::{BenchError, io};
 use crate::files::scratch;
 use crate::kcat;
-use crate::load::seedlog_bench;
+use crate::load::{DEFAULT_TOPIC, seedlog_bench};
 use crate::process::{Programs, Server, finished, succeeded};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -109,7 +109,7 @@ fn run_client(programs: &Programs, addr: &str, load: &Load, records: u32) -> Res
 }
 
 fn grpc_client(programs: &Programs, addr: &str, shape: Shape, load: &Load, records: u32) -> Command {
-    let mut command = seedlog_bench(programs);
+    let mut command = seedlog_bench(programs, DEFAULT_TOPIC);
     command.args(["--warm-up", "0", "--addr", addr, "--size", &SIZE.to_string(), "--count", &records.to_string()]);
     command.args(["--in-flight", &load.in_flight.to_string()]);
     command.args(["--mode", shape.mode(load.batch)]);

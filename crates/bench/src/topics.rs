@@ -126,8 +126,8 @@ impl Rounds<'_> {
     /// Records a second of a stream that sends `batch` records to one partition after the other.
     fn rate(&self, node: &Server, batch: u32, partitions: u32) -> Result<f64, BenchError> {
         let load = Load { shape: Shape::Stream, in_flight: 64, size: 1024, batch, seconds: self.args.seconds };
-        let mut client = load.seedlog(&self.programs, &node.addr);
-        client.args(["--topic", &format!("written-{partitions}"), "--partitions", &partitions.to_string()]);
+        let mut client = load.seedlog_with_topic(&self.programs, &node.addr, &format!("written-{partitions}"));
+        client.args(["--partitions", &partitions.to_string()]);
         Ok(node.measured(&mut client)?.records_per_s)
     }
 

@@ -233,8 +233,7 @@ pub enum ClusterCommand {
     /// Transfer leadership to another node
     TransferLeader(crate::commands::cluster::change::TransferLeaderArgs),
     /// Raise the cluster's feature level after upgrading all nodes
-    #[command(after_help = crate::commands::cluster::change::RAISE_LEVEL_HELP)]
-    RaiseLevel(Connection),
+    RaiseLevel(crate::commands::cluster::change::RaiseLevelArgs),
     /// Erase all deleted records from the disks now
     EraseDeleted(crate::commands::cluster::erasure::EraseDeletedArgs),
     /// Show whether deleted records are still on the disks, or set when they are erased

@@ -1,4 +1,4 @@
-//! Confirmation prompts for commands that delete or skip data. Without a terminal, the answer is no.
+//! Confirmation prompts for commands whose effect cannot be undone. Without a terminal, the answer is no.
 
 use crate::failure::Failure;
 use std::io::{self, IsTerminal as _};

@@ -4,7 +4,6 @@ use crate::commands::topic::parse_name;
 use crate::credentials::Credentials;
 use crate::failure::Failure;
 use clap::{Args, ValueEnum};
-use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -27,7 +26,7 @@ Modes:
   stream    one produce stream with one record per request; up to --in-flight requests are outstanding
   batch     like stream, with an atomic batch of --batch records per request
   consume   --in-flight consume streams on one connection; each reads the topic in a loop, and --batch
-            records count as one call. A topic with fewer than 100000 records is filled first
+            records count as one call. A new topic is filled first; an existing one is only read
 
 The first two modes use the client library as an application would: it batches pending records and chooses their
 partitions. The other modes use the partitions round-robin.
@@ -35,7 +34,9 @@ partitions. The other modes use the partitions round-robin.
 Latency is measured from request to response. A produce is acknowledged only after it is synced to disk. Each
 response triggers the next request (closed loop), so a slow node receives fewer requests.
 
-With --addr, the benchmark's records remain in that cluster's topic afterwards.
+The benchmark creates a temporary topic, seedlog-bench-ID, and deletes it at the end. A topic that you name with --topic
+remains, with the benchmark's records. The command asks for confirmation before it writes to an existing topic; use
+--yes in scripts.
 
 Examples:
   seedlog bench                                       a produce stream into a temporary node
@@ -44,6 +45,7 @@ Examples:
   seedlog bench --mode batch --batch 64 --size 1024   atomic batches
   seedlog bench --mode batch -t wide --partitions 100
   seedlog bench --mode consume --count 1000000
+  seedlog bench --addr 127.0.0.1:8400 --mode consume -t orders
   seedlog bench --data-dir /mnt/disk                  a temporary node with its data on this disk
   seedlog bench --addr 127.0.0.1:8400 --duration 30 --output json | jq .records_per_s")]
 pub struct BenchArgs {
@@ -59,9 +61,13 @@ pub struct BenchArgs {
     #[arg(long, value_name = "DIR", conflicts_with = "addr")]
     pub data_dir: Option<PathBuf>,
 
-    /// Topic to use; created if it does not exist
-    #[arg(short, long, value_name = "NAME", default_value = DEFAULT_TOPIC, value_parser = parse_name)]
-    pub topic: String,
+    /// Topic to use; created if it does not exist [default: a temporary topic]
+    #[arg(short, long, value_name = "NAME", value_parser = parse_name)]
+    pub topic: Option<String>,
+
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    pub yes: bool,
 
     /// Partition count for a new topic; an existing topic must match it
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]

@@ -7,6 +7,7 @@ mod budget;
 mod figures;
 mod load;
 mod target;
+mod topic;
 
 use crate::failure::{self, Exit, Failure};
 use crate::output::{self, Output};
@@ -16,15 +17,16 @@ use budget::{CallBudget, PhaseLength};
 use figures::{CallRecorder, CallStatistics};
 use indicatif::ProgressBar;
 use load::BenchClients;
-use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options, Topic, TopicChange};
+use seedlog_client::{ApiError, Client, Cluster, ClusterOptions, Dialer, Error, Options};
 use seedlog_runtime::clock;
 use serde::Serialize;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use target::TemporaryNode;
+use topic::TopicOrigin;
 
-/// The topic has at least this many records before a consume is measured. They fit in the page cache.
+/// A new topic gets this many records before a consume is measured. They fit in the page cache.
 const FILL_RECORDS: u64 = 100_000;
 const FILL_IN_FLIGHT: u32 = 256;
 /// Long enough that a call to a slow disk is measured and does not fail.
@@ -51,6 +53,8 @@ pub async fn run(args: BenchArgs, format: Output) -> Exit {
     let workload = args.workload()?;
     // The temporary node has no TLS.
     let dialer = if args.addr.is_some() { args.credentials.dialer()? } else { Dialer::default() };
+    // Before the signals are handled, so that Ctrl-C ends the prompt.
+    topic::confirm_writes(&args).await?;
     let signals = Signals::install()?;
     let (addr, temporary) = match &args.addr {
         Some(addr) => (addr.clone(), None),
@@ -100,42 +104,24 @@ async fn measure(
         tail_records_max: workload.batch_records,
     };
 
-    let node = Client::connect_with(&addr, options)?.topic(&args.topic);
-    let topic = seedlog_runtime::select! {
-        topic = open_topic(&node, args.partitions) => topic.map_err(|error| Failure::call(&addr, error))?,
+    let node = Client::connect_with(&addr, options)?;
+    let (topic, origin) = seedlog_runtime::select! {
+        opened = topic::open(args, &node, &addr) => opened?,
         () = signals.next() => return Err(nothing_measured()),
     };
-    if let Some(wanted) = args.partitions.filter(|wanted| *wanted as usize != topic.partitions.len()) {
-        let name = &topic.name;
-        let found = topic.partitions.len();
-        return Err(Failure::usage(format!(
-            "--partitions {wanted}: the topic {name:?} has {found}; name a new topic with --topic"
-        )));
-    }
 
     let clients = BenchClients {
-        node: node.topic_id(topic.id),
+        node: node.topic(&topic.name).topic_id(topic.id),
         cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
     let mut runner = PhaseRunner { clients, addr, workload, signals, rate: None };
-    let until = args.count.map_or(PhaseLength::Elapsed(args.duration), PhaseLength::Records);
-
-    match workload.mode {
-        Mode::Consume => runner.fill_topic(until).await?,
-        // One call first: if it fails, all calls would fail.
-        Mode::Callers | Mode::Producer | Mode::Unary | Mode::Stream | Mode::Batch => {
-            runner.run_phase("trying", PhaseLength::Records(1)).await?;
-        }
+    let phases = runner.run_phases(args, origin).await;
+    if origin == TopicOrigin::Temporary {
+        topic::delete_temporary(&runner.clients.node, &topic.name, &mut runner.signals).await;
     }
 
-    runner.rate = args.rate;
-    let warm_up = runner.run_phase("warming up", PhaseLength::Elapsed(args.warm_up)).await?;
-    if warm_up.interrupted {
-        return Err(nothing_measured());
-    }
-
-    let done = runner.run_phase("measuring", until).await?;
+    let (warm_up, done) = phases?;
     let PhaseRunner { addr, workload, .. } = runner;
     let figures = done.recorder.statistics(done.elapsed);
     let warm_up_records = warm_up.recorder.statistics(warm_up.elapsed).records;
@@ -151,21 +137,6 @@ async fn measure(
         interrupted: done.interrupted,
         figures,
     })
-}
-
-/// Describes the topic of `client`, and creates a missing one.
-async fn open_topic(client: &Client, partitions: Option<u32>) -> Result<Topic, Error> {
-    match client.info().await {
-        Err(Error::Server(ApiError::UnknownTopic { .. })) if partitions.is_some() => {
-            client.create_topic(TopicChange { partitions, ..TopicChange::default() }).await
-        }
-        // Let the node create the topic automatically, which requires only the permission to produce.
-        Err(Error::Server(ApiError::UnknownTopic { .. })) => {
-            client.describe_for_produce(None).await?;
-            client.info().await
-        }
-        described => described,
-    }
 }
 
 struct PhaseRunner {
@@ -184,6 +155,30 @@ struct PhaseResult {
 }
 
 impl PhaseRunner {
+    /// Returns the results of the warm-up and of the measurement.
+    async fn run_phases(
+        &mut self,
+        args: &BenchArgs,
+        origin: TopicOrigin,
+    ) -> Result<(PhaseResult, PhaseResult), Failure> {
+        let until = args.count.map_or(PhaseLength::Elapsed(args.duration), PhaseLength::Records);
+        match self.workload.mode {
+            Mode::Consume if origin == TopicOrigin::Existing => {}
+            Mode::Consume => self.fill_topic(until).await?,
+            // One call first: if it fails, all calls would fail.
+            Mode::Callers | Mode::Producer | Mode::Unary | Mode::Stream | Mode::Batch => {
+                self.run_phase("trying", PhaseLength::Records(1)).await?;
+            }
+        }
+
+        self.rate = args.rate;
+        let warm_up = self.run_phase("warming up", PhaseLength::Elapsed(args.warm_up)).await?;
+        if warm_up.interrupted {
+            return Err(nothing_measured());
+        }
+        Ok((warm_up, self.run_phase("measuring", until).await?))
+    }
+
     /// Makes calls and shows a progress bar on a terminal. After Ctrl-C it waits for the open calls.
     async fn run_phase(&mut self, what: &'static str, until: PhaseLength) -> Result<PhaseResult, Failure> {
         let between_calls = self.rate.map(|rate| Duration::from_secs(self.workload.batch_records.into()) / rate);
@@ -212,23 +207,16 @@ impl PhaseRunner {
         }
     }
 
-    /// Appends records until there are enough to consume.
+    /// Appends the records to consume to a new topic.
     async fn fill_topic(&mut self, until: PhaseLength) -> Result<(), Failure> {
-        let wanted = match until {
+        let records = match until {
             PhaseLength::Records(records) => records.min(FILL_RECORDS),
             PhaseLength::Elapsed(_) => FILL_RECORDS,
         };
 
-        let record_counts =
-            self.clients.partitions.iter().map(|partition| partition.next_offset - partition.first_offset);
-        let missing = wanted.saturating_sub(record_counts.sum());
-        if missing == 0 {
-            return Ok(());
-        }
-
         let consume = self.workload;
         self.workload = Workload { mode: Mode::Stream, batch_records: 1, in_flight: FILL_IN_FLIGHT, ..consume };
-        let filled = self.run_phase("filling the topic", PhaseLength::Records(missing)).await?;
+        let filled = self.run_phase("filling the topic", PhaseLength::Records(records)).await?;
         self.workload = consume;
         if filled.interrupted {
             return Err(nothing_measured());

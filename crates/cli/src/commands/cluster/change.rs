@@ -5,6 +5,7 @@ use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
 use crate::output::{self, Output};
+use crate::question::confirm_action;
 use clap::Args;
 use seedlog_client::{GetServersResponse, Liveness, Role, Server};
 use serde_json::{Value, json};
@@ -13,15 +14,19 @@ use serde_json::{Value, json};
 #[command(after_help = "\
 --addr can be any member. The leader makes the change, and the command returns once it is committed. The leader
 stops replicating to the removed node. Do not remove a node just because its address changes: it remains a member at
-its new address.
+its new address. Asks for confirmation; use --yes in scripts.
 
 Examples:
   seedlog cluster remove node-3
-  seedlog cluster remove 00c0ffee00c0ffee --addr 127.0.0.1:8410")]
+  seedlog cluster remove 00c0ffee00c0ffee --yes --addr 127.0.0.1:8410")]
 pub struct RemoveArgs {
     /// Node id or unique node name; see `seedlog cluster nodes`
     #[arg(value_name = "ID")]
     pub node: String,
+
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    pub yes: bool,
 
     #[command(flatten)]
     pub connection: Connection,
@@ -70,17 +75,30 @@ pub struct TransferLeaderArgs {
     pub connection: Connection,
 }
 
-pub const RAISE_LEVEL_HELP: &str = "\
+#[derive(Debug, Args)]
+#[command(after_help = "\
 Run this command after upgrading all nodes, to enable the new features of the log format. Until then any node can be
 downgraded; afterwards none can. If a member does not support the new level, the command reports that member and
-changes nothing. `seedlog status` shows the feature levels.
+changes nothing. `seedlog status` shows the feature levels. Asks for confirmation; use --yes in scripts.
 
 Examples:
   seedlog cluster raise-level
-  seedlog cluster raise-level --output json | jq .feature_level";
+  seedlog cluster raise-level --yes --output json | jq .feature_level")]
+pub struct RaiseLevelArgs {
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    pub yes: bool,
 
-pub async fn raise_level(connection: Connection, format: Output) -> Exit {
-    let RespondingNode { addr, client, .. } = connect::node(&connection).await?;
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+pub async fn raise_level(args: RaiseLevelArgs, format: Output) -> Exit {
+    let RespondingNode { addr, client, .. } = connect::node(&args.connection).await?;
+    if !args.yes {
+        let warning = "It cannot be lowered again, so the nodes can no longer be downgraded.";
+        confirm_action("raise", "changed", "the cluster's feature level", warning)?;
+    }
     let level = client.raise_feature_level().await.map_err(|error| Failure::change(&addr, error))?;
     output::change(format, &json!({ "feature_level": level }), &format!("the cluster has feature level {level}\n"))
 }
@@ -89,10 +107,15 @@ pub async fn remove(args: RemoveArgs, format: Output) -> Exit {
     let RespondingNode { addr, client, members } = connect::node(&args.connection).await?;
     let servers = removal_candidates(members);
     let id = resolve_node_id(&args.node, &servers)?;
-    client.remove_server(&id).await.map_err(|error| Failure::change(&addr, error))?;
     let voters = servers.iter().filter(|server| is_voter(server) && server.id != id).count() as u64;
+    let left = output::counted(voters, "voter");
+    if !args.yes {
+        let what = format!("the node {}, which leaves {left}", as_text(&id, &servers));
+        confirm_action("remove", "removed", &what, "A removed node does not rejoin by itself.")?;
+    }
+
+    client.remove_server(&id).await.map_err(|error| Failure::change(&addr, error))?;
     if voters < 3 {
-        let left = output::counted(voters, "voter");
         print_message("WARN", format_args!("the cluster has {left} now, and cannot accept writes if one voter fails"));
     }
     output::change(format, &as_json(&id, &servers), &format!("removed {}\n", as_text(&id, &servers)))

@@ -16,10 +16,10 @@ use crate::credentials::Credentials;
 use crate::failure::{Exit, Failure, INTERRUPTED};
 use crate::kafka_broker;
 use crate::output::{self, Output, counted};
-use crate::question::confirm_current;
+use crate::question::{confirm_action, confirm_current};
 use crate::signals::Signals;
 use crate::size::Size;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use events::EventLog;
 use hints::to_failure;
 use seedlog_client::mirror::{Cutover, Mirror, MirrorOptions, MirrorStatus};
@@ -38,6 +38,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 Records keep their topic, partition and offset. The mirror is stateless: you can stop or kill it and restart it on
 any machine without duplicating records. It never writes to the source. A mirrored topic is read-only for other
 clients until --cut-over has verified it. The lag includes records that compaction has removed.
+
+--cut-over and --skip-trimmed ask for confirmation; use --yes in scripts.
 
 A copy of a Kafka topic follows its settings and its first offsets, and gets its retention at the cutover. A copy of
 a seedlog topic gets its compaction settings once; trims and retention are not mirrored.
@@ -59,6 +61,7 @@ Examples:
   seedlog mirror --from eu-1:8400 --addr us-1:8400 --exclude 'test-*' --skip-trimmed='*-repartition'
   seedlog mirror --from old:8400 --addr new:8400 --once        copies the existing records, then exits
   seedlog mirror --from old:8400 --addr new:8400 --status --output json | jq .lag")]
+#[command(group = ArgGroup::new("irreversible").multiple(true).args(["cut_over", "skip_trimmed"]))]
 pub struct MirrorArgs {
     #[command(flatten)]
     pub source: SourceFlags,
@@ -106,8 +109,8 @@ pub struct MirrorArgs {
           default_missing_value = "*")]
     pub skip_trimmed: Vec<String>,
 
-    /// Skip the confirmation prompt of --skip-trimmed
-    #[arg(long, short, requires = "skip_trimmed")]
+    /// Skip the confirmation prompt of --cut-over or --skip-trimmed
+    #[arg(long, short, requires = "irreversible")]
     pub yes: bool,
 
     /// Stop if the destination's fencing token is higher than this one (see `seedlog topic fence`)
@@ -196,6 +199,10 @@ async fn run_between(from: &SourceConnection, to: &Connection, args: MirrorArgs,
         confirm_current(deleted).await?;
     }
     if args.cut_over {
+        if !args.yes {
+            let warning = "They become writable, and no mirror can continue to copy into them.";
+            confirm_action("cut over", "changed", "the mirrored topics", warning)?;
+        }
         return cutover::run(Cutover::new(mirror), args.source.is_kafka(), format).await;
     }
     copy(Arc::new(mirror), &args, format).await

@@ -1,5 +1,5 @@
-//! `seedlog topic create`, `set` and `fence`: create a topic and change its settings. If a change may delete existing
-//! records, `set` estimates the loss and asks for confirmation.
+//! `seedlog topic create`, `set` and `fence`: create a topic and change its settings. A change that cannot be undone
+//! needs a confirmation. If it may delete existing records, `set` estimates the loss.
 
 use super::lookup::{ExistingTopic, TopicArgs, describe};
 use super::show;
@@ -7,7 +7,7 @@ use crate::connect::{self, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::moment::Age;
 use crate::output::{self, Output, counted};
-use crate::question::confirm_current;
+use crate::question::{confirm_action, confirm_current};
 use crate::size::Size;
 use clap::{ArgGroup, Args};
 use seedlog_client::{ApiError, Client, ConfigChange, DEFAULT_TOPIC, Error, Retention, Topic, TopicChange};
@@ -48,8 +48,8 @@ Settings that you omit are unchanged, and `none` removes a limit. Records may be
 --max-age, but never expire earlier. --max-bytes never deletes from the active segment (64MiB by default), and
 retains at least half of the given size.
 
-Asks for confirmation if a new limit would delete records immediately, or if you enable compaction for a topic that
-has records; use --yes in scripts.
+Asks for confirmation if a new limit would delete records immediately, if you enable compaction for a topic that has
+records, if you add partitions, or if you make a mirrored topic writable; use --yes in scripts.
 
 After you add partitions, a key may map to a different partition than before.
 
@@ -87,7 +87,8 @@ pub struct SetArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Fencing locks out a producer that has been replaced but is still running. Give the new producer a higher token and
-set that token here: the topic then rejects writes from the old producer.
+set that token here: the topic then rejects writes from the old producer. The token cannot be lowered again, so the
+command asks for confirmation before it raises it; use --yes in scripts.
 
 Examples:
   seedlog topic fence default 7                           rejects `produce --fencing-token 6` from now on
@@ -98,6 +99,10 @@ pub struct FenceArgs {
     /// Also reject records without a token [default: unchanged]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false")]
     required: Option<bool>,
+
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    yes: bool,
 
     #[command(flatten)]
     topic: TopicArgs,
@@ -246,7 +251,7 @@ pub async fn set(args: SetArgs, format: Output) -> Exit {
         change.age_ms_max = Some(0);
     }
 
-    let ExistingTopic { addr, client, .. } = args.topic.open().await?;
+    let ExistingTopic { addr, client, topic, .. } = args.topic.open().await?;
     let what = async || {
         let (topic, described) = describe(&client, &addr).await?;
         let effective =
@@ -257,6 +262,7 @@ pub async fn set(args: SetArgs, format: Output) -> Exit {
     };
     if !args.yes {
         confirm_current(what).await?;
+        confirm_permanent_changes(&topic, &change)?;
     }
 
     let topic = client.set_topic(change.clone()).await.map_err(|error| Failure::change(&addr, error))?;
@@ -279,6 +285,25 @@ pub async fn set(args: SetArgs, format: Output) -> Exit {
     ];
     let text: String = lines.into_iter().flatten().chain(config.iter().map(config_line)).collect();
     output::change(format, &show::as_json(&topic), &text)
+}
+
+/// Asks about each part of `change` that deletes no records, but cannot be undone.
+fn confirm_permanent_changes(topic: &Topic, change: &TopicChange) -> Result<(), Failure> {
+    let name = &topic.name;
+    let added = u64::from(change.partitions.unwrap_or(0)).saturating_sub(topic.partitions.len() as u64);
+    if added > 0 {
+        let what = format!("{} to {name:?}", counted(added, "partition"));
+        confirm_action("add", "changed", &what, "Partitions cannot be removed, and keys may map to other ones.")?;
+    }
+    if change.mirror_of.is_some() && !topic.mirror_of.is_empty() {
+        let what = format!("the mirrored topic {name:?} writable");
+        confirm_action("make", "changed", &what, "No mirror can continue to copy into it.")?;
+    }
+    if let Some(token) = change.fencing_token.filter(|token| *token > topic.fencing.unwrap_or_default().token) {
+        let what = format!("the fencing token of {name:?} to {token}");
+        confirm_action("raise", "changed", &what, "It cannot be lowered, and producers with a lower one are refused.")?;
+    }
+    Ok(())
 }
 
 /// Adds the cluster's defaults to `change` where the topic begins to inherit them: it returns to a default, or stops
@@ -317,11 +342,14 @@ async fn warn_of_lower_limits(client: &Client, changed: &[ConfigChange]) {
 }
 
 pub async fn fence(args: FenceArgs, format: Output) -> Exit {
-    let RespondingNode { addr, client, .. } = connect::started_node(&args.topic.connection, None).await?;
+    let ExistingTopic { addr, client, topic, .. } = args.topic.open().await?;
     let change =
         TopicChange { fencing_token: Some(args.token), token_required: args.required, ..TopicChange::default() };
-    let topic =
-        client.topic(&args.topic.name).set_topic(change).await.map_err(|error| Failure::change(&addr, error))?;
+    if !args.yes {
+        confirm_permanent_changes(&topic, &change)?;
+    }
+
+    let topic = client.set_topic(change).await.map_err(|error| Failure::change(&addr, error))?;
     let fencing = topic.fencing.unwrap_or_default();
     output::change(format, &show::fencing_json(fencing), &format!("fencing: {}\n", show::fencing_text(fencing)))
 }

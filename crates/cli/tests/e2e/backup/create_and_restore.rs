@@ -168,7 +168,7 @@ fn an_empty_log_and_a_trimmed_one_come_back_with_their_offsets_and_settings() {
     let before_records = jiff::Timestamp::now().to_string();
     let line = [vec![b'x'; 100_000], b"\n".to_vec()].concat();
     must(&["produce", "--addr", &node.rpc], &line.repeat(40));
-    must(&["topic", "fence", "default", "7", "--addr", &node.rpc], b"");
+    must(&["topic", "fence", "--yes", "default", "7", "--addr", &node.rpc], b"");
     must(&["topic", "trim", "default", "30", "--yes", "--addr", &node.rpc], b"");
     // The log no longer has what follows the first backup.
     let missed = backup(&empty, &node.rpc);

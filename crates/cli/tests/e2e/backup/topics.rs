@@ -31,7 +31,7 @@ fn a_deleted_topic_comes_back_although_another_one_had_its_name() {
     let restored = start(&before);
     at(&node, "topic delete orders --yes");
     at(&node, &format!("mirror --from {} -t orders --once", restored.rpc));
-    at(&node, "topic set orders --writable");
+    at(&node, "topic set orders --writable --yes");
     at(&node, "produce -t orders -p 1 -m next");
     assert_eq!(at(&node, "consume -t orders -p 1"), "old\nnext\n");
 }
@@ -158,9 +158,11 @@ fn a_restore_needs_the_chunks_from_the_oldest_record_of_any_topic_on() {
 
 #[test]
 fn a_time_in_a_gap_is_refused_if_more_than_a_trim_has_happened_there() {
-    for (line, is_restored) in
-        [("topic list", true), ("topic fence default 7", false), ("group seek g -t default --to end --yes", false)]
-    {
+    for (line, is_restored) in [
+        ("topic list", true),
+        ("topic fence default 7 --yes", false),
+        ("group seek g -t default --to end --yes", false),
+    ] {
         let node = Node::start_with(&[]);
         let scratch = Scratch::new();
         let target = scratch.path("backup");

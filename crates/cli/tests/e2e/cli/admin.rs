@@ -19,7 +19,7 @@ fn describe_shows_the_offsets_and_the_limits_of_a_log() {
     assert!(empty.starts_with("records       0 in 1 partition\n") && empty.ends_with("never\n"), "{empty}");
     assert!(empty.contains("retention     all records are kept\nfencing       none\n"), "{empty}");
     must(&["produce", "--addr", &node.rpc], b"a\nb\n");
-    as_text(&node, &["topic", "fence", "default", "7"]);
+    as_text(&node, &["topic", "fence", "--yes", "default", "7"]);
     let described = as_json(&node, &["topic", "describe", "default"]);
     let partition = &described["partitions"][0];
     assert_eq!([&partition["first_offset"], &partition["next_offset"], &described["records"]], [0, 2, 2]);
@@ -85,15 +85,15 @@ fn an_older_fencing_token_is_refused_and_the_token_never_decreases() {
     let node = Node::start_with(&[]);
     let produce = |more: &[&str]| run(&[&["produce", "--addr", &node.rpc], more].concat(), b"x\n");
     assert!(produce(&["--fencing-token", "6"]).status.success());
-    assert_eq!(as_text(&node, &["topic", "fence", "default", "7"]), "fencing: tokens below 7 are refused\n");
+    assert_eq!(as_text(&node, &["topic", "fence", "--yes", "default", "7"]), "fencing: tokens below 7 are refused\n");
     let old = produce(&["--fencing-token", "6"]);
     assert_eq!(old.status.code(), Some(1), "{}", text(&old.stderr));
     assert!(text(&old.stderr).contains('6') && text(&old.stderr).contains('7'), "{}", text(&old.stderr));
     assert!(produce(&["--fencing-token", "7"]).status.success() && produce(&[]).status.success());
-    let required = as_json(&node, &["topic", "fence", "default", "8", "--required"]);
+    let required = as_json(&node, &["topic", "fence", "--yes", "default", "8", "--required"]);
     assert_eq!(required, json!({ "token": 8, "required": true }));
     assert_eq!(produce(&[]).status.code(), Some(1));
-    let back = run(&["topic", "fence", "default", "7", "--addr", &node.rpc], b"");
+    let back = run(&["topic", "fence", "--yes", "default", "7", "--addr", &node.rpc], b"");
     assert_eq!(back.status.code(), Some(1));
     assert!(text(&back.stderr).contains('8'), "{}", text(&back.stderr));
     assert_eq!(partition_of(&node)["next_offset"], 3);

@@ -27,8 +27,9 @@ fn every_mode_measures_a_node_of_its_own_and_leaves_no_files() {
 fn all_records_that_bench_counts_are_in_the_log_of_the_given_node() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
-    let first = bench(&["--addr", &node.rpc, "--mode", "batch", "--batch", "8", "--count", "80", "--in-flight", "3"]);
-    let second = bench(&["--addr", &node.rpc, "--mode", "unary", "--count", "20", "--in-flight", "7"]);
+    let into_default = |args: &[&str]| bench(&[&["--addr", &node.rpc, "-t", "default", "--yes"], args].concat());
+    let first = into_default(&["--mode", "batch", "--batch", "8", "--count", "80", "--in-flight", "3"]);
+    let second = into_default(&["--mode", "unary", "--count", "20", "--in-flight", "7"]);
     let values = must(&["consume", "--addr", &node.rpc, "--output", "json"], b"");
     // Before the measurement the command sends one batch or record to check that the node accepts it.
     assert_eq!(text(&values).lines().count(), 80 + 8 + 20 + 1);
@@ -40,7 +41,8 @@ fn consume_reads_the_log_again_until_it_has_enough_records() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
     must(&["produce", "--addr", &node.rpc], b"a\nbc\n");
-    let report = bench(&["--addr", &node.rpc, "--mode", "consume", "--count", "2", "--batch", "3", "--in-flight", "2"]);
+    let load = ["--mode", "consume", "--count", "2", "--batch", "3", "--in-flight", "2"];
+    let report = bench(&[&["--addr", &node.rpc, "-t", "default"], &load[..]].concat());
     assert_eq!((report["records"].as_u64(), report["value_bytes"].as_u64()), (Some(2), Some(3)), "{report}");
 }
 
@@ -54,7 +56,7 @@ fn batches_go_to_each_partition_in_turn_and_every_mode_takes_the_topic() {
     assert_eq!(["0", "1", "2"].map(|partition| count(&["-t", "wide", "-p", partition])), [6, 4, 4]);
     assert_eq!(wide(&["--mode", "consume", "--batch", "2", "--count", "14"])["records"], 14);
     for mode in ["unary", "callers", "producer"] {
-        assert_eq!(wide(&["--mode", mode, "--count", "9"])["partitions"], 3);
+        assert_eq!(wide(&["--mode", mode, "--count", "9", "--yes"])["partitions"], 3);
     }
     assert_eq!((count(&["-t", "wide"]), count(&[])), (14 + 3 * 10, 0));
     assert_eq!(bench(&["--addr", &node.rpc, "-t", "new", "--count", "1"])["partitions"], 1);
@@ -65,7 +67,7 @@ fn values_that_the_node_would_refuse_are_refused_with_the_flags_name() {
     for (args, wanted) in [
         (&["--size", "1048577"][..], "--size 1048577: a record of 1048577 bytes is over the node's limit of 1048576"),
         (&["--mode", "batch", "--batch", "5", "--size", "1048576"], "bytes is over the node's limit of 4194304"),
-        (&["--partitions", "2"], "--partitions 2: the topic \"default\" has 1"),
+        (&["-t", "default", "--partitions", "2"], "--partitions 2: the topic \"default\" has 1"),
         (&["--in-flight", "0"], "0 is not in 1..=65536"),
     ] {
         let output = run(&[&["bench"], args].concat(), b"");

@@ -106,9 +106,12 @@ fn commands_change_only_the_settings_that_they_name() {
         "retention: at most 7d old, at most 10GB in each partition\n"
     );
     assert_eq!(set(&["topic", "set", "default", "--max-age", "none"]), "retention: at most 10GB in each partition\n");
-    assert!(set(&["topic", "fence", "default", "7", "--required"]).contains("records without a token"));
-    assert!(set(&["topic", "fence", "default", "8"]).contains("records without a token"));
-    assert_eq!(set(&["topic", "fence", "default", "8", "--required=false"]), "fencing: tokens below 8 are refused\n");
+    assert!(set(&["topic", "fence", "--yes", "default", "7", "--required"]).contains("records without a token"));
+    assert!(set(&["topic", "fence", "--yes", "default", "8"]).contains("records without a token"));
+    assert_eq!(
+        set(&["topic", "fence", "--yes", "default", "8", "--required=false"]),
+        "fencing: tokens below 8 are refused\n"
+    );
 }
 
 #[test]

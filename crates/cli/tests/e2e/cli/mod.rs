@@ -6,6 +6,7 @@ mod certs;
 mod conventions;
 mod habits;
 mod help_and_completions;
+mod irreversible;
 mod k8s_hook;
 mod safety;
 mod topics;

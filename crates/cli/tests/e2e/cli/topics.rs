@@ -25,7 +25,7 @@ fn a_reader_follows_all_partitions_also_later_ones_until_the_topic_is_deleted() 
     assert_eq!(answer.status, 200, "{answer:?}");
     assert_eq!(followed(&user, 2), ["hello", "paid"]);
 
-    assert_eq!(user.must("topic set orders --partitions 4"), "partitions: 4\n");
+    assert_eq!(user.must("topic set orders --partitions 4 --yes"), "partitions: 4\n");
     user.must("produce -t orders -p 3 -m later");
     assert_eq!(followed(&user, 3), ["hello", "later", "paid"]);
 
@@ -117,7 +117,7 @@ fn each_partition_has_its_own_offsets_and_each_topic_its_own_settings() {
 
     user.must("topic trim t 1 -p 2 --yes");
     assert_eq!(user.must("consume -t t"), "a\nb\nd\n");
-    user.must("topic fence t 7 --required");
+    user.must("topic fence t 7 --required --yes");
     user.fails("produce -t t -m x", 1, "a fencing token is required");
     user.must("produce -m x");
     let listed = user.must("topic list");
@@ -136,7 +136,7 @@ fn a_mistake_is_named_and_creates_no_topic() {
         ("topic create none --partitions 0", 1, "partition"),
         ("topic create many --partitions 4294967295", 1, "10000"),
         ("topic set orders --partitions 2 --max-age 1d", 1, "partitions"),
-        ("topic set default --partitions 2", 1, "default"),
+        ("topic set default --partitions 2 --yes", 1, "default"),
         ("topic delete default --yes", 2, "cannot be deleted"),
         ("topic trim orders 0", 2, "has 3 partitions: name one of them with --partition"),
         ("topic describe ordrs", 1, "did you mean \"orders\"?"),
@@ -176,7 +176,7 @@ async fn a_mirrored_topic_takes_records_once_it_is_writable() {
     Client::connect(&node.rpc).unwrap().topic("t").create_topic(settings).await.unwrap();
     assert_eq!(user.json("topic set t --max-age 1d")["mirror_of"], "source");
     user.fails("produce -t t -m a", 1, "seedlog topic set t --writable");
-    assert_eq!(user.must("topic set t --writable"), "writable: yes\n");
+    assert_eq!(user.must("topic set t --writable --yes"), "writable: yes\n");
     user.must("produce -t t -m a");
 }
 

@@ -100,12 +100,14 @@ fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_remo
     let gone = cluster.number(&cluster.leaders(0)[0]);
     let one = (gone + 1) % 3;
     let other = (gone + 2) % 3;
-    let first = run(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
+    let first =
+        run(&["cluster", "remove", "--yes", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
     assert!(first.status.success() && text(&first.stderr).contains("has 2 voters now"), "{first:?}");
     let offset = within(SOON, || cluster.produce(one, "Yg=="));
     assert_eq!(cluster.consume(other, offset), "Yg==");
     within(SOON, || (cluster.servers(one).len() == 2 && cluster.leaders(one).len() == 1).then_some(()));
-    let again = run(&["cluster", "remove", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
+    let again =
+        run(&["cluster", "remove", "--yes", cluster.text(gone, "name"), "--addr", cluster.text(one, "rpc_addr")], b"");
     assert_eq!(again.status.code(), Some(1));
     assert!(text(&again.stderr).contains("no node has the id or the name"), "{}", text(&again.stderr));
 

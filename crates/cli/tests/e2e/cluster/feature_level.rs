@@ -54,6 +54,6 @@ fn a_new_cluster_starts_at_the_newest_level() {
     let has_level_7 = |member: &Value| (member["feature_level"] == 7) && (member["cluster_feature_level"] == 7);
     within(SOON, || members(addr[1]).iter().all(has_level_7).then_some(()));
 
-    let raised = text(&must(&[&["cluster", "raise-level"], &addr[..]].concat(), b""));
+    let raised = text(&must(&[&["cluster", "raise-level", "--yes"], &addr[..]].concat(), b""));
     assert_eq!(raised, "the cluster has feature level 7\n");
 }

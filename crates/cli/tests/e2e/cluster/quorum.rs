@@ -113,7 +113,7 @@ fn a_change_right_after_the_death_of_the_leader_has_a_known_outcome() {
     signal("-KILL", &cluster.pid(cluster.number(&dead)));
     // A slow election ends the command with a refusal.
     within(SOON, || {
-        let removed = run(&["cluster", "remove", &dead, "--addr", follower], b"");
+        let removed = run(&["cluster", "remove", "--yes", &dead, "--addr", follower], b"");
         assert_ne!(removed.status.code(), Some(3), "{removed:?}");
         removed.status.success().then_some(())
     });
@@ -126,7 +126,7 @@ fn a_voter_that_the_cluster_needs_is_not_removed() {
     let [dead, needed] = [1, 2].map(|more| cluster.text((leader + more) % 3, "name"));
     signal("-KILL", &cluster.pid(cluster.number(dead)));
     let addr = ["--addr", cluster.text(leader, "rpc_addr")];
-    let said = text(&run(&[&["cluster", "remove", needed], &addr[..]].concat(), b"").stderr);
+    let said = text(&run(&[&["cluster", "remove", "--yes", needed], &addr[..]].concat(), b"").stderr);
     assert!(said.contains("only 1 of its 2 voters would store entries") && said.contains(dead), "{said}");
     must(&[&["produce", "-m", "a"], &addr[..]].concat(), b"");
 }
@@ -141,7 +141,7 @@ fn a_removed_node_says_so_also_after_a_restart_and_is_ready_when_it_votes_again(
         let name = cluster.text(gone, "name");
         let http = cluster.text(gone, "http_addr");
         let addr = ["--addr", cluster.text(asked, "rpc_addr")];
-        must(&[&["cluster", "remove", name], &addr[..]].concat(), b"");
+        must(&[&["cluster", "remove", "--yes", name], &addr[..]].concat(), b"");
         let said = within(SOON, || Some(readyz(http, 503)).filter(|said| said.contains("REMOVED")));
         assert!(said.contains("removed from the cluster") && said.contains("seedlog cluster replace OLD "), "{said}");
         if gone == replaced {

@@ -28,18 +28,18 @@ fn the_only_server_stays_a_member_and_leads() {
     let id = json_of(&node, &["cluster", "nodes"])[0]["id"].as_str().unwrap().to_owned();
     let unknown_id = "00000000000000ff";
     for (args, wanted) in [
-        (&["cluster", "remove", &id][..], "is the only voter"),
+        (&["cluster", "remove", "--yes", &id][..], "is the only voter"),
         (&["cluster", "transfer-leader"], "is the only voter"),
-        (&["cluster", "remove", unknown_id], "there is no node 00000000000000ff in this cluster"),
+        (&["cluster", "remove", "--yes", unknown_id], "there is no node 00000000000000ff in this cluster"),
         (&["cluster", "transfer-leader", unknown_id], "there is no node 00000000000000ff in this cluster"),
-        (&["cluster", "remove", "node-7"], "no node has the id or the name \"node-7\"; the nodes are "),
+        (&["cluster", "remove", "--yes", "node-7"], "no node has the id or the name \"node-7\"; the nodes are "),
     ] {
         let refused = run(&[args, &["--addr", &node.rpc]].concat(), b"");
         assert_eq!(refused.status.code(), Some(1), "{args:?}");
         assert!(text(&refused.stderr).contains(wanted), "{args:?}: {}", text(&refused.stderr));
         assert!(refused.stdout.is_empty());
     }
-    assert_eq!(run(&["cluster", "remove", "--addr", &node.rpc], b"").status.code(), Some(2));
+    assert_eq!(run(&["cluster", "remove", "--yes", "--addr", &node.rpc], b"").status.code(), Some(2));
     // The node already leads, so the command succeeds.
     assert_eq!(json_of(&node, &["cluster", "transfer-leader", &id])["id"], json!(id));
     must(&["produce", "--addr", &node.rpc], b"a\n");

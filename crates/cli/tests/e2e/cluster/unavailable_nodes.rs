@@ -16,7 +16,7 @@ fn a_removed_node_ends_its_tails_and_takes_no_writes_and_no_backups() {
     let removed = &cluster.nodes[2];
     let tail = std::thread::scope(|scope| {
         let tail = scope.spawn(|| removed.curl("GET", "/v1/topics/default/tail", ""));
-        must(&["cluster", "remove", "node-2", "--addr", &member.rpc], b"");
+        must(&["cluster", "remove", "--yes", "node-2", "--addr", &member.rpc], b"");
         tail.join().unwrap()
     });
     assert!(tail.body.contains("event: error") && tail.body.contains("NOT_READY"), "{tail:?}");

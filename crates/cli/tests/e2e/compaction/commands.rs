@@ -45,7 +45,7 @@ fn adding_partitions_warns_only_if_a_compacted_topic_has_records() {
     produce(&user, "plain", &["a:1"]);
 
     for topic in ["empty", "table", "plain"] {
-        let output = user.command(&format!("topic set {topic} --partitions 2")).output().unwrap();
+        let output = user.command(&format!("topic set {topic} --partitions 2 --yes")).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         assert_eq!(text(&output.stderr).contains("its old value stays"), topic == "table", "{output:?}");
     }

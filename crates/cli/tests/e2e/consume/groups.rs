@@ -72,7 +72,7 @@ fn members_share_the_partitions_also_later_ones_and_commit_when_they_are_interru
         user.fails("group seek g --to start", 1, "stop its consumers");
         user.must("group seek g -t t --to start --dry-run");
         user.fails("consume -t t -g g --strategy roundrobin", 1, strategy);
-        user.must("topic set t --partitions 3");
+        user.must("topic set t --partitions 3 --yes");
         within(SOON, || (owned(&user) == 3).then_some(()));
         for partition in 0..3 {
             user.must(&format!("produce -t t -p {partition} -m x"));
@@ -190,17 +190,17 @@ fn a_group_from_the_end_gets_all_records_of_an_added_partition_and_can_give_up_a
     let (_node, user) = start(&[]);
     let mut member = follow(&user, "consume -t t -g g -f --from latest -n 1");
     within(SOON, || (owned(&user) == 1).then_some(()));
-    user.must("topic set t --partitions 3");
+    user.must("topic set t --partitions 3 --yes");
     user.must("produce -t t -p 2 -m x");
     assert!(within(SOON, || member.child.try_wait().unwrap()).success(), "{}", member.log.read());
     assert_eq!(followed(&user, 1), ["x"]);
-    user.must("topic set t --partitions 4");
+    user.must("topic set t --partitions 4 --yes");
     user.must("produce -t t -p 3 -m y");
     assert_eq!(user.must("consume -t t -g g --from latest"), "y\n");
-    user.must("topic set t --partitions 5");
+    user.must("topic set t --partitions 5 --yes");
     user.must("produce -t t -p 4 -m z");
     assert_eq!(user.must("consume -t t -g g --from 2100-01-01T00:00:00Z"), "z\n");
-    user.must("topic set t --partitions 6");
+    user.must("topic set t --partitions 6 --yes");
     user.must("produce -t t -p 5 -m missed");
     user.must("topic trim t 1 -p 5 --yes");
     let warned = text(&user.command("consume -t t -g g").output().unwrap().stderr);

@@ -148,7 +148,7 @@ fn a_voter_is_not_removed_if_the_majority_would_depend_on_a_stalled_follower() {
     let reachable = format!("peer_reachable{{peer=\"node-{stalled}\"}}");
     within(SOON, || (Metrics::of(&leader.http)?.get(&reachable) == 0.0).then_some(()));
 
-    let refused = run(&["cluster", "remove", &format!("node-{healthy}"), "--addr", &leader.rpc], b"");
+    let refused = run(&["cluster", "remove", "--yes", &format!("node-{healthy}"), "--addr", &leader.rpc], b"");
     assert!(text(&refused.stderr).contains("the cluster would stop"), "{refused:?}");
     must(&["produce", "--addr", &leader.rpc], b"b\n");
 }

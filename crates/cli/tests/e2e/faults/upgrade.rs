@@ -21,7 +21,7 @@ fn level_stays(trial: &Trial) {
         let levels = levels(trial);
         levels.iter().any(|level| *level != levels[0]).then_some(())
     });
-    let refused = run(&["cluster", "raise-level", "--addr", &trial.cluster.address(0)], b"");
+    let refused = run(&["cluster", "raise-level", "--yes", "--addr", &trial.cluster.address(0)], b"");
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(text(&refused.stderr).contains("not all nodes support feature level"), "{refused:?}");
 }
@@ -71,7 +71,7 @@ fn a_cluster_is_upgraded_and_goes_back_until_its_feature_level_is_raised() {
         let status = text(&run(&["status", "--addr", &trial.cluster.address(0)], b"").stdout);
         assert!(status.contains("With level 7, ") && status.contains("seedlog cluster raise-level"), "{status}");
 
-        let raised = text(&must(&["cluster", "raise-level", "--addr", &trial.cluster.address(0)], b""));
+        let raised = text(&must(&["cluster", "raise-level", "--yes", "--addr", &trial.cluster.address(0)], b""));
         eprintln!("{before:?}, then {upgraded:?}; {raised}");
         trial.some_more();
 

@@ -127,7 +127,7 @@ fn only_the_mirror_writes_to_a_copy_and_it_writes_to_no_other_topic() {
     has(&refusal(&a, &b, &[]), "a topic \"default\" of its own");
     at(&a, "produce -t orders -m a1");
     once(&a, &b, &["-t", "orders"]);
-    at(&b, "topic set orders --writable");
+    at(&b, "topic set orders --writable --yes");
     // The mirror skips a writable copy, until the source gets a record that the copy lacks.
     once(&a, &b, &["-t", "orders"]);
     at(&a, "produce -t orders -m a2");
@@ -143,7 +143,7 @@ fn a_running_mirror_copies_new_topics_and_partitions_and_waits_at_a_topic_that_w
     within(SOON, "the mirror runs", || running.0.log.read().contains("mirroring"));
     at(&a, "produce -t orders -m first");
     within(SOON, "the topic is copied", || status(&a, &b)["lag"] == 0);
-    at(&a, "topic set orders --partitions 2");
+    at(&a, "topic set orders --partitions 2 --yes");
     at(&a, "produce -t orders -p 1 -m second");
     within(SOON, "the partition is copied", || status(&a, &b)["lag"] == 0);
     at(&a, "topic delete orders --yes");
@@ -251,7 +251,7 @@ fn a_copy_without_records_in_a_partition_is_no_new_copy_and_a_fenced_mirror_dele
 
     at(&a, "produce -t t -p 0 -m missed -m kept");
     at(&a, "topic trim t 2 -p 0 --yes");
-    at(&b, "topic fence t 2");
+    at(&b, "topic fence t 2 --yes");
     has(&refusal(&a, &b, &["--skip-trimmed", "--yes", "--fencing-token", "1"]), "fencing token 1");
     assert_eq!(at(&b, "consume -t t"), "first\n");
 
@@ -267,7 +267,7 @@ fn a_fenced_mirror_without_records_to_copy_fails_and_moves_no_group() {
     at(&a, "consume -t t -g g -n 1");
     once(&a, &b, &["--fencing-token", "1"]);
     at(&a, "consume -t t -g g");
-    at(&b, "topic fence t 2 --required");
+    at(&b, "topic fence t 2 --required --yes");
     for flags in [&["--fencing-token", "1"][..], &[]] {
         has(&refusal(&a, &b, flags), "has fenced this mirror");
     }

@@ -38,7 +38,7 @@ fn each_run_with_resume_chooses_the_same_partitions() {
     user.must(resume);
     user.fails(&format!("{resume} --repartition"), 1, "the first run had");
 
-    user.must("topic set t --partitions 4");
+    user.must("topic set t --partitions 4 --yes");
     user.write("f", &[lines(2, 5), lines(3, 2)].concat());
     user.fails(resume, 1, "line 6 names partition 3, but the last partition is 2; correct this line");
     user.write("f", &[lines(2, 5), lines(0, 2)].concat());

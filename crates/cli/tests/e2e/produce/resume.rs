@@ -21,7 +21,7 @@ fn begun() -> (Node, User) {
 /// Sends the file without getting an acknowledgement.
 fn send_in_vain(user: &User, content: &str) {
     user.write("f", content);
-    user.must("topic fence t 1");
+    user.must("topic fence t 1 --yes");
     user.fails(&format!("{RESUME} --fencing-token 0"), 1, "fencing token 0 is too old");
 }
 
@@ -220,7 +220,7 @@ fn each_line_is_appended_once_although_producers_and_the_leader_are_killed_and_t
             break;
         }
         producer.kill();
-        user.must("topic set t --partitions 4");
+        user.must("topic set t --partitions 4 --yes");
     }
     let mut all = Vec::new();
     for partition in 0..3 {
