@@ -30,12 +30,15 @@ config: {}
 # Further environment variables, in the format of a container's `env`.
 extraEnv: []
 
-# Without TLS, everyone who reaches a pod can read and write the log. See docs/guides/kubernetes.md#tls.
+# The chart needs either TLS or `insecure`. See docs/guides/kubernetes.md#tls.
 tls:
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
   # Or the issuer of cert-manager that signs the certificate, such as {name: my-ca, kind: ClusterIssuer}.
   issuerRef: {}
+
+# Allows the nodes to run without TLS. Everyone who reaches a pod can then read, write and delete all topics.
+insecure: false
 
 # Lets clients log in with a user name and a password instead of a certificate. It needs TLS.
 # See docs/guides/kubernetes.md#passwords.
@@ -89,7 +92,7 @@ backup:
       cpu: 100m
       memory: 256Mi
 
-# The service for clients in the Kubernetes cluster.
+# The service for clients. With TLS, a LoadBalancer or NodePort has only port 8400, and not the metrics on port 8080.
 service:
   type: ClusterIP
   annotations: {}
@@ -102,7 +105,7 @@ service:
   # none. `metacontroller` follows each change in the number of pods; install deploy/metacontroller first.
   lbMode: static
   lbAnnotations: {}
-  # The addresses that may connect, such as 192.0.2.0/24. The default is all.
+  # The addresses that may connect to any of the load balancers, such as 192.0.2.0/24. The default is all.
   lbSourceRanges: []
   # The DNS domain of the load balancers: clients outside reach the first pod at seedlog-0.DOMAIN. external-dns creates
   # these names. Kafka clients need it.
@@ -117,7 +120,7 @@ httpHosts: []
 networkPolicy:
   enabled: true
   # In the format of `from` of a NetworkPolicy. The default is the pods of the same namespace. Prometheus in another
-  # namespace needs an entry, unless the nodes use TLS: the HTTP port is then open, and has only health and metrics.
+  # namespace needs an entry, unless the nodes use TLS: all pods may then reach the HTTP port, for health and metrics.
   from:
     - podSelector: {}
 

@@ -2,12 +2,16 @@
 # of the error message.
 seedlog:
   valid:
-    defaults: {}
-    one node: { replicaCount: 1 }
-    five nodes: { replicaCount: 5, persistence: { size: 1Ti, storageClass: fast } }
-    other names: { nameOverride: log, image: { repository: registry.example/seedlog, tag: 1.2.3, pullPolicy: Always } }
-    a long name: { fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-service }
+    without TLS: { insecure: true }
+    one node: { insecure: true, replicaCount: 1 }
+    five nodes: { insecure: true, replicaCount: 5, persistence: { size: 1Ti, storageClass: fast } }
+    other names:
+      insecure: true
+      nameOverride: log
+      image: { repository: registry.example/seedlog, tag: 1.2.3, pullPolicy: Always }
+    a long name: { insecure: true, fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-service }
     settings: &settings
+      insecure: true
       config: { dead-server-grace: 7d, heartbeat-ms: 300, segment-bytes-max: 16MiB, scrub-rate: "0", log: debug, trace-ratio: 0.05 }
       extraEnv: [{ name: SEEDLOG_HTTP_ADDR, value: "[::]:8080" }]
       httpHosts: [log.example.org]
@@ -16,9 +20,12 @@ seedlog:
       tls: { issuerRef: { name: my-ca, kind: ClusterIssuer, group: cert-manager.io } }
       gossip: { existingSecret: my-gossip-key }
     passwords: { <<: *tls, passwords: true }
-    encrypted gossip without TLS: { gossip: { existingSecret: my-gossip-key } }
-    a service per pod from Metacontroller: { service: { lb: true, lbMode: metacontroller, insecure: true } }
+    encrypted gossip without TLS: { insecure: true, gossip: { existingSecret: my-gossip-key } }
+    a service per pod from Metacontroller:
+      insecure: true
+      service: { lb: true, lbMode: metacontroller, insecure: true }
     a service per pod from Helm: &outside
+      insecure: true
       service:
         lb: true
         insecure: true
@@ -27,35 +34,47 @@ seedlog:
         lbSourceRanges: [192.0.2.0/24, "2001:db8::/32"]
     TLS for clients outside: { <<: [*cert-manager, *outside], replicaCount: 5 }
     one address: { <<: *cert-manager, service: { type: LoadBalancer, address: "log.example.org:8400" } }
+    all load balancers: { <<: *tls, service: { type: LoadBalancer, lb: true, lbSourceRanges: [192.0.2.0/24] } }
     one IP address: { <<: *cert-manager, service: { type: NodePort, address: "192.0.2.1:30400" } }
-    a node port: { service: { type: NodePort, insecure: true, annotations: { example.org/a: b } } }
-    monitoring: { serviceMonitor: { enabled: true, labels: { release: prometheus } }, prometheusRule: { enabled: true } }
-    backups to a volume: { backup: { target: "/backup/{month}", existingClaim: backups } }
+    a node port: { insecure: true, service: { type: NodePort, insecure: true, annotations: { example.org/a: b } } }
+    monitoring:
+      insecure: true
+      serviceMonitor: { enabled: true, labels: { release: prometheus } }
+      prometheusRule: { enabled: true }
+    backups to a volume: { insecure: true, backup: { target: "/backup/{month}", existingClaim: backups } }
     backups to a bucket:
       <<: *tls
       fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-cron-job
       backup: { target: "s3://bucket/{month}", existingSecret: aws, caConfigMap: cas, schedule: "@daily", alertAfter: 26h }
-    the values of version 0.1: { backup: null }
+    the values of version 0.1: { insecure: true, backup: null }
     placement:
+      insecure: true
       spread: { nodes: DoNotSchedule, zones: DoNotSchedule }
       nodeSelector: { disk: ssd }
       tolerations: [{ key: dedicated, operator: Exists }]
       affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [] } }
       priorityClassName: high
       imagePullSecrets: [{ name: registry }]
-    a cluster that chooses the user: { podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null } }
+    a cluster that chooses the user:
+      insecure: true
+      podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null }
     nothing optional:
+      insecure: true
       networkPolicy: { enabled: false }
       podDisruptionBudget: { enabled: false }
       serviceAccount: { create: false }
       resources: null
     clients of two namespaces:
+      insecure: true
       networkPolicy:
         from:
           - podSelector: {}
           - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: web } }
     everything: { <<: [*settings, *tls, *outside], podLabels: { a: b }, podAnnotations: { c: d } }
   refused:
+    - [{}, "enable TLS, or set insecure=true"]
+    - [{ service: { type: NodePort, insecure: true } }, "enable TLS, or set insecure=true"]
+    - [{ <<: *tls, service: { type: NodePort, lbSourceRanges: [192.0.2.0/24] } }, "cannot restrict a node port"]
     - [{ replicaCount: 0 }, "replicaCount: Must be greater than or equal to 1"]
     - [{ replicas: 5 }, "Additional property replicas is not allowed"]
     - [{ config: { segment-size: 1MiB } }, "config: Additional property segment-size is not allowed"]
@@ -64,8 +83,8 @@ seedlog:
     - [{ persistence: { size: 10GB } }, "persistence.size: Does not match pattern"]
     - [{ service: { lbMode: helm } }, 'must be one of the following: "metacontroller", "static"']
     - [{ service: { address: log.example.org } }, "service.address: Does not match pattern"]
-    - [{ service: { lb: true } }, "enable TLS, or set service.insecure"]
-    - [{ service: { type: NodePort } }, "enable TLS, or set service.insecure"]
+    - [{ insecure: true, service: { lb: true } }, "enable TLS, or set service.insecure"]
+    - [{ insecure: true, service: { type: NodePort } }, "enable TLS, or set service.insecure"]
     - [{ service: { address: "a.org:1", lb: true, lbDomain: b.org } }, "Set service.address or service.lbDomain"]
     - [{ backup: { target: /backup/a } }, "set backup.existingClaim"]
     - [{ backup: { target: /tmp/a, existingClaim: a } }, "backup.target: Does not match pattern"]

@@ -39,7 +39,7 @@ def release(namespace, tmp_path_factory):
 
     release = Release()
     # With this heartbeat, a busy machine causes no elections.
-    release.upgrade("image.repository=seedlog", "image.tag=test", "config.heartbeat-ms=300")
+    release.upgrade("image.repository=seedlog", "image.tag=test", "insecure=true", "config.heartbeat-ms=300")
     seedlog(FIRST_POD, "produce", input=release.next_record() + "\n")
     return release
 
@@ -66,7 +66,7 @@ def tls_release(release, certificates):
     """The release after the switch to TLS that docs/guides/kubernetes.md describes, and the pod `client`."""
     kubectl("scale", "statefulset", NAME, "--replicas=0")
     kubectl("wait", "--for=delete", "pod", *release.pods, "--timeout=2m")
-    release.upgrade("tls.existingSecret=server", "gossip.existingSecret=gossip", *ONE_ADDRESS)
+    release.upgrade("tls.existingSecret=server", "gossip.existingSecret=gossip", "insecure=false", *ONE_ADDRESS)
     release.certificates = certificates
 
     kubectl("create", "--filename", Path(__file__).with_name("client.yaml"))

@@ -15,6 +15,9 @@
 {{- if and $isExternal (not (include "seedlog.certificate" .)) (not .Values.service.insecure) -}}
 {{- fail "Without TLS, external access lets anyone read and delete all data: enable TLS, or set service.insecure" -}}
 {{- end -}}
+{{- if and .Values.service.lbSourceRanges (eq .Values.service.type "NodePort") -}}
+{{- fail "service.lbSourceRanges cannot restrict a node port: remove it, or use another service.type" -}}
+{{- end -}}
 {{- /* An upgrade from 0.1 with --reuse-values has no `backup`. */ -}}
 {{- $backupTarget := default "" (.Values.backup).target -}}
 {{- if and (hasPrefix "/" $backupTarget) (not .Values.backup.existingClaim) -}}
@@ -22,4 +25,7 @@
 {{- end -}}
 {{- if and (hasPrefix "s3:" $backupTarget) (not .Values.backup.caConfigMap) -}}
 {{- fail "The image trusts no CAs, so a backup to a bucket needs backup.caConfigMap" -}}
+{{- end -}}
+{{- if not (or (include "seedlog.certificate" .) .Values.insecure) -}}
+{{- fail "Without TLS, anyone who reaches a pod can read and delete all data: enable TLS, or set insecure=true" -}}
 {{- end -}}

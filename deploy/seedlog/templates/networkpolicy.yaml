@@ -40,8 +40,10 @@ spec:
         - port: grpc
     {{- end }}
     {{- if include "seedlog.certificate" . }}
-    # With TLS, this port has only health checks and metrics.
-    - ports:
+    # With TLS, this port has only health checks and metrics. They name topics and groups, so only pods may connect.
+    - from:
+        - namespaceSelector: {}
+      ports:
         - port: http
     {{- end }}
 {{- end }}
