@@ -9,6 +9,7 @@ use crate::identity::Identity;
 use crate::object::describe_object;
 use crate::permission::Permission;
 use crate::rules::{BadPolicy, Rules};
+use crate::slips::PolicySlip;
 use seedlog_state::access::Access;
 use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -176,8 +177,7 @@ impl Acl {
         self.cached_rules().rules.can_deny
     }
 
-    /// A rule of the files that gives the permission, such as `line 3: p, web, orders, consume`. Blocks the thread
-    /// about ten times as long as [`Acl::new`].
+    /// A rule of the files that gives the permission, such as `line 3: p, web, orders, consume`.
     pub fn allowing_line(&self, who: &Identity, permission: Permission, object: &str) -> Option<String> {
         let cached_rules = self.cached_rules();
         permission.actions().iter().find_map(|action| cached_rules.rules.allowing_line(who.subject(), *action, object))
@@ -185,7 +185,12 @@ impl Acl {
 
     /// The subjects and roles that the policy file names.
     pub fn subjects(&self) -> Vec<String> {
-        self.cached_rules().rules.subjects()
+        self.cached_rules().rules.subjects.clone()
+    }
+
+    /// The lines of the policy in effect that do not allow what they say.
+    pub fn slips(&self) -> Vec<PolicySlip> {
+        self.cached_rules().rules.slips.clone()
     }
 
     /// 12 hex digits that identify the model and the policy in effect. Comments and blank lines do not count.
@@ -301,6 +306,20 @@ mod tests {
         assert_eq!(acl.decide(&web, Permission::ALTER, CLUSTER, &all), Decision::AllowedByBinding);
         for permission in [Permission::BACKUP, Permission::PEER] {
             assert_eq!(acl.decide(&web, permission, CLUSTER, &all), Decision::DeniedByFiles);
+        }
+    }
+
+    #[test]
+    fn only_a_binding_for_all_topics_counts_for_every_topic() {
+        let all = granting_all("User:*", &[ResourceType::Topic]);
+        for (is_prefix, name, expected) in [(false, "*", true), (true, "*", false), (true, "every", false)] {
+            let binding = Binding { is_prefix, name: name.to_owned(), ..all.bindings().next().unwrap().clone() };
+            let changes = vec![AccessChange::AddBinding(binding)];
+            let access = Access::default().updated(AccessUpdate { revision: 0, random: Default::default(), changes });
+            assert_eq!(
+                Permission::READ.is_granted(&Identity::new("web"), crate::EVERY_TOPIC, &access.unwrap()),
+                expected
+            );
         }
     }
 

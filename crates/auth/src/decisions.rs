@@ -1,10 +1,11 @@
-//! [`CachedRules`]: caches the decisions of the policy file, because casbin evaluates its rules one by one for each
-//! check.
+//! [`CachedRules`]: caches the decisions of the policy file, because an evaluation takes a few microseconds, and each
+//! read and write needs one.
 
 use crate::action::Action;
 use crate::rules::Rules;
 use seedlog_runtime::buggify::Threshold;
 use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::{PoisonError, RwLock};
 
 /// Clients choose topic names, so the cache limits their number and size.
@@ -17,7 +18,7 @@ pub struct CachedRules {
     cached: RwLock<DecisionCache>,
 }
 
-/// The cached decisions by subject, object and action. The cache is emptied when it is full.
+/// The cached decisions by subject, object and action.
 #[derive(Default)]
 struct DecisionCache {
     decisions: BTreeMap<String, BTreeMap<String, [Option<bool>; Action::ALL.len()]>>,
@@ -50,16 +51,34 @@ impl DecisionCache {
     }
 
     fn insert(&mut self, subject: &str, action: Action, object: &str, allowed: bool) {
-        if self.len >= CACHED_MAX.get() {
-            *self = DecisionCache::default();
-        }
-
         let objects = self.decisions.entry(subject.to_owned()).or_default();
         let by_action = objects.entry(object.to_owned()).or_default();
         if by_action.iter().all(Option::is_none) {
             self.len += 1;
         }
         by_action[action as usize] = Some(allowed);
+
+        if self.len > CACHED_MAX.get() {
+            self.evict_one(subject, object);
+        }
+    }
+
+    /// Makes room for a new pair, at the cost of a subject that has at least an even share of the cache.
+    fn evict_one(&mut self, subject: &str, object: &str) {
+        let share = self.len / self.decisions.len();
+        let has_share = |name: &&str| self.decisions[*name].len() >= share.max(if *name == subject { 2 } else { 1 });
+        let victim = [subject].into_iter().chain(self.decisions.keys().map(String::as_str)).find(has_share);
+        let victim = victim.expect("not all subjects are below the average").to_owned();
+        let objects = self.decisions.get_mut(&victim).expect("it was found");
+
+        // Listings go through the objects in ascending order, so the preceding one is needed last.
+        let preceding = objects.range::<str, _>((Unbounded, Excluded(object))).next_back();
+        let (evicted, _) = preceding.or(objects.last_key_value()).expect("no subject is without objects");
+        objects.remove(&evicted.clone());
+        if objects.is_empty() {
+            self.decisions.remove(&victim);
+        }
+        self.len -= 1;
     }
 }
 
@@ -83,11 +102,31 @@ mod tests {
         assert_eq!(decisions.cached.read().unwrap().len, 2);
         assert!(decisions.allow("root", Action::Produce, &"n".repeat(OBJECT_BYTES_MAX + 1)));
         assert_eq!(decisions.cached.read().unwrap().len, 2);
+    }
+
+    #[test]
+    fn a_full_cache_keeps_most_of_repeated_listings_and_the_entries_of_a_modest_subject() {
         let mut cached = DecisionCache::default();
-        for number in 0..CACHED_MAX.get() + 5 {
-            cached.insert("root", Action::Produce, &number.to_string(), true);
+        cached.insert("modest", Action::Produce, "orders", true);
+        let mut list_all = || {
+            let mut misses = 0;
+            for subject in (0..12).map(|number| format!("app{number}")) {
+                for topic in (0..900).map(|number| format!("t{number:03}")) {
+                    if cached.get(&subject, Action::Consume, &topic).is_none() {
+                        cached.insert(&subject, Action::Consume, &topic, false);
+                        misses += 1;
+                    }
+                }
+            }
+            misses
+        };
+        let misses = [(); 4].map(|()| list_all());
+        assert!(misses[1..].iter().all(|count| *count < 12 * 900 / 5), "{misses:?}");
+        assert_eq!(cached.get("modest", Action::Produce, "orders"), Some(true));
+
+        for number in 0..2 * CACHED_MAX.get() {
+            cached.insert(&number.to_string(), Action::Produce, "orders", true);
         }
-        assert_eq!(cached.len, 5);
-        assert_eq!(cached.decisions["root"].len(), 5);
+        assert_eq!(cached.decisions.values().map(BTreeMap::len).sum::<usize>(), CACHED_MAX.get());
     }
 }

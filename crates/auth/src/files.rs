@@ -35,6 +35,7 @@ impl Acl {
         let [model, policy] = decode_files(read);
         let acl = seedlog_runtime::blocking(move || Acl::new(&model, &policy)).await;
         let acl = acl.map_err(|error| files.error_with_path(error))?;
+        files.log_slips(&acl);
 
         drop(seedlog_runtime::spawn(reload_on_change(acl.downgrade(), files, watched)));
         Ok(acl)
@@ -42,6 +43,12 @@ impl Acl {
 }
 
 impl PolicyFiles {
+    fn log_slips(&self, acl: &Acl) {
+        for slip in acl.slips() {
+            tracing::warn!("{}: {slip}", self.policy.display());
+        }
+    }
+
     fn error_with_path(&self, error: BadPolicy) -> BadFile {
         let path = if matches!(error, BadPolicy::Model { .. }) { &self.model } else { &self.policy };
         BadFile::Policy { path: path.clone(), error }
@@ -56,8 +63,8 @@ async fn reload_on_change(acl: WeakAcl, files: PolicyFiles, mut watched: Watched
         let replaced = match read {
             Ok(read) => {
                 let [model, policy] = decode_files(read);
-                let replaced = seedlog_runtime::blocking(move || acl.replace(&model, &policy)).await;
-                replaced.map_err(|error| files.error_with_path(error))
+                let replaced = seedlog_runtime::blocking(move || acl.replace(&model, &policy).map(|()| acl)).await;
+                replaced.map(|acl| files.log_slips(&acl)).map_err(|error| files.error_with_path(error))
             }
             Err(error) => {
                 acl.count_rejected();

@@ -15,17 +15,23 @@
 mod acl;
 mod action;
 mod decisions;
+mod expression;
 mod files;
 mod functions;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod identity;
+mod index;
+mod line;
+mod matcher;
 mod model;
 mod object;
 mod password;
 mod permission;
+mod roles;
 mod rules;
 pub mod scram;
+mod slips;
 
 pub use acl::{AccessDenial, Acl, AclCounters, Decision};
 pub use action::Action;
@@ -34,7 +40,8 @@ pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;
 pub use model::{MODEL, PREFIX_MODEL};
-pub use object::{ANY_TOPIC, CLUSTER, group, object_of, transaction};
+pub use object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, group, object_of, transaction};
 pub use password::{BadLogin, Password};
 pub use permission::Permission;
 pub use rules::BadPolicy;
+pub use slips::PolicySlip;

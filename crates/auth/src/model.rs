@@ -6,9 +6,11 @@
 //! casbin finds most errors in a model only when a call reaches them, and panics on some. So this file looks for them
 //! first.
 
+use crate::expression::{Comparison, Expression, Operator, Term};
 use crate::functions::{FUNCTIONS, add_pattern};
-use casbin::{CoreApi as _, DefaultModel, DefaultRoleManager, Enforcer, Model as _, NullAdapter};
-use futures_util::FutureExt as _;
+use crate::matcher::{ALLOWS_ONLY, Matcher, Request, Variables, run_now};
+use crate::roles::Roles;
+use casbin::{DefaultModel, Model as _};
 use regex::{Captures, Regex};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -48,19 +50,48 @@ m = r.sub == p.sub && keyMatch(r.obj, p.obj) && r.act == p.act
 ";
 
 /// The effects that casbin supports, in its internal notation.
-const EFFECTS: [&str; 4] = [
-    "some(where (p_eft == allow))",
-    "some(where (p_eft == allow)) && !some(where (p_eft == deny))",
-    "priority(p_eft) || deny",
-    ALLOWS_BY_DEFAULT,
+const EFFECTS: [(&str, Effect); 4] = [
+    (ALLOWS_ONLY, Effect::AllowsOnly),
+    ("some(where (p_eft == allow)) && !some(where (p_eft == deny))", Effect::DenyOverrides),
+    ("priority(p_eft) || deny", Effect::FirstRuleDecides),
+    ("!some(where (p_eft == deny))", Effect::AllowsByDefault),
 ];
-const ALLOWS_BY_DEFAULT: &str = "!some(where (p_eft == deny))";
+
+/// The variable that the adapted matcher adds to a request. It is true in a check for [`crate::ANY_TOPIC`].
+pub const IS_ANY: &str = "r_any";
+
+/// How the matching rules combine to a decision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    AllowsOnly,
+    DenyOverrides,
+    FirstRuleDecides,
+    AllowsByDefault,
+}
+
+/// A field of the rules that the matcher only compares with the subject, or only with the object.
+#[derive(Clone, Copy)]
+pub struct NameField {
+    pub position: usize,
+    pub kind: NameKind,
+    /// Whether a value with `*` is a pattern.
+    pub has_prefixes: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NameKind {
+    Subject,
+    Object,
+}
 
 pub struct Model {
-    /// The adapted model. Its requests have a fourth field, `any`, which is true in a check for [`crate::ANY_TOPIC`].
-    pub casbin: DefaultModel,
-    /// The names of a rule's fields. The positions below are indexes into this list.
-    pub field_names: Vec<String>,
+    /// The adapted matcher: see [`add_object_wildcards`].
+    pub matcher: String,
+    /// The structure of the adapted matcher.
+    pub expression: Expression,
+    pub effect: Effect,
+    /// The positions below are indexes into the variables of a rule.
+    pub variables: Variables,
     pub has_roles: bool,
     /// The fields that the matcher compares with the action.
     pub action_positions: Vec<usize>,
@@ -70,10 +101,12 @@ pub struct Model {
     pub prefix_positions: Vec<usize>,
     /// The fields that are compared with the object only by `==`.
     pub literal_positions: Vec<usize>,
-    /// The values of a rule's `eft` field that have a meaning in this model.
-    pub effects: &'static [&'static str],
-    /// Whether a rule can apply only if its first field equals the caller, so that rules can be sharded by subject.
-    pub is_by_subject: bool,
+    pub effect_position: Option<usize>,
+    pub name_fields: Vec<NameField>,
+    /// Describes the members in `g` lines, if the matcher has one `g`. The position is that of the roles in a rule.
+    pub member_field: Option<NameField>,
+    /// Whether whatever is allowed for the object `*` is allowed for each object.
+    pub star_covers_all: bool,
 }
 
 impl Model {
@@ -94,7 +127,7 @@ impl Model {
     /// # Errors
     /// What is missing, wrong or not supported.
     pub fn parse(text: &str) -> Result<Model, String> {
-        let mut casbin = run_now(DefaultModel::from_str(text))?;
+        let casbin = run_now(DefaultModel::from_str(text))?;
         let get = |key: &str, section: &str| {
             let found = casbin.get_model().get(key).and_then(|all| all.get(key)).cloned();
             found.ok_or_else(|| format!("it has no `{key} = ..` in a section [{section}]"))
@@ -105,12 +138,13 @@ impl Model {
         let matcher = get("m", "matchers")?.value;
         let roles = get("g", "role_definition").ok().map(|roles| roles.value);
 
-        let [subject, object, action] = &request.tokens[..] else {
+        let [_, object, action] = &request.tokens[..] else {
             return Err(format!("`r` is `{}`, and it must have 3 values: subject, object and action", request.value));
         };
-        if !EFFECTS.contains(&&*effect) {
-            return Err(format!("casbin has no effect `{effect}`, expected one of {EFFECTS:?}").replace("p_", "p."));
-        }
+        let Some((_, effect)) = EFFECTS.into_iter().find(|(text, _)| *text == effect) else {
+            let known = EFFECTS.map(|(text, _)| text);
+            return Err(format!("casbin has no effect `{effect}`, expected one of {known:?}").replace("p_", "p."));
+        };
         if let Some(roles) = roles.as_ref().filter(|roles| roles.replace(' ', "") != "_,_") {
             return Err(format!("seedlog supports only roles without domains, `g = _, _`, not `{roles}`"));
         }
@@ -121,6 +155,15 @@ impl Model {
         check_names(&matcher, &known)?;
         add_literal_patterns(&matcher)?;
 
+        let written = Expression::parse(&matcher);
+        let terms = written.terms();
+        let name_fields: Vec<_> =
+            (0..rule.len()).filter_map(|at| name_field(&terms, &request.tokens, &rule, at)).collect();
+        let member_field = member_field(&terms, &name_fields, &rule);
+        let is_literal_or_prefix = |it: &Comparison| matches!(it.operator, Operator::Equals | Operator::KeyMatch);
+        let star_covers_all = effect == Effect::AllowsOnly
+            && plain_comparisons(&terms, object).is_some_and(|all| all.into_iter().all(is_literal_or_prefix));
+
         // Finds the rule fields that the matcher uses in a certain way. `usage` is a regular expression in which `@`
         // stands for the field.
         let field_positions = |usage: &str| {
@@ -128,39 +171,80 @@ impl Model {
                 |at: &usize| compile_regex(&usage.replace('@', &regex::escape(&rule[*at]))).is_match(&matcher);
             (0..rule.len()).filter(is_there).collect::<Vec<_>>()
         };
-        let [subject, object, action] = [subject, object, action].map(|name| regex::escape(name));
+        let [object, action] = [object, action].map(|name| regex::escape(name));
         let action_positions = field_positions(&format!(r"{action}\s*==\s*@\b|@\s*==\s*{action}\b"));
         let regex_positions = field_positions(r"regexMatch\([^,]*,\s*@\b");
-        let is_by_subject = roles.is_none()
-            && effect != ALLOWS_BY_DEFAULT
-            && field_positions(&format!(r"^{subject}\s*==\s*@\s*&&[^|]*$")) == [0];
-
         let prefix_positions = field_positions(r"keyMatch\([^,]*,\s*@\b");
         let mut literal_positions = field_positions(&format!(r"{object}\s*==\s*@\b|@\s*==\s*{object}\b"));
         literal_positions.retain(|at| !prefix_positions.contains(at) && !regex_positions.contains(at));
-        let effects = if effect == EFFECTS[0] { &["allow"][..] } else { &["allow", "deny"] };
 
-        // Evaluate the matcher once without short-circuiting, so that an error in any part of it is found now.
-        casbin.add_def("m", "m", &matcher.replace("&&", "&").replace("||", "|"));
-        enforcer(casbin.clone())?.enforce(("", "", "")).map_err(|error| format!("the matcher fails: {error}"))?;
-
-        casbin.add_def("r", "r", &format!("{}, any", request.value));
-        let has_eft = rule.iter().any(|name| name == "p_eft");
-        casbin.add_def("m", "m", &add_object_wildcards(&matcher, &object, has_eft));
-
-        let field_names = rule.iter().map(|name| name["p_".len()..].to_owned()).collect();
-        Ok(Model {
-            casbin,
-            field_names,
+        let effect_position = rule.iter().position(|name| name == "p_eft");
+        let adapted = add_object_wildcards(&matcher, &object, effect_position.is_some());
+        let mut model = Model {
+            expression: Expression::parse(&adapted),
+            matcher: adapted,
+            effect,
+            variables: Variables { request: [&request.tokens[..], &[IS_ANY.to_owned()]].concat(), rule },
             has_roles: roles.is_some(),
             action_positions,
             regex_positions,
             prefix_positions,
             literal_positions,
-            effects,
-            is_by_subject,
-        })
+            effect_position,
+            name_fields,
+            member_field,
+            star_covers_all,
+        };
+
+        model.check_types(&matcher)?;
+        // An error denies the call, so no rule that could lead to one may be skipped.
+        if model.check_types(&model.matcher).is_err() {
+            model.expression = Expression::Term(Term::opaque(&model.matcher));
+            model.star_covers_all = false;
+        }
+        Ok(model)
     }
+
+    /// Evaluates a matcher once without short-circuiting, so that an error in any part of it is found.
+    fn check_types(&self, matcher: &str) -> Result<(), String> {
+        let matcher = Matcher::new(&matcher.replace("&&", "&").replace("||", "|"), &self.variables, &Roles::new([]))?;
+        matcher.matches(Request::default(), &[]).map(drop).map_err(|error| format!("the matcher fails: {error}"))
+    }
+
+    /// The values of a rule's `eft` field that have a meaning in this model.
+    pub fn rule_effects(&self) -> &'static [&'static str] {
+        if self.effect == Effect::AllowsOnly { &["allow"] } else { &["allow", "deny"] }
+    }
+
+    /// Whether the rule with these values is a deny rule.
+    pub fn denies(&self, rule: &[String]) -> bool {
+        self.effect_position.is_some_and(|at| rule[at] == "deny")
+    }
+}
+
+/// The terms that use `variable`, if each of them compares one variable of the request with one of the rule.
+fn plain_comparisons<'a>(terms: &[&'a Term], variable: &str) -> Option<Vec<&'a Comparison>> {
+    let is_plain = |it: &&Comparison| it.of_request.variable().is_some() && it.of_rule.variable().is_some();
+    let using = terms.iter().filter(|term| term.variables.iter().any(|it| it == variable));
+    using.map(|term| term.comparison.as_ref().filter(is_plain)).collect()
+}
+
+fn name_field(terms: &[&Term], request: &[String], rule: &[String], position: usize) -> Option<NameField> {
+    let comparisons = plain_comparisons(terms, &rule[position]).filter(|all| !all.is_empty())?;
+    let has = |operator| comparisons.iter().any(|it| it.operator == operator);
+    let (kind, _) = [NameKind::Subject, NameKind::Object]
+        .into_iter()
+        .zip(request)
+        .find(|(_, variable)| comparisons.iter().all(|it| it.of_request.variable() == Some(variable)))?;
+    (!has(Operator::RegexMatch)).then(|| NameField { position, kind, has_prefixes: has(Operator::KeyMatch) })
+}
+
+fn member_field(terms: &[&Term], name_fields: &[NameField], rule: &[String]) -> Option<NameField> {
+    let calls_g = compile_regex(r"\bg\s*\(");
+    let [term] = terms.iter().filter(|term| calls_g.is_match(&term.text)).collect::<Vec<_>>()[..] else { return None };
+    let roles = term.comparison.as_ref()?.of_rule.variable()?;
+    let field = name_fields.iter().find(|field| rule[field.position] == roles)?;
+    Some(NameField { has_prefixes: false, ..*field })
 }
 
 /// Replaces single quotes, because casbin reads them as a character literal.
@@ -232,24 +316,6 @@ fn is_negated(beginning: &str) -> bool {
     is_negated
 }
 
-/// An enforcer for the rules in `model`.
-pub fn enforcer(model: DefaultModel) -> Result<Enforcer, String> {
-    let mut enforcer = run_now(Enforcer::new_raw(model, NullAdapter))?;
-    for (name, function) in FUNCTIONS {
-        enforcer.add_function(name, function);
-    }
-
-    // By default, casbin ignores the roles that are more than ten steps away.
-    let roles = Arc::new(parking_lot::RwLock::new(DefaultRoleManager::new(usize::MAX)));
-    enforcer.set_role_manager(roles).map_err(|error| error.to_string())?;
-    Ok(enforcer)
-}
-
 fn compile_regex(text: &str) -> Regex {
     Regex::new(text).expect("names are escaped")
-}
-
-/// Runs a casbin function synchronously. Such functions are async only because they could read files.
-fn run_now<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
-    result.now_or_never().expect("it reads no file").map_err(|error| error.to_string())
 }

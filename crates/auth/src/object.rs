@@ -12,6 +12,10 @@ pub const CLUSTER: &str = "";
 /// Deny rules are considered only if they cover all topics.
 pub const ANY_TOPIC: &str = "any topic";
 
+/// A special object that checks whether the caller may perform the action on each topic that could exist. The check
+/// fails if the model cannot prove this, such as one with deny rules.
+pub const EVERY_TOPIC: &str = "every topic";
+
 pub(crate) const GROUP_PREFIX: &str = "group:";
 pub(crate) const TRANSACTION_PREFIX: &str = "transaction:";
 

@@ -2,7 +2,7 @@
 
 use crate::action::Action::{self, Admin, Consume, Peer, Produce};
 use crate::identity::Identity;
-use crate::object::{ANY_TOPIC, CLUSTER, resource_of};
+use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, resource_of};
 use seedlog_state::access::{Access, Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
 
 const ANY_ACTION: &[Action] = &[Consume, Produce, Admin];
@@ -127,6 +127,9 @@ impl Permission {
             if object == ANY_TOPIC {
                 let mut topics = access.bindings_of(principal).filter(|it| it.resource_type == ResourceType::Topic);
                 return Vec::from_iter(topics.find(|binding| binding.operation.includes(wanted)));
+            }
+            if object == EVERY_TOPIC {
+                return bindings_on(ResourceType::Topic, "*", wanted).into_iter().filter(|it| !it.is_prefix).collect();
             }
             let (resource_type, name) = resource_of(object);
             bindings_on(resource_type, name, wanted)

@@ -4,11 +4,16 @@
 
 use crate::action::Action;
 use crate::functions::add_pattern;
-use crate::model::{Model, enforcer};
-use crate::object::{ANY_TOPIC, CLUSTER, resource_of};
-use casbin::{CoreApi as _, Enforcer, Model as _};
+use crate::index::RuleIndex;
+use crate::line::{PolicyLine, has_content, split_values};
+use crate::matcher::{Matcher, Request};
+use crate::model::{Effect, Model};
+use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, resource_of};
+use crate::roles::Roles;
+use crate::slips::{PolicySlip, find_slips};
 use seedlog_state::access::ResourceType;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Why a model or a policy cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,21 +22,32 @@ pub enum BadPolicy {
     Model { why: String },
     #[error("line {line} of the policy, {text:?}, cannot be used: {why}")]
     Rule { line: usize, text: String, why: String },
+    /// Has all slips, also those in allow rules, so that one attempt shows everything that needs a correction.
+    #[error("{}", slips.iter().map(PolicySlip::to_string).collect::<Vec<_>>().join("; "))]
+    IneffectiveDenial { slips: Vec<PolicySlip> },
     #[error("the policy has no rules, so it allows nothing; a rule is a line such as: p, root, *, produce")]
     NoRule,
 }
 
 pub struct Rules {
-    /// One enforcer for each shard of the rules. casbin tries every rule for each decision, so the rules are sharded by
-    /// subject if the model permits it.
-    enforcers: BTreeMap<u8, Enforcer>,
-    is_by_subject: bool,
+    model: Arc<Model>,
+    matcher: Matcher,
+    index: RuleIndex,
+    rules: Vec<PolicyLine>,
+    /// The subjects and roles that the policy names.
+    pub subjects: Vec<String>,
+    /// The lines that do not allow what they say.
+    pub slips: Vec<PolicySlip>,
     /// Whether the model has rules that deny.
     pub can_deny: bool,
     /// See [`Acl::digest`](crate::Acl::digest).
     pub digest: String,
-    model_text: String,
-    policy_text: String,
+}
+
+enum PolicyVerdict<'a> {
+    AllowedBy(&'a PolicyLine),
+    AllowedByDefault,
+    Denied,
 }
 
 impl Rules {
@@ -39,79 +55,89 @@ impl Rules {
         let bad_model = |why| BadPolicy::Model { why };
         let model = Model::read(model_text).map_err(bad_model)?;
 
-        let mut shards = BTreeMap::new();
-        let mut has_rule = false;
-        for (index, text) in policy.lines().enumerate() {
-            if !has_content(text) {
-                continue;
-            }
-
+        let mut rules = Vec::new();
+        let mut links = Vec::new();
+        for (index, text) in policy.lines().enumerate().filter(|(_, text)| has_content(text)) {
             let mut values = split_values(text);
             let kind = values.remove(0);
             let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
             check_line(&model, &kind, &values).map_err(bad)?;
 
-            let key = if model.is_by_subject { shard_of(&values[0]) } else { 0 };
-            let shard = shards.entry(key).or_insert_with(|| model.casbin.clone());
-            shard.add_policy(&kind, &kind, values);
-            has_rule |= kind == "p";
+            let line = PolicyLine { number: index + 1, text: text.trim().to_owned(), values };
+            if kind == "p" { rules.push(line) } else { links.push(line) }
         }
-        if !has_rule {
+        if rules.is_empty() {
             return Err(BadPolicy::NoRule);
         }
 
-        let mut enforcers = BTreeMap::new();
-        for (key, shard) in shards {
-            enforcers.insert(key, enforcer(shard).map_err(bad_model)?);
+        let roles = Arc::new(Roles::new(links.iter().map(|link| (&*link.values[0], &*link.values[1]))));
+        let slips = find_slips(&model, &rules, &links, &roles);
+        if slips.iter().any(|slip| slip.denies) {
+            return Err(BadPolicy::IneffectiveDenial { slips });
         }
-        let can_deny = model.effects.contains(&"deny");
+
+        // As in casbin, a repeated rule has the priority of its last line.
+        let mut seen = BTreeSet::new();
+        rules.reverse();
+        rules.retain(|rule| seen.insert(rule.values.clone()));
+        rules.reverse();
+
+        let values: Vec<&[String]> = rules.iter().map(|rule| &rule.values[..]).collect();
+        let can_deny = model.effect != Effect::AllowsOnly;
         Ok(Rules {
-            enforcers,
-            is_by_subject: model.is_by_subject,
+            matcher: Matcher::new(&model.matcher, &model.variables, &roles).map_err(bad_model)?,
+            index: RuleIndex::new(&model.expression, &values, &model.variables, &roles),
+            subjects: rules.iter().chain(&links).map(|line| line.values[0].clone()).collect(),
+            model,
+            rules,
+            slips,
             can_deny,
             digest: digest(model_text, policy, can_deny),
-            model_text: model_text.to_owned(),
-            policy_text: policy.to_owned(),
         })
     }
 
-    /// The subjects and roles that the policy names.
-    pub fn subjects(&self) -> Vec<String> {
-        let lines = self.policy_text.lines().filter(|line| has_content(line));
-        lines.filter_map(|line| split_values(line).into_iter().nth(1)).collect()
-    }
-
-    /// A line of the policy that allows the action, with its number. casbin does not report it, so this searches for
-    /// the shortest beginning of the policy that is enough.
+    /// The first line of the policy that allows the action, with its number.
     pub fn allowing_line(&self, subject: &str, action: Action, object: &str) -> Option<String> {
-        if !self.allow(subject, action, object) {
-            return None;
-        }
-
-        let lines: Vec<&str> = self.policy_text.lines().collect();
-        let allows_up_to = |last: usize| {
-            let roles = lines[last + 1..].iter().filter(|line| split_values(line)[0] == "g");
-            let policy: Vec<&str> = lines[..=last].iter().chain(roles).copied().collect();
-            Rules::read(&self.model_text, &policy.join("\n")).is_ok_and(|rules| rules.allow(subject, action, object))
-        };
-        let indexes = Vec::from_iter(0..lines.len() - 1);
-        let index = indexes.partition_point(|last| !allows_up_to(*last));
-        Some(format!("line {}: {}", index + 1, lines[index].trim()))
+        let PolicyVerdict::AllowedBy(rule) = self.decide(subject, action, object) else { return None };
+        Some(format!("line {}: {}", rule.number, rule.text))
     }
 
     /// Whether the policy allows the action. An error in the evaluation counts as a denial.
     pub fn allow(&self, subject: &str, action: Action, object: &str) -> bool {
-        let key = if self.is_by_subject { shard_of(subject) } else { 0 };
-        let Some(enforcer) = self.enforcers.get(&key) else { return false };
-
-        let is_any = object == ANY_TOPIC;
-        let object = if is_any { CLUSTER } else { object };
-        enforcer.enforce((subject, object, action.name(), is_any)).unwrap_or(false)
+        !matches!(self.decide(subject, action, object), PolicyVerdict::Denied)
     }
-}
 
-fn has_content(line: &str) -> bool {
-    !line.trim().is_empty() && !line.trim().starts_with('#')
+    fn decide(&self, subject: &str, action: Action, object: &str) -> PolicyVerdict<'_> {
+        let is_any = object == ANY_TOPIC;
+        let object = match object {
+            ANY_TOPIC => CLUSTER,
+            EVERY_TOPIC if self.model.star_covers_all => "*",
+            EVERY_TOPIC => return PolicyVerdict::Denied,
+            other => other,
+        };
+        let request = Request { values: [subject, object, action.name()], is_any };
+
+        let effect = self.model.effect;
+        let mut allowing = None;
+        for at in self.index.candidates(request, &self.model.variables).positions(self.rules.len()) {
+            let rule = &self.rules[at];
+            match self.matcher.matches(request, &rule.values) {
+                Ok(false) => {}
+                Ok(true) if !self.model.denies(&rule.values) => {
+                    allowing.get_or_insert(rule);
+                    if matches!(effect, Effect::AllowsOnly | Effect::FirstRuleDecides) {
+                        break;
+                    }
+                }
+                Ok(true) | Err(_) => return PolicyVerdict::Denied,
+            }
+        }
+        match allowing {
+            Some(rule) => PolicyVerdict::AllowedBy(rule),
+            None if effect == Effect::AllowsByDefault => PolicyVerdict::AllowedByDefault,
+            None => PolicyVerdict::Denied,
+        }
+    }
 }
 
 /// Hashes the model and the policy, ignoring comments and blank lines. The order of the rules matters only if some of
@@ -130,11 +156,6 @@ fn digest(model: &str, policy: &str, can_deny: bool) -> String {
     hash.as_ref()[..6].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The shard that holds the rules of `subject`. There are only 256 shards, because an enforcer takes about 10 KiB.
-fn shard_of(subject: &str) -> u8 {
-    subject.bytes().fold(0, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte))
-}
-
 fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String> {
     match kind {
         "p" => check_rule(model, values),
@@ -146,9 +167,9 @@ fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String
 
 fn check_rule(model: &Model, values: &[String]) -> Result<(), String> {
     let has = values.len();
-    let wants = model.field_names.len();
+    let wants = model.variables.rule.len();
     if has != wants {
-        let names = model.field_names.join(", ");
+        let names = Vec::from_iter(model.variables.rule.iter().map(|name| &name["p_".len()..])).join(", ");
         return Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"));
     }
 
@@ -162,11 +183,13 @@ fn check_rule(model: &Model, values: &[String]) -> Result<(), String> {
         check_literal(&values[at])?;
     }
 
-    let effect = model.field_names.iter().position(|name| name == "eft").map(|at| &*values[at]);
-    if let Some(effect) = effect
-        && !model.effects.contains(&effect)
+    if let Some(effect) = model.effect_position.map(|at| &*values[at])
+        && !model.rule_effects().contains(&effect)
     {
-        return Err(format!("this model ignores the effect {effect:?}, expected {}", model.effects.join(" or ")));
+        return Err(format!(
+            "this model ignores the effect {effect:?}, expected {}",
+            model.rule_effects().join(" or ")
+        ));
     }
 
     for &at in &model.regex_positions {
@@ -204,22 +227,6 @@ fn check_action(name: &str) -> Result<(), String> {
     Err(format!("{name:?} is not an action; the actions are {}", Action::ALL.map(Action::name).join(", ")))
 }
 
-/// The values of a line, separated by commas. A value in quotes may contain commas.
-fn split_values(line: &str) -> Vec<String> {
-    let mut values = Vec::new();
-    let mut rest = line.trim();
-    loop {
-        let in_quotes = rest.trim_start().strip_prefix('"').and_then(|text| text.split_once('"'));
-        let (quoted, after) = in_quotes.unwrap_or(("", rest));
-        let Some((unquoted, next)) = after.split_once(',') else {
-            values.push(quoted.to_owned() + after.trim());
-            return values;
-        };
-        values.push(quoted.to_owned() + unquoted.trim());
-        rest = next;
-    }
-}
-
 #[cfg(test)]
 pub mod tests {
     use super::*;
@@ -228,6 +235,14 @@ pub mod tests {
 
     /// The policy of the book.
     pub const POLICY: &str = "p, root, *, produce\np, root, *, consume\n";
+
+    /// A model with roles and with the field `eft`.
+    pub fn model_of(matcher: &str, effect: &str) -> String {
+        format!(
+            "[request_definition]\nr = sub, obj, act\n[policy_definition]\np = sub, obj, act, eft\n\
+             [role_definition]\ng = _, _\n[policy_effect]\ne = {effect}\n[matchers]\nm = {matcher}\n"
+        )
+    }
 
     fn allows(rules: &Rules, subject: &str, action: Action, object: &str) -> bool {
         rules.allow(subject, action, object)
@@ -328,12 +343,16 @@ pub mod tests {
     }
 
     #[test]
-    fn many_subjects_share_few_enforcers_and_no_permission() {
-        let policy: String = (0..1000).map(|number| format!("p, user-{number}, topic-{number}, produce\n")).collect();
-        let rules = Rules::read(MODEL, &policy).unwrap();
-        assert!(rules.enforcers.len() <= 256);
-        let allowed = (0..1000).filter(|number| allows(&rules, &format!("user-{number}"), Produce, "topic-7"));
-        assert_eq!(allowed.collect::<Vec<_>>(), [7]);
+    fn only_a_rule_for_all_objects_in_a_model_without_exceptions_counts_for_every_topic() {
+        let policy = "p, root, *, consume, allow\np, web, e*, consume, allow";
+        let allowed = |matcher: &str, effect: &str| {
+            let rules = Rules::read(&model_of(&format!("g(r.sub, p.sub) && {matcher}"), effect), policy).unwrap();
+            ["root", "web"].map(|who| allows(&rules, who, Consume, EVERY_TOPIC))
+        };
+        let allows_only = "some(where (p.eft == allow))";
+        assert_eq!(allowed("keyMatch(r.obj, p.obj)", allows_only), [true, false]);
+        assert_eq!(allowed("keyMatch(r.obj, p.obj) && r.obj != 'secret'", allows_only), [false; 2]);
+        assert_eq!(allowed("keyMatch(r.obj, p.obj)", "priority(p.eft) || deny"), [false; 2]);
     }
 
     #[test]

@@ -46,7 +46,7 @@ impl Service {
 
     /// Reports whether a principal may perform an operation, and which bindings or policy rule allow it.
     pub(crate) async fn check_access(&self, request: CheckAccessRequest) -> Result<CheckAccessResponse, ApiError> {
-        let acl = self.required_acl()?.clone();
+        let acl = self.required_acl()?;
         let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
         let AccessQuery { identity, permission, object } = AccessQuery::of(&request).map_err(malformed)?;
 
@@ -59,13 +59,7 @@ impl Service {
         }
         let allowed = acl.decide(&identity, permission, &object, &access).is_allowed();
         let is_unknown_user = identity.user_name().is_some_and(|name| access.user(name).is_none());
-
-        let permit = self.diagnosis_lock().acquire_owned().await;
-        let find_rule = move || {
-            let _permit = permit;
-            acl.allowing_line(&identity, permission, &object).unwrap_or_default()
-        };
-        let policy_rule = seedlog_runtime::blocking(find_rule).await;
+        let policy_rule = acl.allowing_line(&identity, permission, &object).unwrap_or_default();
         Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user })
     }
 }

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::logs::Logs;
 use crate::size::Size;
 use seedlog_agent::{Config, FILE_DAMAGED, HostProgram, check_small_files, finding};
-use seedlog_auth::Acl;
+use seedlog_auth::{Acl, PolicySlip};
 use seedlog_client::{Certainty, Finding, Setting};
 use seedlog_runtime::disk::{RealDisk, file_bytes_max};
 use seedlog_runtime::watched_files;
@@ -24,8 +24,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub struct LocalChecks {
     data_dir: PathBuf,
     certificates: Option<CertificateFiles>,
-    /// The access policy, if the settings name other nodes. A single node needs no `peer` rule.
-    cluster_acl: Option<Acl>,
+    acl: Option<Acl>,
+    /// Whether the settings name other nodes. A single node needs no `peer` rule.
+    has_peers: bool,
     /// Where other nodes reach this one.
     host: String,
     /// Whether other nodes can run on other machines.
@@ -49,7 +50,8 @@ impl LocalChecks {
         Ok(LocalChecks {
             data_dir: config.data_dir.clone(),
             certificates: security.map(SecuritySettings::certificates).transpose()?.flatten(),
-            cluster_acl: config.acl.clone().filter(|_| !config.join.is_empty() || config.bootstrap_expect.len() > 1),
+            acl: config.acl.clone(),
+            has_peers: !config.join.is_empty() || config.bootstrap_expect.len() > 1,
             host: config.rpc_host(),
             is_network_reachable: !config.rpc_addr.ip().to_canonical().is_loopback(),
         })
@@ -60,7 +62,7 @@ impl LocalChecks {
         if let Some(rejected) = watched_files::rejection_reasons().pop() {
             return Some(rejected);
         }
-        let files = self.certificates.as_ref().filter(|_| self.cluster_acl.is_some())?;
+        let files = self.certificates.as_ref().filter(|_| self.has_peers)?;
         let refused =
             certificates::node_findings(files, &self.host).into_iter().find(|it| it.reason == certificates::REFUSED);
         refused.map(|finding| finding.what)
@@ -69,7 +71,7 @@ impl LocalChecks {
     /// Runs all checks, with blocking I/O. `history` is available only in a running node.
     pub fn findings(&self, reserve_bytes: u64, history: Option<&FreeSpaceHistory>) -> Vec<Finding> {
         let certificates = self.certificates.iter().flat_map(|files| certificates::node_findings(files, &self.host));
-        let policy = self.certificates.iter().zip(&self.cluster_acl);
+        let policy = self.certificates.iter().zip(&self.acl).filter(|_| self.has_peers);
         let policy =
             policy.filter_map(|(files, acl)| certificates::missing_peer_rule_finding(&files.to_peers.cert, acl));
         let space = space::findings(&self.data_dir, reserve_bytes, history);
@@ -80,8 +82,14 @@ impl LocalChecks {
             .chain(readable)
             .chain(certificates)
             .chain(policy)
+            .chain(self.acl.iter().flat_map(Acl::slips).map(slip_finding))
             .collect()
     }
+}
+
+fn slip_finding(slip: PolicySlip) -> Finding {
+    let advice = "correct or remove the line in the policy file of each node";
+    finding("POLICY_LINE_INEFFECTIVE", Certainty::Likely, slip.to_string(), advice)
 }
 
 /// Gives a running node the diagnostics that only the surrounding process has: settings, log lines and local checks.

@@ -14,6 +14,7 @@ mod password_secrecy;
 mod password_sources;
 mod permissions;
 mod policy_drift;
+mod policy_slips;
 mod random_bytes;
 mod rotation;
 mod topic_permissions;
