@@ -1,6 +1,6 @@
 //! [`Decoder`]: decodes the keys and values of one read, within a budget of output and of requests to the registry.
 
-use crate::schema::{DecodeError, Schema, SchemaFormat, SchemaLookup, SchemaRegistry};
+use crate::schema::{DecodeError, Schema, SchemaFormat, SchemaLookup, SchemaRegistry, SubjectFilter};
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,12 +48,22 @@ pub struct Decoded<'a> {
     pub json: Result<&'a [u8], DecodeError>,
 }
 
+/// A registry as one caller may see it.
+#[derive(Clone)]
+pub struct RegistryView {
+    pub registry: Arc<dyn SchemaRegistry>,
+    /// `None` if the caller may see all schemas.
+    pub filter: Option<Arc<SubjectFilter>>,
+}
+
 /// Decodes keys and values. Its methods can block while they wait for the registry. Use a new decoder for each read.
 #[derive(Default)]
 pub struct Decoder {
-    registry: Option<Arc<dyn SchemaRegistry>>,
+    registry: Option<RegistryView>,
     schemas: BTreeMap<u32, Arc<dyn Schema>>,
     schema_bytes: usize,
+    /// A schema can have thousands of subjects, which are too many to check for each record.
+    denials: BTreeMap<u32, DecodeError>,
     fetch_time: Duration,
     /// By [`RecordPart`].
     failures: [Vec<DecodeError>; 2],
@@ -63,7 +73,7 @@ pub struct Decoder {
 
 impl Decoder {
     /// Without a registry, each key or value that names a schema gets an error that names the setting.
-    pub fn new(registry: Option<Arc<dyn SchemaRegistry>>) -> Decoder {
+    pub fn new(registry: Option<RegistryView>) -> Decoder {
         Decoder { registry, ..Decoder::default() }
     }
 
@@ -95,17 +105,21 @@ impl Decoder {
     /// Returns the schema with this id, which the `part` of a record has named.
     ///
     /// # Errors
-    /// If there is no registry, if it has no valid schema with this id, or if the budget of requests is used up.
+    /// If there is no registry, if it has no valid schema with this id, if the caller may not see the schema, or if the
+    /// budget of requests is used up.
     pub fn schema(&mut self, part: RecordPart, id: u32) -> SchemaLookup {
         if let Some(known) = self.schemas.get(&id) {
             return Ok(known.clone());
         }
-        let Some(registry) = &self.registry else {
+        if let Some(denial) = self.denials.get(&id) {
+            return Err(denial.clone());
+        }
+        let Some(RegistryView { registry, filter }) = &self.registry else {
             return Err(DecodeError::new("this node has no schema registry: give it the setting schema-registry"));
         };
 
         let failures = &mut self.failures[part as usize];
-        let lookup = match registry.cached(id) {
+        let lookup = match registry.cached(id, filter.as_deref()) {
             Some(lookup) => lookup,
             None if self.fetch_time >= FETCH_TIME_MAX => {
                 let what = format!("schema {id} was not requested, because the registry is slow; try again");
@@ -118,13 +132,16 @@ impl Decoder {
             }
             None => {
                 let started_at = clock::now();
-                let lookup = registry.fetch(id).inspect_err(|error| failures.push(error.clone()));
+                let lookup = registry.fetch(id, filter.as_deref()).inspect_err(|error| failures.push(error.clone()));
                 self.fetch_time += started_at.elapsed();
                 lookup
             }
         };
 
-        // Failures are not kept here, because there can be one for each record. The registry caches them.
+        if let Some(denial) = lookup.as_ref().err().filter(|error| error.is_denied()) {
+            self.denials.insert(id, denial.clone());
+        }
+        // Other failures are not kept here, because there can be one for each record. The registry caches them.
         let schema = lookup?;
         if self.schema_bytes >= SCHEMA_BYTES_MAX {
             self.schemas.clear();
@@ -173,11 +190,11 @@ mod tests {
     }
 
     impl SchemaRegistry for CountingRegistry {
-        fn cached(&self, _: u32) -> Option<SchemaLookup> {
+        fn cached(&self, _: u32, _: Option<&SubjectFilter>) -> Option<SchemaLookup> {
             None
         }
 
-        fn fetch(&self, id: u32) -> SchemaLookup {
+        fn fetch(&self, id: u32, _: Option<&SubjectFilter>) -> SchemaLookup {
             self.fetches.fetch_add(1, Ordering::Relaxed);
             let source = SchemaSource { format: SchemaFormat::Json, text: " ".repeat(100_000), references: Vec::new() };
             match id {
@@ -186,6 +203,10 @@ mod tests {
                 _ => Err(DecodeError::new("unknown")),
             }
         }
+    }
+
+    fn decoder_of(registry: Arc<CountingRegistry>) -> Decoder {
+        Decoder::new(Some(RegistryView { registry, filter: None }))
     }
 
     fn framed(id: u32) -> Vec<u8> {
@@ -214,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_key_of_eight_bytes_is_reported_if_the_registry_is_unavailable() {
-        let mut decoder = Decoder::new(Some(Arc::new(CountingRegistry::default())));
+        let mut decoder = decoder_of(Arc::default());
         let key = |id| [framed(id), vec![1, 2, 3]].concat();
         assert!(decoder.decode(RecordPart::Key, &key(1001), 10).is_some_and(|decoded| decoded.json.is_err()));
         assert_eq!(decoder.decode(RecordPart::Key, &key(2000), 10), None);
@@ -223,7 +244,7 @@ mod tests {
     #[test]
     fn unknown_ids_in_keys_cause_few_requests_and_do_not_affect_values() {
         let registry = Arc::new(CountingRegistry::default());
-        let mut decoder = Decoder::new(Some(registry.clone()));
+        let mut decoder = decoder_of(registry.clone());
         assert!((2000..3000).all(|id| !decodes(&mut decoder, RecordPart::Key, id, 1)));
         assert!((0..10).all(|_| decodes(&mut decoder, RecordPart::Value, 1, 1)));
         assert_eq!(registry.fetches.load(Ordering::Relaxed), FAILED_FETCHES_MAX + 1);
@@ -231,7 +252,7 @@ mod tests {
 
     #[test]
     fn the_schemas_and_the_output_of_one_decoder_are_bounded() {
-        let new = || Decoder::new(Some(Arc::new(CountingRegistry::default())));
+        let new = || decoder_of(Arc::default());
         let mut decoder = new();
         assert!((1..=1000).all(|id| decodes(&mut decoder, RecordPart::Value, id, 1)));
         assert!(decoder.schemas.len() <= 11);

@@ -17,8 +17,10 @@ pub mod fuzzing;
 mod registry;
 mod schema;
 
-pub use decoder::{Decoded, Decoder, RecordPart, schema_id};
+pub use decoder::{Decoded, Decoder, RecordPart, RegistryView, schema_id};
 pub use field::{BadFieldCondition, FieldCondition};
 #[cfg(feature = "registry")]
 pub use registry::{BadRegistrySettings, HttpRegistry, RegistrySettings};
-pub use schema::{DecodeError, Schema, SchemaFile, SchemaFormat, SchemaLookup, SchemaRegistry, SchemaSource};
+pub use schema::{
+    DecodeError, Schema, SchemaFile, SchemaFormat, SchemaLookup, SchemaRegistry, SchemaSource, SubjectFilter,
+};

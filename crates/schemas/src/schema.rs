@@ -8,21 +8,37 @@ use std::sync::Arc;
 #[error("{message}")]
 pub struct DecodeError {
     message: Arc<str>,
-    is_transient: bool,
+    kind: DecodeErrorKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DecodeErrorKind {
+    Lasting,
+    Transient,
+    Denied,
 }
 
 impl DecodeError {
     pub fn new(message: impl Into<Arc<str>>) -> DecodeError {
-        DecodeError { message: message.into(), is_transient: false }
+        DecodeError { message: message.into(), kind: DecodeErrorKind::Lasting }
     }
 
     /// An error that says nothing about the record, such as a registry that is down.
     pub fn transient(message: impl Into<Arc<str>>) -> DecodeError {
-        DecodeError { message: message.into(), is_transient: true }
+        DecodeError { message: message.into(), kind: DecodeErrorKind::Transient }
+    }
+
+    /// The caller may not see the schema.
+    pub fn denied(message: impl Into<Arc<str>>) -> DecodeError {
+        DecodeError { message: message.into(), kind: DecodeErrorKind::Denied }
     }
 
     pub fn is_transient(&self) -> bool {
-        self.is_transient
+        self.kind == DecodeErrorKind::Transient
+    }
+
+    pub fn is_denied(&self) -> bool {
+        self.kind == DecodeErrorKind::Denied
     }
 }
 
@@ -89,11 +105,16 @@ pub trait Schema: Send + Sync {
 /// A schema, or the reason why it is not available.
 pub type SchemaLookup = Result<Arc<dyn Schema>, DecodeError>;
 
+/// Says whether a caller may see the schemas of a subject.
+pub type SubjectFilter = dyn Fn(&str) -> bool + Send + Sync;
+
 /// Finds schemas by their ids.
+///
+/// With a `filter`, a schema is denied unless it, and each schema that it refers to, has a subject that passes.
 pub trait SchemaRegistry: std::fmt::Debug + Send + Sync {
     /// The result of a recent lookup, if there is one. Does not block.
-    fn cached(&self, id: u32) -> Option<SchemaLookup>;
+    fn cached(&self, id: u32, filter: Option<&SubjectFilter>) -> Option<SchemaLookup>;
 
     /// Asks the registry. Blocks for up to a few seconds, so call it on a thread for blocking work.
-    fn fetch(&self, id: u32) -> SchemaLookup;
+    fn fetch(&self, id: u32, filter: Option<&SubjectFilter>) -> SchemaLookup;
 }

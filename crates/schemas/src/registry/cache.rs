@@ -1,59 +1,64 @@
 //! [`SchemaCache`]: the results of recent lookups, in bounded memory.
 
-use crate::schema::{Schema, SchemaLookup};
+use super::subjects::{RegisteredSchema, SchemaRequest};
 use seedlog_runtime::clock::Instant;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// A schema never changes, but a registry for development may be reset, and then assigns its ids again.
 const SCHEMA_LIFETIME: Duration = Duration::from_secs(300);
-const FAILURE_LIFETIME: Duration = Duration::from_secs(5);
+/// Also limits how long a caller is denied a schema after it was registered for one of the caller's topics.
+pub const FAILURE_LIFETIME: Duration = Duration::from_secs(5);
 const FAILURES_MAX: usize = 1000;
 const CACHE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Default)]
 pub struct SchemaCache {
-    entries: BTreeMap<u32, CacheEntry>,
+    entries: BTreeMap<SchemaRequest, CacheEntry>,
 }
 
-struct CacheEntry {
-    lookup: SchemaLookup,
-    /// The estimated memory of the schema. 0 for a failure.
+#[derive(Clone)]
+pub struct CacheEntry {
+    pub schema: RegisteredSchema,
+    pub inserted_at: Instant,
     bytes: usize,
-    expires_at: Instant,
+}
+
+impl CacheEntry {
+    fn is_failure(&self) -> bool {
+        self.schema.lookup.is_err()
+    }
 }
 
 impl SchemaCache {
-    pub fn current(&self, id: u32, now: Instant) -> Option<SchemaLookup> {
-        self.entries.get(&id).filter(|entry| now < entry.expires_at).map(|entry| entry.lookup.clone())
+    pub fn current(&self, request: SchemaRequest, now: Instant) -> Option<CacheEntry> {
+        let entry = self.entries.get(&request)?;
+        let lifetime = if entry.is_failure() { FAILURE_LIFETIME } else { SCHEMA_LIFETIME };
+        (now < entry.inserted_at + lifetime).then(|| entry.clone())
     }
 
     /// Returns a schema even if it has expired.
-    pub fn expired(&self, id: u32) -> Option<Arc<dyn Schema>> {
-        self.entries.get(&id)?.lookup.clone().ok()
+    pub fn expired(&self, request: SchemaRequest) -> Option<RegisteredSchema> {
+        self.entries.get(&request).filter(|entry| !entry.is_failure()).map(|entry| entry.schema.clone())
     }
 
     /// Adds a result, and removes the oldest ones if necessary. A failure never displaces another id's schema.
-    pub fn insert(&mut self, id: u32, lookup: SchemaLookup, now: Instant) {
-        let entry = match &lookup {
-            Ok(schema) => CacheEntry { bytes: schema.memory(), expires_at: now + SCHEMA_LIFETIME, lookup },
-            Err(_) => CacheEntry { bytes: 0, expires_at: now + FAILURE_LIFETIME, lookup },
-        };
-        self.entries.insert(id, entry);
+    pub fn insert(&mut self, request: SchemaRequest, schema: RegisteredSchema, now: Instant) {
+        self.entries.insert(request, CacheEntry { bytes: schema.memory(), schema, inserted_at: now });
 
-        if self.entries.values().filter(|entry| entry.lookup.is_err()).count() > FAILURES_MAX {
-            self.remove_oldest(|entry| entry.lookup.is_err());
+        if self.entries.values().filter(|entry| entry.is_failure()).count() > FAILURES_MAX {
+            self.remove_oldest(CacheEntry::is_failure);
         }
         while self.entries.values().map(|entry| entry.bytes).sum::<usize>() > CACHE_BYTES_MAX {
-            self.remove_oldest(|entry| entry.lookup.is_ok());
+            let has_large_failure = self.entries.values().any(|entry| entry.is_failure() && entry.bytes > 0);
+            self.remove_oldest(|entry| entry.bytes > 0 && entry.is_failure() == has_large_failure);
         }
     }
 
     fn remove_oldest(&mut self, is_candidate: impl Fn(&CacheEntry) -> bool) {
         let candidates = self.entries.iter().filter(|(_, entry)| is_candidate(entry));
-        if let Some((&id, _)) = candidates.min_by_key(|(_, entry)| entry.expires_at) {
-            self.entries.remove(&id);
+        if let Some((&request, _)) = candidates.min_by_key(|(_, entry)| entry.inserted_at) {
+            self.entries.remove(&request);
         }
     }
 }
@@ -62,7 +67,15 @@ impl SchemaCache {
 mod tests {
     use super::*;
     use crate::formats::parse;
-    use crate::schema::{DecodeError, SchemaFormat, SchemaSource};
+    use crate::schema::{DecodeError, SchemaFormat, SchemaLookup, SchemaSource};
+
+    fn request(id: u32) -> SchemaRequest {
+        SchemaRequest { id, with_subjects: false }
+    }
+
+    fn without_subjects(lookup: SchemaLookup) -> RegisteredSchema {
+        RegisteredSchema { lookup, subjects: Default::default() }
+    }
 
     fn schema_of(bytes: usize) -> SchemaLookup {
         parse(SchemaSource { format: SchemaFormat::Json, text: " ".repeat(bytes), references: Vec::new() })
@@ -73,16 +86,16 @@ mod tests {
         let mut cache = SchemaCache::default();
         let start = seedlog_runtime::clock::now();
         for id in 1..=100 {
-            cache.insert(id, schema_of(100_000), start + Duration::from_millis(id.into()));
+            cache.insert(request(id), without_subjects(schema_of(100_000)), start + Duration::from_millis(id.into()));
         }
         for id in 1000..2500 {
-            cache.insert(id, Err(DecodeError::new("unknown")), start);
+            cache.insert(request(id), without_subjects(Err(DecodeError::new("unknown"))), start);
         }
-        let schemas: Vec<_> = (1..=100).filter(|id| cache.current(*id, start).is_some()).collect();
+        let schemas: Vec<_> = (1..=100).filter(|id| cache.current(request(*id), start).is_some()).collect();
         assert_eq!(schemas, Vec::from_iter(81..=100));
         assert_eq!(cache.entries.len(), 20 + FAILURES_MAX);
 
         let later = start + 2 * SCHEMA_LIFETIME;
-        assert!(cache.current(100, later).is_none() && cache.expired(100).is_some());
+        assert!(cache.current(request(100), later).is_none() && cache.expired(request(100)).is_some());
     }
 }

@@ -93,13 +93,18 @@ impl RegistryClient {
     }
 
     /// Returns the body at the path with these segments, or `None` if it has more than `bytes_max` bytes.
-    pub async fn get(&self, path: &[&str], bytes_max: usize) -> Result<Option<Vec<u8>>, RequestError> {
+    pub async fn get(
+        &self,
+        path: &[&str],
+        query: Option<&str>,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<u8>>, RequestError> {
         if let Some(outage) = self.outage.lock().as_ref().filter(|outage| clock::now() < outage.until) {
             return Err(outage.error.clone());
         }
         clock::sleep_until(self.reserve_request_time()).await;
 
-        let body = self.send(path, bytes_max).await;
+        let body = self.send(path, query, bytes_max).await;
         if let Err(error @ RequestError::Unavailable(_)) = &body {
             *self.outage.lock() = Some(Outage { until: clock::now() + RETRY_DELAY, error: error.clone() });
         }
@@ -113,10 +118,16 @@ impl RegistryClient {
         reserved
     }
 
-    async fn send(&self, path: &[&str], bytes_max: usize) -> Result<Option<Vec<u8>>, RequestError> {
+    async fn send(
+        &self,
+        path: &[&str],
+        query: Option<&str>,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<u8>>, RequestError> {
         let mut url = self.url.clone();
         // This escapes each segment, so a subject cannot lead to another path or host.
         url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(path);
+        url.set_query(query);
         let accepted = "application/vnd.schemaregistry.v1+json, application/json";
         let mut request = self.http.get(url).header(header::ACCEPT, accepted);
         if let Some(Credentials { user, password }) = &self.credentials {

@@ -39,7 +39,7 @@ impl FakeRegistry {
 
     async fn fetch(&self, id: u32) -> SchemaLookup {
         let client = self.client.clone();
-        blocking(move || client.fetch(id)).await
+        blocking(move || client.fetch(id, None)).await
     }
 
     async fn error(&self, id: u32) -> String {
@@ -59,14 +59,34 @@ fn referring_to(subject: &str, version: usize) -> Option<String> {
 #[tokio::test]
 async fn a_schema_is_cached_and_its_references_stay_below_the_configured_url() {
     let registry = FakeRegistry::start(|_| referring_to("../../x?y#//evil", 1));
-    assert!(registry.client.cached(7).is_none());
+    assert!(registry.client.cached(7, None).is_none());
     assert_eq!(registry.fetch(7).await.unwrap().source().references.len(), 1);
-    assert!(registry.client.cached(7).is_some_and(|lookup| lookup.is_ok()));
+    assert!(registry.client.cached(7, None).is_some_and(|lookup| lookup.is_ok()));
 
     let requests = registry.requests.lock();
     let paths: Vec<_> = requests.iter().filter_map(|head| head.split(' ').nth(1)).collect();
     assert_eq!(paths, ["/api/schemas/ids/7", "/api/subjects/..%2F..%2Fx%3Fy%23%2F%2Fevil/versions/1"]);
     assert!(requests[0].contains("authorization: Basic cmVhZGVyOnMzY3JldA=="), "{}", requests[0]);
+}
+
+#[tokio::test]
+async fn a_recent_denial_comes_from_the_cache_and_an_older_one_is_checked_again() {
+    let registry = FakeRegistry::start(|path| match path {
+        "/api/schemas/ids/7/versions?deleted=true" => response("200 OK", json!([{ "subject": "a", "version": 1 }])),
+        _ => response("200 OK", json!({ "schema": "\"int\"" })),
+    });
+    let client = registry.client.clone();
+    assert!(blocking(move || client.fetch(7, Some(&|_| false))).await.is_err_and(|error| error.is_denied()));
+
+    let request = SchemaRequest { id: 7, with_subjects: true };
+    let schema = registry.client.cache.lock().expired(request).unwrap();
+    let is_shown = |passes| registry.client.cached(7, Some(&move |_| passes)).map(|lookup| lookup.is_ok());
+    for (inserted_at, denied) in
+        [(clock::now() + DOWNLOAD_TIMEOUT, Some(false)), (clock::now() - FAILURE_LIFETIME, None)]
+    {
+        registry.client.cache.lock().insert(request, schema.clone(), inserted_at);
+        assert_eq!([true, false].map(is_shown), [Some(true), denied]);
+    }
 }
 
 #[tokio::test]
@@ -85,7 +105,8 @@ async fn a_decoder_stops_asking_a_slow_registry() {
         std::thread::sleep(Duration::from_secs(1));
         response("200 OK", json!({ "schema": "\"int\"" }))
     });
-    let mut decoder = crate::Decoder::new(Some(registry.client.clone()));
+    let mut decoder =
+        crate::Decoder::new(Some(crate::RegistryView { registry: registry.client.clone(), filter: None }));
     let found = blocking(move || (1..=30).filter(|id| decoder.schema(crate::RecordPart::Value, *id).is_ok()).count());
     assert!(found.await <= 3 && registry.requests.lock().len() <= 3);
 }

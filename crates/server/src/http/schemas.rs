@@ -1,7 +1,8 @@
 //! Decoded records for the parameter `decode`, and `GET /v1/topics/NAME/schema`, which returns the schema of one
 //! record.
 //!
-//! No route returns a schema by its id. A caller must name a record that it may read.
+//! No route returns a schema by its id. A caller must name a record that it may read, and `decoding/access.rs`
+//! decides whether it may see that record's schema.
 
 use super::failure::HttpError;
 use super::query::{BadQuery, Query};
@@ -81,7 +82,10 @@ pub async fn schema(service: &Service, topic: String, query: &Query) -> Result<R
     };
 
     let schema = with_decoder(service, move |decoder| decoder.schema(part, id)).await;
-    let schema = schema.map_err(|error| ApiError::Malformed { what: error.to_string() })?;
+    let schema = schema.map_err(|error| {
+        let what = error.to_string();
+        if error.is_denied() { ApiError::PermissionDenied { what } } else { ApiError::Malformed { what } }
+    })?;
     let source = schema.source();
     let references: Vec<_> = source.references.iter().map(|it| json!({ "name": it.name, "text": it.text })).collect();
     Ok(response::json(
@@ -94,7 +98,7 @@ async fn with_decoder<T: Send + 'static>(
     work: impl FnOnce(&mut Decoder) -> T + Send + 'static,
 ) -> T {
     let permit = service.acquire_search_permit().await;
-    let mut decoder = Decoder::new(service.schema_registry());
+    let mut decoder = Decoder::new(service.registry_view());
     blocking(move || {
         // The thread holds the permit even if the request is cancelled.
         let _permit = permit;

@@ -17,6 +17,7 @@ mod policy_drift;
 mod policy_slips;
 mod random_bytes;
 mod rotation;
+mod schemas;
 mod topic_permissions;
 mod unauthorized_peer;
 mod users;

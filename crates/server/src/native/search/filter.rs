@@ -8,10 +8,9 @@ use bytes::Bytes;
 use seedlog_api::v1::{DecodedRecord, Header, Record, SearchRequest, StoredBatch};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, record_bytes};
 use seedlog_records::{BadBatch, Batch, Records};
-use seedlog_schemas::{DecodeError, Decoder, SchemaRegistry};
+use seedlog_schemas::{DecodeError, Decoder, RegistryView};
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::Arc;
 
 /// [`Filter::examine`] takes no further batch after this many bytes. A small read can decompress to gigabytes.
 const EXAMINED_BYTES_MAX: usize = 8 << 20;
@@ -29,7 +28,7 @@ pub struct Filter {
     conditions: Conditions,
     /// Whether the caller wants the matches decoded.
     decodes_matches: bool,
-    registry: Option<Arc<dyn SchemaRegistry>>,
+    registry: Option<RegistryView>,
 }
 
 /// A record that meets the conditions. It is a copy, so it does not keep its batch in memory.
@@ -89,7 +88,7 @@ impl Match {
 impl Filter {
     /// # Errors
     /// If a condition is invalid, or if the time range ends before its start.
-    pub fn new(request: &SearchRequest, registry: Option<Arc<dyn SchemaRegistry>>) -> Result<Filter, ApiError> {
+    pub fn new(request: &SearchRequest, registry: Option<RegistryView>) -> Result<Filter, ApiError> {
         let SearchRequest { since_ms, until_ms, newest_first, .. } = *request;
         if let Some((since_ms, until_ms)) = since_ms.zip(until_ms)
             && until_ms < since_ms

@@ -53,7 +53,7 @@ impl Service {
             given => given.min(READ_RECORDS_MAX),
         };
         let step = Arc::new(SearchStep {
-            filter: Filter::new(&request, self.schema_registry())?,
+            filter: Filter::new(&request, self.registry_view())?,
             limits: MatchLimits { records_max, bytes_max: PENDING_MATCH_BYTES / ranges.len().max(2) },
             first_read_bytes: PENDING_MATCH_BYTES / ranges.len().max(16),
             _permit: permit,

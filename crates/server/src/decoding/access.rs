@@ -1,0 +1,60 @@
+//! Decides which schemas a caller may see.
+//!
+//! A producer can name any schema id in a record, so the permission to read the record is not enough. The schema must
+//! also have a subject that names a topic that the caller may read, or no topic at all.
+
+use crate::service::Service;
+use seedlog_api::check_topic_name;
+use seedlog_auth::{EVERY_TOPIC, Permission};
+use seedlog_schemas::{RegistryView, SubjectFilter};
+use std::sync::Arc;
+
+impl Service {
+    /// The node's registry as the caller may see it, if the node has one.
+    pub(crate) fn registry_view(&self) -> Option<RegistryView> {
+        let registry = self.schema_registry()?;
+        let filter = (!self.may(Permission::READ, EVERY_TOPIC)).then(|| {
+            let service = self.clone();
+            Arc::new(move |subject: &str| service.may_see_subject(subject)) as Arc<SubjectFilter>
+        });
+        Some(RegistryView { registry, filter })
+    }
+
+    fn may_see_subject(&self, subject: &str) -> bool {
+        let topics = self.monitor().state().topics;
+        topic_of(subject, |name| topics.find(name).is_some()).is_none_or(|topic| self.may(Permission::READ, topic))
+    }
+}
+
+/// The topic that a subject names, by the strategies of Confluent's serializers.
+///
+/// `TOPIC-key` and `TOPIC-value` name a topic even if it was deleted, or is in another cluster. `TOPIC-RECORD` looks
+/// like any name with a hyphen, so it counts only if the topic `exists`.
+fn topic_of(subject: &str, exists: impl Fn(&str) -> bool) -> Option<&str> {
+    // A subject in a context has the form `:.CONTEXT:NAME`.
+    let name = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, name)| name);
+    let of_part = name.strip_suffix("-key").or_else(|| name.strip_suffix("-value"));
+    let of_record = || name.rmatch_indices('-').map(|(at, _)| &name[..at]).find(|topic| exists(topic));
+    of_part.filter(|topic| check_topic_name(topic).is_ok()).or_else(of_record)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subject_names_at_most_one_topic() {
+        for (subject, topic) in [
+            ("orders-value", Some("orders")),
+            ("orders-deleted-key", Some("orders-deleted")),
+            (":.eu:orders-value", Some("orders")),
+            ("orders-com.shop.Order", Some("orders")),
+            ("orders-eu-com.shop.Order", Some("orders-eu")),
+            ("com.shop.Order", None),
+            ("shared-types.proto", None),
+            ("any topic-value", None),
+        ] {
+            assert_eq!(topic_of(subject, |name| ["orders", "orders-eu"].contains(&name)), topic, "{subject}");
+        }
+    }
+}
