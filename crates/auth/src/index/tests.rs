@@ -52,7 +52,7 @@ fn a_listing_evaluates_only_the_rules_that_match() {
     }
 }
 
-/// The first terms have an index. The last one fails once it is adapted.
+/// The last five terms have no index. The last one fails once it is adapted.
 const TERMS: &[&str] = &[
     "r.sub == p.sub",
     "g(r.sub, p.sub)",
@@ -120,6 +120,18 @@ fn assert_decides_as_casbin(model: &str, lines: &[Vec<&str>]) {
 }
 
 #[test]
+fn each_term_alone_finds_the_rules_that_casbin_finds() {
+    let links = [["g", "ann", "bob"], ["g", "bob", "ops"], ["g", "ab", "a"]].map(Vec::from);
+    for term in TERMS {
+        let prefix = if term.starts_with("keyMatch(r.obj, p.obj") { "a*" } else { "ab" };
+        for (subject, object) in [("ops", "a"), ("ann", "*"), ("user:ann", "group:a"), ("bob", prefix)] {
+            let rule = vec!["p", subject, object, "admin", "allow"];
+            assert_decides_as_casbin(&model_of(term, EFFECTS[0]), &[&links[..], &[rule]].concat());
+        }
+    }
+}
+
+#[test]
 fn a_repeated_rule_has_the_priority_that_casbin_gives_it() {
     let lines = ["allow", "deny", "allow"].map(|effect| vec!["p", "ann", "a", "admin", effect]);
     assert_decides_as_casbin(&model_of("r.sub == p.sub", EFFECTS[2]), &lines);
@@ -134,7 +146,10 @@ proptest! {
             (select(SUBJECTS), select(&["a", "ab", "a*", "*", "group:a"][..]), any::<bool>(), any::<bool>()),
             1..6,
         ),
-        links in prop::collection::vec((select(&["ann", "bob", "ops", "ab"][..]), select(&["ops", "bob", "a"][..])), 0..4),
+        links in prop::collection::vec(
+            (select(&["ann", "bob", "ops", "ab"][..]), select(&["ops", "bob", "a"][..])),
+            0..4,
+        ),
     ) {
         let has_prefixes = matcher.contains("keyMatch(r.obj, p.obj") && !matcher.contains("g(r.obj");
         let rules = rules.into_iter().map(|(subject, object, is_admin, denies)| {
