@@ -179,7 +179,7 @@ impl Node {
     /// Locks and returns the state after the last applied entry. The state machine is blocked until the guard is
     /// dropped, so hold it only briefly.
     pub fn applied(&self) -> impl Deref<Target = Checkpoint> {
-        self.group.state.lock()
+        self.group.state.read()
     }
 
     pub(crate) fn disk_space(&self) -> &Arc<DiskSpace> {

@@ -173,7 +173,7 @@ impl PeerLink {
         let route = self.route();
         let acknowledged =
             self.peers.acknowledged.last_acknowledged(&request.vote, self.target).map(wire::encode_log_id);
-        let bookmark = self.state.lock().state.history.bookmark().map(wire::encode_bookmark);
+        let bookmark = self.state.read().state.history.bookmark().map(wire::encode_bookmark);
         v1::AppendRequest { route, acknowledged, bookmark, ..wire::encode_append_request(request) }
     }
 

@@ -327,7 +327,7 @@ impl RepairWorker {
     }
 
     fn peers_in(&self, state: &SharedState) -> BTreeMap<u64, String> {
-        let membership = state.lock().membership.clone();
+        let membership = state.read().membership.clone();
         peer_addresses(&self.context.addresses, &membership, self.context.node_id)
     }
 

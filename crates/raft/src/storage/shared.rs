@@ -7,14 +7,14 @@ use crate::telemetry::write_metrics::WritePathMetrics;
 use crate::types::{LogId, Vote};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::disk::ReadCounter;
-use seedlog_runtime::{Mutex, blocking, watch};
+use seedlog_runtime::{Mutex, RwLock, blocking, watch};
 use seedlog_state::checkpoint::Checkpoint;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 /// The state at the last applied entry. [`AppliedSummary`](super::applied::AppliedSummary) has the part that is
-/// read often.
-pub type SharedState = Arc<Mutex<Checkpoint>>;
+/// read often. A reader that panics does not poison this kind of lock, and so does not stop the state machine.
+pub type SharedState = Arc<RwLock<Checkpoint>>;
 
 /// What the log store and the writer share.
 pub struct SharedLog {

@@ -15,13 +15,13 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use seedlog_log::AppliedUpTo;
 use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::{Mutex, probe};
+use seedlog_runtime::{Mutex, RwLock, probe};
 use seedlog_state::Outcome;
 use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::entry::{BadPayload, Entry};
 use seedlog_state::topics::PartitionId;
 use std::io;
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, RwLockReadGuard};
 
 /// After this many entries, callers and readers learn about the progress.
 const PUBLISH_EVERY: Threshold = Threshold::new(256, "short_steps", 3);
@@ -69,7 +69,7 @@ impl StateMachine {
         probe(|| AppliedUpTo(applied.last));
         progress.publish_access(&applied.state.access);
         progress.publish(AppliedSummary::from(&applied), []);
-        let state = Arc::new(Mutex::new(applied));
+        let state = Arc::new(RwLock::new(applied));
         StateMachine {
             state,
             progress,
@@ -87,12 +87,12 @@ impl StateMachine {
         self.current.clone()
     }
 
-    fn state(&self) -> MutexGuard<'_, Checkpoint> {
-        self.state.lock()
+    fn state(&self) -> RwLockReadGuard<'_, Checkpoint> {
+        self.state.read()
     }
 
     fn apply_entry(&mut self, entry: &Entry) -> Result<Outcome, BadPayload> {
-        let mut applied = self.state.lock();
+        let mut applied = self.state.write();
         // openraft's own tests of a state machine leave gaps between the indexes.
         assert!(Some(entry.id) > applied.last, "entry {} is applied after {:?}", entry.id, applied.last);
 
@@ -182,7 +182,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.store.install(snapshot.clone()).await?;
         self.current.advance(snapshot.clone().into());
         probe(|| AppliedUpTo(snapshot.last));
-        *self.state() = snapshot.clone();
+        *self.state.write() = snapshot.clone();
         self.progress.publish_access(&snapshot.state.access);
         self.progress.publish(AppliedSummary::from(&snapshot), snapshot.state.topics.partitions().map(|it| it.id));
         Ok(())
